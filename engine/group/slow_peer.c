@@ -31,13 +31,37 @@ static void slow_peer_tell(struct group *g, const struct sync_peer *p)
 				: "continuing without it until it recovers");
 }
 
-bool slow_peer_look(struct group *g, struct sync_peer *p, uint64_t now)
+static bool has_been_slow_too_long(struct group *g, struct sync_peer *p, uint64_t now)
 {
 	struct group_slow *s = &p->slow;
 	const struct hist *acks = g->meter.acks[p - g->peers];
+	bool complete = now >= s->begin + SLOW_WINDOW_NS && acks[1].count >= SLOW_COUNT_MIN;
+	struct slow_facts f = {.bound_ns = g->c->o.timers.slow_ms * MS_NS,
+			       .begin = s->observed,
+			       .since = s->since};
+	uint64_t end;
+
+	if (!complete && s->since == 0)
+		return false;
+	f.local_p99_ns = hist_quantile_ns(&acks[0], 990000);
+	f.remote_p99_ns = hist_quantile_ns(&acks[1], 990000);
+	end = s->observed + slow_observed_ns(&g->meter.waits[p - g->peers], now - s->begin);
+	if (!complete) /* it can extend a slow period, but not start or end one */
+		return slow_is_too_long(s->since, slow_since(&f) != 0 ? end : s->observed);
+	s->local_p99_ns = f.local_p99_ns;
+	s->remote_p99_ns = f.remote_p99_ns;
+	s->since = slow_since(&f);
+	s->told = s->told && s->since != 0;
+	s->observed = end;
+	s->begin = now;
+	meter_clear_latencies(g, p);
+	return slow_is_too_long(s->since, end);
+}
+
+bool slow_peer_look(struct group *g, struct sync_peer *p, uint64_t now)
+{
+	struct group_slow *s = &p->slow;
 	uint32_t peer = p->site;
-	struct slow_facts f = {
-		.bound_ns = g->c->o.timers.slow_ms * MS_NS, .begin = s->begin, .since = s->since};
 
 	if (g->open_phase != OPEN_DONE || p->store_move.since.v != 0 || !vg_in_isr(&g->view, peer) ||
 	    g->features->sick.target != 0) {
@@ -47,17 +71,9 @@ bool slow_peer_look(struct group *g, struct sync_peer *p, uint64_t now)
 	if (s->begin == 0) {
 		memset(s, 0, sizeof(*s));
 		meter_clear_latencies(g, p);
-		s->begin = now;
+		s->observed = s->begin = now;
 	}
-	if (now >= s->begin + SLOW_WINDOW_NS && acks[1].count >= SLOW_COUNT_MIN) {
-		f.local_p99_ns = s->local_p99_ns = hist_quantile_ns(&acks[0], 990000);
-		f.remote_p99_ns = s->remote_p99_ns = hist_quantile_ns(&acks[1], 990000);
-		s->since = slow_since(&f);
-		s->told = s->told && s->since != 0;
-		s->begin = now;
-		meter_clear_latencies(g, p);
-	}
-	if (!slow_is_too_long(s->since, now))
+	if (!has_been_slow_too_long(g, p, now))
 		return false;
 	if (!s->told)
 		slow_peer_tell(g, p);

@@ -8,6 +8,7 @@
 #include "engine/policy/slow.h"
 
 #include "engine/base/assert.h"
+#include "engine/base/saturate.h"
 
 uint64_t slow_since(const struct slow_facts *f)
 {
@@ -22,4 +23,15 @@ uint64_t slow_since(const struct slow_facts *f)
 bool slow_is_too_long(uint64_t since, uint64_t now)
 {
 	return since != 0 && now >= since + SLOW_LONG_NS;
+}
+
+void slow_wait_add(struct slow_wait *w, uint64_t latency_ns, uint64_t now)
+{
+	w->total_ns += min_u64(latency_ns, now - w->until);
+	w->until = now;
+}
+
+uint64_t slow_observed_ns(const struct slow_wait *w, uint64_t window_ns)
+{
+	return min_u64(window_ns, SLOW_WINDOW_NS + w->total_ns);
 }

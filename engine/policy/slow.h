@@ -25,4 +25,13 @@ uint64_t slow_since(const struct slow_facts *f);
 /* Is it to be dropped? */
 bool slow_is_too_long(uint64_t since, uint64_t now);
 
+/* The time within a window during which at least one record waited for the peer. */
+struct slow_wait {
+	uint64_t total_ns, until;
+};
+
+void slow_wait_add(struct slow_wait *w, uint64_t latency_ns, uint64_t now);
+/* How much of a window counts.  Idle time says nothing about the peer. */
+uint64_t slow_observed_ns(const struct slow_wait *w, uint64_t window_ns);
+
 #endif

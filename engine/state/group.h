@@ -8,6 +8,7 @@
 #include "engine/base/hist.h"
 #include "engine/policy/catchup.h"
 #include "engine/policy/commit_delay.h"
+#include "engine/policy/slow.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/move.h"
@@ -53,7 +54,8 @@ struct group_mark {
 
 /* How long records take here and at a peer (slow_peer.c). */
 struct group_slow {
-	uint64_t begin, since;
+	uint64_t begin;
+	uint64_t observed, since; /* on a clock that advances by slow_observed_ns() per window */
 	uint64_t local_p99_ns, remote_p99_ns; /* of the last one */
 	bool told;
 };
@@ -109,6 +111,7 @@ struct group_meter {
 	struct group_mark marks[SITES_MAX];
 	struct lag lag;
 	struct hist acks[VG_PEERS_MAX][2]; /* of the current window of slow_peer.c: here, there */
+	struct slow_wait waits[VG_PEERS_MAX];
 	uint64_t written_bytes; /* in this epoch */
 };
 

@@ -96,6 +96,7 @@ void meter_reset(struct group *g)
 void meter_clear_latencies(struct group *g, const struct sync_peer *p)
 {
 	memset(g->meter.acks[p - g->peers], 0, sizeof(g->meter.acks[0]));
+	g->meter.waits[p - g->peers].total_ns = 0;
 }
 
 static struct mono_ns excuse(struct mono_ns since, uint64_t until)
@@ -118,10 +119,13 @@ struct mono_ns flow_waiting_since(const struct group *g, const struct sync_peer 
 void slow_peer_note(struct group *g, const struct sync_peer *p, enum io_stage stage,
 		    const struct flight *f)
 {
-	uint64_t ns = clock_now(g->c->env->clock).v - excuse(f->at, p->flow.peer_full_at.v).v;
+	uint64_t now = clock_now(g->c->env->clock).v;
+	uint64_t ns = now - excuse(f->at, p->flow.peer_full_at.v).v;
 
 	/* Queues, and the packet loss that they cause, are not its fault. */
 	if (stage == IO_STAGE_REMOTE && (f->queued_at_peer || p->flow.progress.backlog))
 		ns = min_u64(ns, p->flow.progress.base_ns);
 	hist_record(&g->meter.acks[p - g->peers][stage == IO_STAGE_REMOTE], ns);
+	if (stage == IO_STAGE_REMOTE)
+		slow_wait_add(&g->meter.waits[p - g->peers], ns, now);
 }

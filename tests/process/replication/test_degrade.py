@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A secondary that is full, or slow, degrades alone, says so, and comes back when it can: on real processes."""
 import subprocess
+import threading
 import time
+
+import nbd
+import pytest
 
 from cluster import BUILD, SITES, Cluster, Failed, die_with_parent, wait_for
 from scenes import expect, play
@@ -135,3 +139,20 @@ def test_a_failing_secondary_is_dropped():
 def test_a_slow_secondary():
     with Cluster(BUILD, timers=PATIENT, stores=1) as c:
         run(c, "16MiB", {"slow": slow})
+
+
+@pytest.mark.parametrize("idle_before_s, idle_after_s", [(6, 1), (0, 6)])
+def test_one_pause_beside_idle_time_costs_no_copy(idle_before_s, idle_after_s):
+    with Cluster(BUILD, timers=PATIENT, stores=1) as c:
+        c.create(size="16MiB")
+        client = nbd.NBD()
+        client.connect_uri(c.uri("east"))
+        for i in range(22):  # one window of acknowledgements
+            if i == 10:
+                time.sleep(idle_before_s)
+                c.freeze("west")
+                threading.Timer(1, c.thaw, ["west"]).start()
+            client.pwrite(bytes([i + 1]) * 4096, 0)
+        time.sleep(idle_after_s)
+        assert [e for e in c.ctl("east", "events")["events"] if e["to"] == "slow"] == []
+        assert c.group("east")["in_sync"] == list(SITES)

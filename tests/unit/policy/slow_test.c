@@ -63,6 +63,27 @@ START_TEST(without_a_bound_nobody_is_slow)
 }
 END_TEST
 
+START_TEST(idle_time_does_not_count)
+{
+	struct slow_wait w = {0};
+
+	for (int i = 0; i < 64; i++) /* one pause delays them all */
+		slow_wait_add(&w, 400 * MS, 60000 * MS);
+	ck_assert_uint_eq(slow_observed_ns(&w, 60000 * MS), SLOW_WINDOW_NS + 400 * MS);
+	ck_assert_uint_eq(slow_observed_ns(&w, SLOW_WINDOW_NS), SLOW_WINDOW_NS);
+}
+END_TEST
+
+START_TEST(one_window_of_rare_writes_suffices_if_all_are_slow)
+{
+	struct slow_wait w = {0};
+
+	for (uint64_t i = 1; i <= SLOW_COUNT_MIN; i++)
+		slow_wait_add(&w, some.remote_p99_ns, i * 3000 * MS);
+	ck_assert_uint_ge(slow_observed_ns(&w, 60000 * MS), SLOW_LONG_NS);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("slow");
@@ -75,6 +96,8 @@ int main(void)
 	tcase_add_test(t, slowness_counts_from_its_first_window_until_a_good_one);
 	tcase_add_test(t, only_what_lasts_is_too_slow);
 	tcase_add_test(t, without_a_bound_nobody_is_slow);
+	tcase_add_test(t, idle_time_does_not_count);
+	tcase_add_test(t, one_window_of_rare_writes_suffices_if_all_are_slow);
 	suite_add_tcase(s, t);
 	r = srunner_create(s);
 	srunner_run_all(r, CK_NORMAL);
