@@ -80,6 +80,22 @@ static void socket_limit_silence(int fd)
 				 sizeof(options[i].value));
 }
 
+#ifndef TCP_RTO_MIN_US
+#define TCP_RTO_MIN_US 45 /* since Linux 6.15 */
+#endif
+
+/*
+ * TCP waits at least 200 ms before it retransmits a lone packet, and then twice as long.  Two losses
+ * in a queue that other traffic has filled would therefore outlast peer_drop.
+ */
+static void socket_retransmit_promptly(int fd)
+{
+	int one = 1, minimum_us = 50000; /* longer than a delayed acknowledgement */
+
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &one, sizeof(one));
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_RTO_MIN_US, &minimum_us, sizeof(minimum_us));
+}
+
 int socket_open(struct uring_loop *loop, int fd, struct net_conn **ret_conn)
 {
 	struct conn *c = calloc(1, sizeof(*c));
@@ -92,6 +108,7 @@ int socket_open(struct uring_loop *loop, int fd, struct net_conn **ret_conn)
 		/* Refused options cost time, not correctness. */
 		(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
 		socket_limit_silence(fd);
+		socket_retransmit_promptly(fd);
 	}
 	c->conn.ops = &uring_net_ops;
 	c->loop = loop;

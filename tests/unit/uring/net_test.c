@@ -441,6 +441,7 @@ START_TEST(net_the_kernel_ends_streams_of_vanished_peers_within_a_minute)
 		    peer.ss_family != AF_INET)
 			continue;
 		found++;
+		ck_assert_int_eq(option_of(fd, TCP_THIN_LINEAR_TIMEOUTS), 1);
 		ck_assert_int_gt(option_of(fd, TCP_USER_TIMEOUT), 0);
 		ck_assert_int_le(option_of(fd, TCP_USER_TIMEOUT), 50000);
 		ck_assert_int_le(option_of(fd, TCP_KEEPIDLE) +
