@@ -111,6 +111,7 @@ int store_create(struct env *env, struct disk *disk, const struct store_opts *op
 		list_init(&s->buckets[i]);
 	list_init(&s->ghosts);
 	list_init(&s->makers);
+	list_init(&s->forgotten);
 	list_init(&s->stage_makers);
 	list_init(&s->shelvings);
 	list_init(&s->switches);
@@ -219,6 +220,7 @@ void store_free(struct store **sp)
 		free(e);
 	}
 	replica_makers_abandon(s);
+	replica_deletions_abandon(s);
 	free(s->by_index);
 	free(s->unreadable.ranges);
 	store_snapshots_close(s);

@@ -64,6 +64,7 @@ bool ledger_is_urgent(const struct store *s);
 MUST_CHECK int replica_header_check(const struct replica *r, struct lsn lsn, const uint8_t *block,
 				    struct record_view *ret_view, struct record_chunks *ret_chunks);
 void replica_makers_abandon(struct store *s); /* frees unfinished creations */
+void replica_deletions_abandon(struct store *s); /* frees replicas that have no entry any more */
 void stage_switches_abandon(struct store *s); /* stage.c: the world is dead */
 bool shelvings_wait(const struct store *s);   /* shelve.c: for a capture */
 void shelvings_run(struct store *s);

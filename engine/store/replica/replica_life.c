@@ -80,12 +80,14 @@ static void destroy_step(struct op *op)
 	if (!d->given) {
 		d->given = true;
 		store_forget_replica(r->s, r);
+		list_push_back(&r->s->forgotten, &d->link);
 		replica_give_all(r);
 		completion_arm(&d->waited, op, WAIT_CHECKPOINT);
 		store_checkpoint(r->s, &d->waited);
 		return; /* wait: the checkpoint */
 	}
 	rc = d->waited.rc;
+	list_remove(&d->link);
 	replica_free(&r); /* frees d, too */
 	if (done != NULL)
 		completion_fire(done, rc);
@@ -116,6 +118,20 @@ void replica_destroy_unqueue(struct replica *r)
 {
 	if (r->destroy != NULL)
 		op_unqueue(&r->destroy->op);
+}
+
+void replica_deletions_abandon(struct store *s)
+{
+	struct list_link *link;
+
+	while ((link = list_pop_front(&s->forgotten)) != NULL) {
+		struct replica *r = container_of(link, struct replica_destroy, link)->r;
+
+		if (s->abandoned)
+			replica_abandon(&r);
+		else
+			replica_free(&r);
+	}
 }
 
 void replica_delete(struct store *s, const struct uuid *group, struct completion *done)

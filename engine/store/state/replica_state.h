@@ -132,6 +132,7 @@ struct replica_destroy {
 	struct op op;
 	struct replica *r;
 	bool given;
+	struct list_link link; /* store.forgotten: from then until the checkpoint */
 	struct completion waited;
 	struct completion *done;
 };

@@ -117,6 +117,7 @@ struct store {
 	struct change_log entry_changes; /* one comes, goes or is switched */
 	struct list switches;	  /* stage_switch.all: freed with a store that is abandoned */
 	struct list makers;	  /* replica_maker.all */
+	struct list forgotten;	  /* replica_destroy.link */
 	struct list stage_makers; /* replica_maker.sharing: in the next capture */
 	struct list shelvings;	  /* shelving.link: the same */
 	struct list ghosts;	  /* ghost.link */
