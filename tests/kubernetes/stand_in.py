@@ -63,6 +63,7 @@ class StandIn:
             return []
 
     def loop(self):
+        reported = {}
         while not self.stopping.wait(1):
             for path, handle in (("/api/v1/persistentvolumeclaims", self.claim), (VOLUMES, self.volume),
                                  (ATTACHMENTS, self.attachment), (f"{SNAPSHOTS}/volumesnapshots", self.snapshot),
@@ -71,7 +72,10 @@ class StandIn:
                     try:
                         handle(item["metadata"], item["spec"], item.get("status", {}))
                     except (Failed, OSError) as e:
-                        print(f"stand-in: retrying {item['metadata']['name']}: {e}", flush=True)
+                        name = item["metadata"]["name"]
+                        if reported.get(name) != str(e):
+                            print(f"stand-in: retrying {name}: {e}", flush=True)
+                        reported[name] = str(e)
 
     def bound_volume(self, namespace, claim):
         return self.api.get(f"{VOLUMES}/{self.api.get(claim_path(namespace, claim))['spec']['volumeName']}")["spec"]
