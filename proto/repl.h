@@ -244,7 +244,7 @@ MUST_CHECK int frame_full_decode(const uint8_t *in, uint32_t bytes, struct frame
 
 #define FRAME_RECEIPT_WORKING 1ull     /* a record is held up, but is making progress */
 #define FRAME_RECEIPT_INTERACTIVE 2ull /* the sender's store has latency-sensitive clients */
-#define FRAME_RECEIPT_BACKLOG 4ull     /* the sender has a queue for the receiver */
+#define FRAME_RECEIPT_BACKLOG 4ull     /* the sender has a queue for the network */
 
 #define FRAME_ACK_BYTES 20u
 struct frame_ack {

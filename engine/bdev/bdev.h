@@ -181,6 +181,8 @@ struct bdev_ops {
 	void (*submit)(struct volume_client *client, struct volume_io *io);
 	/* The buffers that submitted requests of all clients of the export hold.  May be NULL. */
 	uint64_t (*buffer_bytes)(const struct volume *v);
+	/* The client's replies_delayed_at has advanced.  May be NULL. */
+	void (*replies_delayed)(struct volume_client *client);
 	/* The sites at which a client can look for an export; false if unknown.  May be NULL. */
 	bool (*sites)(void *context, const char *name, uint32_t name_bytes,
 		      struct endpoint_list *ret);

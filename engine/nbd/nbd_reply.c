@@ -329,6 +329,21 @@ void nbd_reply_send_out(struct nbd_conn *c)
 	send_start(c, 0, 1);
 }
 
+static void note_delay(struct nbd_conn *c)
+{
+	const struct bdev_ops *ops = c->world->bdev.ops;
+	uint64_t at = max_u64(c->egress.delayed_at.v, c->egress.backlogged_at.v);
+
+	if (at == c->client.replies_delayed_at.v)
+		return;
+	/* Waiting for a turn is not the client's fault. */
+	if (c->state == NBD_CONN_TRANSMIT && at == c->egress.delayed_at.v)
+		c->send_tick = c->world->ticks;
+	c->client.replies_delayed_at.v = at;
+	if (c->attached && ops->replies_delayed != NULL)
+		ops->replies_delayed(&c->client);
+}
+
 /* Send as much of the batch as the queue of the network card has room for. */
 static void send_part(struct nbd_conn *c)
 {
@@ -337,11 +352,7 @@ static void send_part(struct nbd_conn *c)
 
 	if (bytes == 0)
 		return;
-	/* Waiting for a turn is not the client's fault. */
-	if (c->state == NBD_CONN_TRANSMIT &&
-	    c->client.replies_delayed_at.v < c->egress.delayed_at.v)
-		c->send_tick = c->world->ticks;
-	c->client.replies_delayed_at.v = max_u64(c->egress.delayed_at.v, c->egress.backlogged_at.v);
+	note_delay(c);
 	c->unsent_bytes -= bytes;
 	c->send_iov[first] = c->unsent;
 	while (bytes > c->send_iov[last].iov_len)

@@ -43,8 +43,7 @@ uint64_t dormant_quiet_ns(const struct repl_peer *p, enum frame_conn conn)
 	uint64_t ns =
 		dormant_is(p) ? dormant_interval_ns(p) / 2 : p->repl->opts.drop_ms * MS_NS / 4;
 
-	if (conn == FRAME_CONN_LINK || !p->dormancy.peer_sparse ||
-	    sched_has_backlog(&p->schedule.budget))
+	if (conn == FRAME_CONN_LINK || !p->dormancy.peer_sparse || receipt_has_backlog(p))
 		return ns;
 	return ns * (dormant_is(p) ? DORMANT_SPARSE_FACTOR : SPARSE_FACTOR);
 }
@@ -132,7 +131,9 @@ bool dormant_is_overdue(const struct repl_peer *p, enum frame_conn conn, uint64_
 	if (p->dormancy.unused)
 		return conn == FRAME_CONN_LINK &&
 		       silent_ns > timeout_ns + 2 * dormant_interval_ns(p);
-	if (conn != FRAME_CONN_LINK && (p->dormancy.sparse || receipt_expects_stalls(p)))
+	/* Our own queue also loses the TCP acknowledgements that the peer needs in order to send. */
+	if (conn != FRAME_CONN_LINK &&
+	    (p->dormancy.sparse || receipt_expects_stalls(p) || receipt_has_backlog(p)))
 		timeout_ns += (SPARSE_FACTOR - 1) * p->repl->opts.drop_ms * MS_NS;
 	return min_u64(silent_ns, now_ns(p) - p->dormancy.woken.v) > timeout_ns;
 }

@@ -15,6 +15,8 @@
 #include "engine/repl/peer.h"
 #include "engine/store/store.h"
 
+#define REPLY_BACKLOG_NS (5 * SEC_NS) /* full sockets take seconds to drain on a slow link */
+
 static void send_receipt(struct repl_peer *p, uint64_t flags)
 {
 	struct peer_receipts *r = &p->receipts;
@@ -44,6 +46,17 @@ static bool store_is_busy(const struct repl_peer *p)
 	       store_is_working(store, p->repl->opts.drop_ms * MS_NS / 8);
 }
 
+/* Replies to readers can fill the same link as records. */
+bool receipt_has_backlog(const struct repl_peer *p)
+{
+	const struct sched_reports *site = p->schedule.budget.share.reports;
+
+	if (sched_has_backlog(&p->schedule.budget))
+		return true;
+	return !p->dormancy.unused && site != NULL && site->replies_delayed_at.v != 0 &&
+	       clock_now(p->env->clock).v < site->replies_delayed_at.v + REPLY_BACKLOG_NS;
+}
+
 bool receipt_expects_stalls(const struct repl_peer *p)
 {
 	return p->receipts.backlog_at.v != 0 &&
@@ -65,7 +78,7 @@ void receipt_tick(struct repl_peer *p)
 	struct peer_receipts *r = &p->receipts;
 	uint32_t arrived = conn_partial_payload_bytes(data, SCHED_UNLOADED_BYTES);
 	bool same_frame = conn_heard_frames(data) == r->tick_frames;
-	uint64_t flags = sched_has_backlog(&p->schedule.budget) ? FRAME_RECEIPT_BACKLOG : 0;
+	uint64_t flags = receipt_has_backlog(p) ? FRAME_RECEIPT_BACKLOG : 0;
 
 	if (same_frame &&
 	    (arrived > r->tick_payload_bytes || (conn_is_deferred(data) && store_is_busy(p))))

@@ -172,7 +172,7 @@ void repl_source_poll(struct repl_source *s, struct repl_progress *ret)
 			max_u64(p->schedule.budget.progress_at.v, p->schedule.working_at.v);
 	}
 	ret->sending = s->phase == SOURCE_SENDING;
-	ret->backlog = sched_has_backlog(&p->schedule.budget) || receipt_expects_stalls(p);
+	ret->backlog = receipt_has_backlog(p) || receipt_expects_stalls(p);
 	ret->at = q->progress_at;
 	ret->stalled_ns = now.v - max_u64(max_u64(waiting_since.v, p->full_at.v), q->progress_at.v);
 	ret->base_ns = p->schedule.budget.window.base_ns;

@@ -54,6 +54,7 @@ void source_copy_settle(struct repl_source *s, uint64_t unsent_bytes);
 
 /* receipt.c */
 void receipt_send(struct repl_peer *p); /* after each step */
+bool receipt_has_backlog(const struct repl_peer *p);
 void receipt_tick(struct repl_peer *p);
 bool receipt_expects_stalls(const struct repl_peer *p); /* of the data and bulk connections */
 void receipt_received(struct repl_peer *p, const struct frame_header *h);

@@ -55,6 +55,8 @@ void sched_reports_exchange(struct sched_reports *site, struct sched_reports *st
 	for (uint32_t i = 0; i < store->count; i++)
 		if (store->entries[i].store == store && now.v < store->entries[i].until.v)
 			publish(site, &store->entries[i]);
+	if (store->replies_delayed_at.v > site->replies_delayed_at.v)
+		site->replies_delayed_at = store->replies_delayed_at;
 	*store = *site;
 }
 

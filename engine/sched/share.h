@@ -23,6 +23,7 @@ struct sched_report {
 struct sched_reports {
 	uint32_t count;
 	struct sched_report entries[SCHED_REPORTS_MAX];
+	struct mono_ns replies_delayed_at; /* replies to a client waited for the network */
 };
 
 struct sched_share {

@@ -24,6 +24,13 @@ static uint64_t buffer_bytes(const struct volume *v)
 	return v->demand.buffer_bytes;
 }
 
+static void replies_delayed(struct volume_client *client)
+{
+	struct conductor *c = client->volume->g->c;
+
+	c->sched.reports.replies_delayed_at = clock_now(c->env->clock);
+}
+
 struct bdev volume_bdev(struct conductor *c)
 {
 	static const struct bdev_ops ops = {
@@ -37,6 +44,7 @@ struct bdev volume_bdev(struct conductor *c)
 		.forsake = volume_forsake,
 		.submit = volume_submit,
 		.buffer_bytes = buffer_bytes,
+		.replies_delayed = replies_delayed,
 	};
 
 	return (struct bdev){&ops, c};

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A saturated link slows the writers and costs no copy. bench/load measures the rates."""
+import re
+import time
+
 import nbd
 import pytest
 
@@ -82,6 +85,28 @@ def test_a_limit_beyond_the_card_is_not_blamed_on_the_disk(cluster):
     with load.Fio(c, ["pg/db"] * 4, load.READER, remote=True):
         wait_for("top names the link", 30, lambda: limit_in_top(c, "pg") == "link")
         assert "disk" not in [limit_in_top(c, "pg") for _ in range(5)]
+
+
+@needs_root()
+def test_a_connection_that_stalls_beside_readers_costs_no_copy(cluster):
+    c = cluster(**{**load.REMOTE_CLIENTS, "stores": 2, "timers": "default"})
+    c.create("8MiB")
+    c.do_io("east", *(f"write -P 7 {i * 4}k 4k" for i in range(512)))
+    sockets = c.sh(["ss", "-N", c.ns("east"), "-HOnti"])
+    _, source, target = max((int(sent), source, target) for source, target, sent in
+                            re.findall(r":(\d+) +\S+:(\d+) .*bytes_sent:(\d+)", sockets))
+    data_connection = ["sport", source, "dport", target, "blackhole"]
+    exports = load.add_groups(c, 1, "4MiB")
+    load.Fio(c, exports, (*load.COPIER, "--time_based=0"), seconds=30).results()
+    c.set_rate("witness", "100mbit")
+    with load.Fio(c, exports * 4, load.READER, remote=True), load.Fio(c, ["pg/db"], load.DATABASE):
+        wait_for("top names the link", 30, lambda: limit_in_top(c, "g0") == "link")
+        wait_until_sent(c, MIB)
+        c.sh(["ip", "-n", c.ns("east"), "rule", "add", *data_connection])
+        time.sleep(1)  # longer than peer_drop
+        c.sh(["ip", "-n", c.ns("east"), "rule", "del", *data_connection])
+        wait_until_sent(c, MIB)
+        assert load.drops(c) == 0
 
 
 @needs_root()
