@@ -48,6 +48,11 @@ static void publish(struct sched_reports *c, const struct sched_report *report)
 		*fastest = *report;
 }
 
+void sched_report_delayed_replies(struct sched_reports *store, struct mono_ns now)
+{
+	store->replies_delayed_at = now;
+}
+
 void sched_reports_exchange(struct sched_reports *site, struct sched_reports *store,
 			    struct mono_ns now)
 {

@@ -46,6 +46,8 @@ struct sched_share {
 void sched_share_count(struct sched_flow *f, uint64_t cost_bytes);
 void sched_share_update(struct sched_budget *b, struct mono_ns now);
 
+void sched_report_delayed_replies(struct sched_reports *store, struct mono_ns now);
+
 /* Give the site the reports of one store, and the store those of the others. */
 void sched_reports_exchange(struct sched_reports *site, struct sched_reports *store,
 			    struct mono_ns now);

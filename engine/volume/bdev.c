@@ -28,7 +28,7 @@ static void replies_delayed(struct volume_client *client)
 {
 	struct conductor *c = client->volume->g->c;
 
-	c->sched.reports.replies_delayed_at = clock_now(c->env->clock);
+	sched_report_delayed_replies(&c->sched.reports, clock_now(c->env->clock));
 }
 
 struct bdev volume_bdev(struct conductor *c)
