@@ -85,7 +85,7 @@ void receipt_tick(struct repl_peer *p)
 		flags |= FRAME_RECEIPT_WORKING;
 	/* On a congested link, small records trickle too, and the peer's next report may be lost. */
 	if (receipt_expects_stalls(p) &&
-	    (network_is_stalled(p) || conn_partial_payload_bytes(data, 0) > 0))
+	    (network_is_stalled(p) || (same_frame && conn_partial_payload_bytes(data, 0) > 0)))
 		flags |= FRAME_RECEIPT_WORKING;
 	if (flags != 0)
 		send_receipt(p, flags);
