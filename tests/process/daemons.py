@@ -46,7 +46,7 @@ class Daemon(subprocess.Popen):
                 self.frozen = sig == signal.SIGSTOP
             elif sig != signal.SIGHUP:
                 self.expected.add(-sig)
-            if sig == signal.SIGKILL and os.environ.get("TS_COVERAGE"):  # see tests/lib/coverage.c
+            if sig == signal.SIGKILL and not self.frozen and os.environ.get("TS_COVERAGE"):  # see tests/lib/coverage.c
                 self.send_signal(signal.SIGPROF)
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     self.wait(5)
