@@ -60,7 +60,7 @@ def test_two_copies_stay_in_sync_while_each_site_fails_in_turn(etcd, options):
         writer.finish()
         writer.verify()
         assert fewest_members(c, since) == 2
-        assert not any("starting a resync" in c.log(site)[since[site]:] for site in c.sites)
+        assert not re.findall(".*starting a resync.*", "".join(c.log(site)[since[site]:] for site in c.sites))
         c.at_primary("pg", "verify", "pg", "--deep")
 
 
