@@ -120,6 +120,18 @@ def test_holders_survive_failover_restart_rollback_and_resync():
         await_fenced(c, site, degraded)
 
 
+def test_only_the_primary_fences_the_holder_of_a_deleted_volume():
+    with Sites(timers=PATIENT) as c:
+        c.create("8MiB")
+        export = add(c, "east", "a")
+        c.ctl("east", "holder", "release", "pg/db", "a")
+        c.ctl("east", "volume", "delete", "pg/db")
+        wait_for("the holder is fenced", 60, lambda: "fenced: the volume does not exist" in refusal(c, "east", export))
+        for site, name in ("west", export), ("east", export.replace("pg/", "other/")), ("east", "pg/db"):
+            message = refusal(c, site, name)
+            assert message and "fenced" not in message
+
+
 def test_a_volume_has_up_to_32_holders():
     with Sites(timers=PATIENT) as c:
         c.create("8MiB")

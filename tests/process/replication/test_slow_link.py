@@ -173,3 +173,16 @@ def test_an_unfinished_copy_goes_with_its_group():
         expect("south keeps what it has", c.ctl("south", "df")["snapshots"] >= 8 * MIB, c.ctl("south", "df"))
         c.ctl("east", "group", "delete", "pg", "--force")
         wait_for("south frees it", 60, lambda: c.ctl("south", "df")["snapshots"] == 0)
+
+
+def test_deleting_a_snapshot_frees_its_unfinished_copy():
+    with Distant() as c:
+        c.prepare(snapshot=True)
+        c.replicate("--bandwidth", "16MiB/s")
+        wait_for("a part is copied", 60, lambda: c.ctl("south", "df")["snapshots"] >= 8 * MIB, eager=True)
+        c.ctl("east", "pause", "pg", "south")
+        c.ctl("east", "snapshot", "delete", "pg@old")
+        c.ctl("east", "resume", "pg", "south")
+        wait_for("the part is freed", 60, lambda: c.ctl("south", "df")["snapshots"] == 0)
+        assert not c.snapshots("south") and not c.logged("south", "copied snapshot")
+        c.ends_clean()

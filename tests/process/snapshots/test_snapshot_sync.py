@@ -88,3 +88,26 @@ def test_verify_names_the_point_of_a_site_in_snapshot_mode():
         c.do_io("east", "write -P 1 0 4k")
         south = c.run("east", "verify", "pg")[1]["sites"][1]
         expect("it lags, at its own snapshot", south["state"] == "lags" and south["snapshot"] in c.snapshots("south"))
+
+
+def test_a_new_primary_applies_a_deletion_that_it_missed():
+    with Sites(south="pair") as c:
+        c.create_local()
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        c.do_io("east", "write -P 1 0 1M")
+        for name in ("doomed", "kept"):
+            c.snapshot("east", name)
+        wait_for("south has both", 30, lambda: {"doomed", "kept"} <= set(c.snapshots("south")))
+        c.stop("south")
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "2s")
+        c.ctl("east", "snapshot", "delete", "pg@doomed")
+        c.do_io("east", "write -P 2 0 1M")
+        c.start("south")
+        c.wait_admin("south")
+        wait_for("a snapshot is shipped", 30, lambda: set(c.snapshots("south")) - {"doomed", "kept"})
+        c.ctl("east", "switchover", "pg", "--to", "south")
+        c.ctl("south", "group", "set", "pg", "--async", "east", "--mode", "stream")
+        wait_for("south deletes it", 30, lambda: "doomed" not in c.snapshots("south"))
+        for site in ("east", "south"):
+            assert "doomed" not in c.snapshots(site)
+            c.do_io(site, "read -P 1 0 1M", volume="pg/db@kept")
