@@ -80,6 +80,11 @@ struct record *readahead_peek(const struct readahead *a)
 	return run->records[a->taken];
 }
 
+bool readahead_may_hold_reserve(const struct readahead *a)
+{
+	return readahead_peek(a) != NULL && (a->taken == 0 || a->count > 1);
+}
+
 void readahead_pop(struct readahead *a)
 {
 	struct journal_run *run = &a->runs[a->first];

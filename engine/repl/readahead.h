@@ -26,6 +26,9 @@ MUST_CHECK int readahead_poll(struct readahead *a);
 struct record *readahead_peek(const struct readahead *a);
 void readahead_pop(struct readahead *a);
 
+/* Only the first record of a run can take the last buffer or record of a pool. */
+bool readahead_may_hold_reserve(const struct readahead *a);
+
 /* Release every record.  Reads in flight are released by a later call, or by readahead_poll. */
 void readahead_discard(struct readahead *a);
 

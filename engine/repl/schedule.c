@@ -99,6 +99,28 @@ bool source_replay_has_turn(struct repl_source *s, const struct record *rec)
 	return !q->replay_waits;
 }
 
+static bool pools_have_plenty(const struct repl_source *s)
+{
+	return buf_pool_has_plenty(s->env->bufs) &&
+	       record_pool_free_count(replica_records(s->replica)) >=
+		       JOURNAL_RUN_RECORDS_RESERVE / 2;
+}
+
+/*
+ * Many sources can start reading before any has taken memory.  If those that must wait kept it, none
+ * would be left for clients or for the source that they wait for.
+ */
+void source_replay_release(struct repl_source *s)
+{
+	struct source_schedule *q = &s->schedule;
+
+	if (q->required || !readahead_may_hold_reserve(&s->ahead) ||
+	    sched_flow_is_first(&q->replay) || pools_have_plenty(s))
+		return;
+	readahead_discard(&s->ahead);
+	q->reads_in_turn = true;
+}
+
 /*
  * A source stays in the queue while it reads its next record, or it would get one small record for each
  * large one of the others.  When buffers are scarce it reads only in its turn, so that few hold any.
@@ -114,7 +136,9 @@ bool source_replay_may_read(struct repl_source *s)
 		q->replay_waits = true;
 		has_turn = sched_flow_has_turn(&q->replay, now_of(s));
 	}
-	return buf_pool_has_plenty(s->env->bufs) || (has_turn && readahead_is_empty(&s->ahead));
+	q->reads_in_turn = q->reads_in_turn && !has_turn;
+	return (pools_have_plenty(s) && !q->reads_in_turn) ||
+	       (has_turn && readahead_is_empty(&s->ahead));
 }
 
 void source_replay_sent(struct repl_source *s, const struct record *rec)

@@ -184,13 +184,18 @@ static void enqueue(struct sched_queue *q, struct sched_flow *f)
 		list_insert_between_(&f->link, front->prev, front);
 }
 
+bool sched_flow_is_first(const struct sched_flow *f)
+{
+	return list_first(&f->budget->queues[f->class].waiting) == &f->link;
+}
+
 bool sched_flow_has_turn(struct sched_flow *f, struct mono_ns now)
 {
 	struct sched_queue *q = &f->budget->queues[f->class];
 
 	if (!list_linked(&f->link))
 		enqueue(q, f);
-	if (list_first(&q->waiting) != &f->link)
+	if (!sched_flow_is_first(f))
 		return false;
 	sched_window_expire_probe(&f->budget->window, now);
 	if (has_room(f->budget, f->class, now))
@@ -209,7 +214,7 @@ void sched_flow_leave(struct sched_flow *f)
 	if (!list_linked(&f->link))
 		return;
 	q = &f->budget->queues[f->class];
-	was_first = list_first(&q->waiting) == &f->link;
+	was_first = sched_flow_is_first(f);
 	list_remove(&f->link);
 	if (was_first)
 		wake_first(q);

@@ -73,6 +73,7 @@ void sched_flow_init(struct sched_flow *f, struct sched_budget *b, enum sched_cl
  * and holds up those behind it, until sched_flow_served or sched_flow_leave.
  */
 bool sched_flow_has_turn(struct sched_flow *f, struct mono_ns now);
+bool sched_flow_is_first(const struct sched_flow *f); /* of its queue, which it does not join */
 void sched_flow_served(struct sched_flow *f, uint64_t cost_bytes);
 void sched_flow_leave(struct sched_flow *f); /* no effect if it is not queued */
 /* Set how much the flow is preparing, after its turn and before the charge. */
