@@ -202,10 +202,20 @@ uint64_t buf_pool_spare_bytes(const struct buf_pool *pool, uint32_t bytes)
 	return spare;
 }
 
-bool buf_pool_has_plenty(const struct buf_pool *pool)
+static bool has_free_fraction(const struct buf_pool *pool, uint32_t divisor)
 {
 	for (int i = 0; i < BUF_CLASS_COUNT; i++)
-		if (pool->free_count[i] < pool->count[i] / 2)
+		if (pool->free_count[i] < pool->count[i] / divisor)
 			return false;
 	return true;
+}
+
+bool buf_pool_has_plenty(const struct buf_pool *pool)
+{
+	return has_free_fraction(pool, 2);
+}
+
+bool buf_pool_is_low(const struct buf_pool *pool)
+{
+	return !has_free_fraction(pool, 4);
 }

@@ -86,6 +86,7 @@ uint32_t buf_pool_free_count(const struct buf_pool *pool, enum buf_class class);
 uint64_t buf_pool_spare_bytes(const struct buf_pool *pool, uint32_t bytes);
 /* At least half of each class is free, so buffers can be kept for later. */
 bool buf_pool_has_plenty(const struct buf_pool *pool);
+bool buf_pool_is_low(const struct buf_pool *pool); /* less than a quarter of some class is free */
 uint32_t buf_pool_used_count(const struct buf_pool *pool); /* of all classes */
 
 #endif

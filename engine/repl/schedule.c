@@ -106,16 +106,26 @@ static bool pools_have_plenty(const struct repl_source *s)
 		       JOURNAL_RUN_RECORDS_RESERVE / 2;
 }
 
+/* The margin below pools_have_plenty keeps ordinary load from wasting reads. */
+static bool pools_are_low(const struct repl_source *s)
+{
+	return buf_pool_is_low(s->env->bufs) ||
+	       record_pool_free_count(replica_records(s->replica)) <
+		       JOURNAL_RUN_RECORDS_RESERVE / 4;
+}
+
 /*
  * Many sources can start reading before any has taken memory.  If those that must wait kept it, none
  * would be left for clients or for the source that they wait for.
  */
-void source_replay_release(struct repl_source *s)
+void source_replay_release(struct repl_source *s, struct lsn head)
 {
 	struct source_schedule *q = &s->schedule;
 
+	if (s->next.v >= head.v)
+		q->reads_in_turn = false;
 	if (q->required || !readahead_may_hold_reserve(&s->ahead) ||
-	    sched_flow_is_first(&q->replay) || pools_have_plenty(s))
+	    sched_flow_is_first(&q->replay) || !pools_are_low(s))
 		return;
 	readahead_discard(&s->ahead);
 	q->reads_in_turn = true;
@@ -136,7 +146,6 @@ bool source_replay_may_read(struct repl_source *s)
 		q->replay_waits = true;
 		has_turn = sched_flow_has_turn(&q->replay, now_of(s));
 	}
-	q->reads_in_turn = q->reads_in_turn && !has_turn;
 	return (pools_have_plenty(s) && !q->reads_in_turn) ||
 	       (has_turn && readahead_is_empty(&s->ahead));
 }

@@ -32,7 +32,7 @@ struct source_schedule {
 	struct sched_flow writes, replay, copy;
 	struct sched_flow copy_reads; /* has no budget if the store has none */
 	bool required;		      /* writes wait for this follower */
-	bool reads_in_turn;	      /* it had to release what it had read ahead */
+	bool reads_in_turn;	      /* from releasing its read-ahead until it has caught up */
 	bool replay_waits, copy_waits;
 	struct mono_ns progress_at;
 };
@@ -45,7 +45,7 @@ void source_schedule_close(struct repl_source *s);
 void source_acknowledged(struct repl_source *s, struct lsn position, uint64_t journal_ns);
 /* A step that has asked for a turn must end with the matching _settle. */
 bool source_replay_has_turn(struct repl_source *s, const struct record *rec);
-void source_replay_release(struct repl_source *s); /* after sending all that it can */
+void source_replay_release(struct repl_source *s, struct lsn head); /* after sending */
 bool source_replay_may_read(struct repl_source *s);
 void source_replay_sent(struct repl_source *s, const struct record *rec);
 void source_replay_settle(struct repl_source *s);

@@ -88,7 +88,7 @@ void tail_pump(struct repl_source *s)
 	tail_ring_trim(s, st.durable);
 	if (s->purpose == REPL_FETCH && tail_end_fetch(s, st.durable))
 		return;
-	source_replay_release(s);
+	source_replay_release(s, tail_head(s, &st));
 	tail_read(s, lsn_min(st.durable, tail_limit(s)));
 	source_replay_settle(s);
 	head = tail_head(s, &st);
