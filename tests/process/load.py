@@ -55,8 +55,8 @@ def role_moves(c):
 class Fio:
     """One job per export, until finish() or for `seconds`. A `remote` one needs a cluster with REMOTE_CLIENTS."""
 
-    def __init__(self, c, exports, load, seconds=3600, ramp=0, remote=False):
-        uris = [remote_uri(c, export) if remote else c.uri("east", export) for export in exports]
+    def __init__(self, c, exports, load, seconds=3600, ramp=0, remote=False, uris=None):
+        uris = uris or [remote_uri(c, export) if remote else c.uri("east", export) for export in exports]
         jobs = [word for export, uri in zip(exports, uris) for word in (f"--name={export}", f"--uri={uri}")]
         fio = [*on_another_machine(c), "fio"] if remote else ["fio"]
         self.direction = "read" if "read" in load[0] else "write"
