@@ -48,7 +48,6 @@
  * What is larger comes from the kernel, zeroed when it is touched.  The rooms count on it: each group has tables of a few
  * MiB of which it uses a few pages.  Without this word glibc clears them itself as soon as a large block was freed once.
  */
-#define BUSY_POLL_US 50u
 #define MMAP_BYTES (128 << 10)
 
 #define EXIT_REMOVED 3
@@ -462,7 +461,7 @@ static int daemon_open(struct daemon *d)
 	struct uring_options uo = {.entries = 4096, /* an idle client has a receive in flight */
 				   .unix_mode = SOCKET_ACCESS_INITIAL_MODE,
 				   .log = &d->log.log,
-				   .poll_us = d->config.busy_poll ? BUSY_POLL_US : 0,
+				   .poll_us = d->config.busy_poll ? URING_BUSY_POLL_US : 0,
 				   .coarse_clock = true,
 				   .io = (enum uring_io)d->config.io};
 	struct rlimit files = {65536, 65536};

@@ -38,6 +38,13 @@ enum uring_io {
 	URING_IO_LIBAIO, /* libaio and epoll or nothing */
 };
 
+/*
+ * poll_us of the loops on the data path.  It must exceed a round trip between two threads that
+ * sleep, or neither ever sees the short waits that start its polling.  In a virtual machine, that
+ * can take over 100 us.
+ */
+#define URING_BUSY_POLL_US 200u
+
 struct uring_options {
 	uint32_t entries;	    /* submission slots; 0: 256 */
 	uint32_t poll_us;	    /* poll so long at most before sleeping (spin.c); 0: never */

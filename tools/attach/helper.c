@@ -35,7 +35,6 @@
 
 #define CLIENTS_MAX 16u
 #define REQUESTS_MAX 128u /* per client: what the kernel has on a connection */
-#define BUSY_POLL_US 50u
 #define CLOSE_NS (5 * SEC_NS)
 #define LOOK_NS (500 * MS_NS) /* how often a search without an end is looked at */
 
@@ -402,7 +401,7 @@ int helper_run(const struct helper_opts *opts, struct attachment *a)
 {
 	static const int signals[] = {SIGTERM, SIGINT, SIGHUP, 0};
 	struct uring_options uo = {
-		.poll_us = BUSY_POLL_US,
+		.poll_us = URING_BUSY_POLL_US,
 		.log = opts->log,
 		.bufs = {.count = {[BUF_4K] = MEMORY_BUFS_4K,
 				   [BUF_64K] = MEMORY_BUFS_64K,
