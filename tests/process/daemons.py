@@ -14,6 +14,7 @@ import signal
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 PR_SET_PDEATHSIG = 1
 SANITIZER_REPORT = re.compile(rb"(?:ERROR|WARNING): \w+Sanitizer.*|: runtime error: .*")
@@ -38,7 +39,21 @@ class Daemon(subprocess.Popen):
         self.started = time.monotonic()
         UNCHECKED.append(self)
 
+    def _is_aborting(self):
+        """Whether SIGABRT is pending or being handled. A thread that merely blocks all signals does not count."""
+        abort, other = 1 << signal.SIGABRT - 1, 1 << signal.SIGILL - 1
+        for status in Path(f"/proc/{self.pid}/task").glob("*/status"):
+            with contextlib.suppress(OSError):
+                masks = re.findall(r"(?:SigPnd|ShdPnd|SigBlk):\s(\w+)", status.read_text())
+                if any(int(mask, 16) & (abort | other) == abort for mask in masks):
+                    return True
+        return False
+
     def send_signal(self, sig):
+        # A daemon that aborts writes its log first. Killing it meanwhile would hide the abort.
+        if sig == signal.SIGKILL and self.poll() is None and not self.frozen and self._is_aborting():
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.wait(10)
         if self.poll() is None:
             if sig in (signal.SIGTERM, signal.SIGINT):
                 self.expected |= {0, -sig}  # the signal may arrive before main() runs
@@ -80,7 +95,7 @@ class Daemon(subprocess.Popen):
             return None
         how = signal.Signals(-self.returncode).name if self.returncode < 0 else f"status {self.returncode}"
         return f"a daemon exited unexpectedly with {how}; {self.log} ends with:\n" + \
-            text[-1500:].decode(errors="replace")
+            b"\n".join(text.splitlines()[-12:]).decode(errors="replace")
 
 
 def check_crashes():
