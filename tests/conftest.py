@@ -99,7 +99,12 @@ def cluster(request):
     """A function that starts a Cluster, which runs until the test ends."""
     with contextlib.ExitStack() as running:
         def start(**options):
-            c = Cluster(**options).__enter__()
+            c = Cluster(**options)
+            for name in ("zones", "sizes", "versions", "member_config"):
+                if unknown := set(options.get(name) or ()) - set(c.all):
+                    c.__exit__(None, None, None)
+                    raise ValueError(f"{name} names {sorted(unknown)}, but the members are {c.all}")
+            c.__enter__()
             stash = request.node.stash
             running.callback(lambda: c.__exit__(Failed if stash.get(OUTCOME, "") == "failed" else None, None, None))
             return c

@@ -4,10 +4,11 @@ import os
 import signal
 import subprocess
 import sys
+import time
 
 import pytest
 
-from cluster import ROOT, Cluster, DaemonFailed, wait_for
+from cluster import ROOT, Cluster, DaemonFailed, Failed, wait_for
 from marks import needs_root
 
 
@@ -29,6 +30,33 @@ def test_an_unasked_exit_fails_even_after_a_restart(how):
         c.procs["east"].wait(60)
         c.kill("east")
         c.start("east")
+
+
+@pytest.mark.parametrize("delay_s", [0, 0.05])
+def test_an_abort_just_before_the_end_fails(delay_s):
+    """The daemon outlives an abort for a moment, in order to write its log."""
+    with pytest.raises(DaemonFailed, match="SIGABRT"), Cluster(sites=["east"]) as c:
+        os.kill(c.procs["east"].pid, signal.SIGABRT)
+        time.sleep(delay_s)
+
+
+@pytest.mark.parametrize("options", [{"stores": 3}, {"quorum": "ectd"}, {"zones": {"esat": "one"}},
+                                     {"member_config": {"wset": {}}}], ids=lambda options: next(iter(options)))
+def test_a_wrong_argument_is_named(cluster, options):
+    with pytest.raises(ValueError, match=next(iter(options))):
+        cluster(**options)
+
+
+def test_failed_io_shows_its_cause(cluster):
+    c = cluster(sites=["east"])
+    c.create_local()
+    with pytest.raises(Failed, match="Pattern verification failed"):
+        c.do_io("east", "read -P 8 0 64k")
+
+
+def test_an_unknown_c_case_fails(build):
+    result = subprocess.run([f"{build}/tests/sim/oracle_test"], env={"TS_CASE": "absent"}, capture_output=True)
+    assert result.returncode == 2 and b"absent" in result.stderr
 
 
 def test_a_sanitizer_report_fails():

@@ -138,7 +138,7 @@ class Line:
         self.p = subprocess.Popen([program, "relay", *options.split(), *places], stdin=subprocess.PIPE,
                                   stdout=subprocess.PIPE, stderr=log, text=True, preexec_fn=die_with_parent)
         if not self.p.stdout.readline():
-            raise Failed("wan_relay does not start")
+            raise Failed(f"wan_relay does not start with the options '{options}'")
 
     def say(self, words):
         """Options, `hold`, `go`, `stats`; what it answers."""
@@ -190,6 +190,10 @@ class Cluster:
                  joining=(), stores=2, sizes=None, tls=True, versions=None, timers="default", config=None,
                  member_config=None, netns=False, rate=None, link=None, nbd_tcp=False, admin_tcp=False, base=None,
                  memory="128MiB", log_level="info", journal=None, io=None, before_exec=None, segment=None):
+        if stores not in (None, 1, 2) and not isinstance(stores, dict):
+            raise ValueError(f"stores is {stores!r}; expected 1, 2 or file names by site")
+        if isinstance(quorum, str) and quorum not in ("witness", "etcd"):
+            raise ValueError(f"quorum is {quorum!r}; expected 'witness', 'etcd', None or a list of voters")
         self.build = str(build)
         self.builds = {m: str(v) if os.path.isdir(v) else release_build(v) for m, v in (versions or {}).items()}
         self.sharded = stores == 2
@@ -296,7 +300,7 @@ class Cluster:
         for m in self.all:
             told = re.findall(r"(?im)^.*\b(?:warn|error|assert).*$", Cluster.log(self, m))
             for line in told[-4:]:
-                print(f"FAILED at {m}: {line[:300]}")
+                print(f"log of {m}: {line[:300]}")
 
     def bin(self, name):
         return find_bin(self.build, name)
@@ -518,7 +522,11 @@ class Cluster:
         return None
 
     def wait_admin(self, site, seconds=60):
-        return wait_for(f"{site} answers", seconds, lambda: self.status(site))
+        def answer():
+            if isinstance(daemon := self.procs.get(site), Daemon) and daemon.poll() is not None:
+                raise Failed(f"{site} exited with status {daemon.returncode}: {Cluster.log(self, site)[-500:]}")
+            return self.status(site)
+        return wait_for(f"{site} answers", seconds, answer)
 
     def wait(self, site, condition, group="pg"):
         self.ctl(site, "wait", group, "--for", condition, "--timeout", "90s", timeout=120)
@@ -576,7 +584,9 @@ class Cluster:
         return f"nbd+unix:///{volume}?socket={self.path(site, 'nbd')}"
 
     def create(self, size="256MiB", primary="east"):
+        """The volume pg/db, in sync between east and west."""
         other = "west" if primary == "east" else "east"
+        expect("create() has the sites east and west", {primary, other} <= set(self.sites), self.sites)
         wait_for("a group can be created", 60, lambda: self._try_create(primary, other))
         self.ctl(primary, "volume", "create", "pg/db", "--size", size)
         return self.wait_state(primary, "in-sync", role="primary")
@@ -598,15 +608,20 @@ class Cluster:
         rc, doc = self.run(site, *args)
         expect(f"{' '.join(args)} is refused: {cause}", rc != 0 and cause in doc["error"]["message"], doc)
 
-    def try_io(self, site, *commands, volume="pg/db"):
-        """Whether all qemu-io commands succeed."""
+    def io_error(self, site, commands, volume):
+        """None if all qemu-io commands succeed, and otherwise its output."""
         args = ["qemu-io", "-f", "raw"] + (["-r"] if "@" in volume else [])
         args += [word for command in commands for word in ("-c", command)]
         p = subprocess.run(args + [self.uri(site, volume)], capture_output=True, text=True, timeout=120, check=False)
-        return p.returncode == 0 and "failed" not in p.stdout + p.stderr
+        output = p.stdout + p.stderr
+        return None if p.returncode == 0 and "failed" not in output else output
+
+    def try_io(self, site, *commands, volume="pg/db"):
+        return self.io_error(site, commands, volume) is None
 
     def do_io(self, site, *commands, volume="pg/db"):
-        expect(f"I/O on {volume} at {site}", self.try_io(site, *commands, volume=volume), commands[:4])
+        error = self.io_error(site, commands, volume)
+        expect(f"I/O on {volume} at {site}", error is None, f"{commands[:4]}: {str(error)[-500:]}")
 
     def snapshot(self, site, name, group="pg"):
         self.ctl(site, "snapshot", "create", group, "--name", name)

@@ -78,7 +78,7 @@ class Fleet:
         for log in sorted(self.root.glob("*/log")):
             (log.parent / "store").unlink(missing_ok=True)
             for line in re.findall(r"(?im)^.*\b(?:error|assert).*$", log.read_text(errors="replace"))[-3:]:
-                print(f"FAILED at {log.parent.name}: {line[:300]}")
+                print(f"log of {log.parent.name}: {line[:300]}")
         if problems:
             raise DaemonFailed(problems)
 

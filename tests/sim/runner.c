@@ -114,6 +114,9 @@ static int parse(struct runner *r, int argc, char **argv)
 				printf("%s\n", r->mutants[k]);
 			return 0;
 		} else {
+			if (strcmp(a, "--help") != 0)
+				fprintf(stderr, "cannot use '%s%s%s': unknown option or value\n", a,
+					v != NULL ? " " : "", v != NULL ? v : "");
 			return usage(r);
 		}
 	}
