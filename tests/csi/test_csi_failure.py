@@ -88,6 +88,17 @@ def test_calls_follow_a_failover():
             e.status.volume_condition.abnormal for e in csi.retry("ListVolumes").entries] == [False] * 4)
 
 
+def test_a_listing_during_a_failover_has_the_latest_volume():
+    """A secondary shows a change only once it has learned of the commit, or has become the primary."""
+    with Pool(BUILD, link={"delay_us": 30000}) as pool, Controller(pool.build, pool.entry()) as csi:
+        volumes = [csi.create("first")]
+        pool.wait_in_sync(volumes[0])
+        volumes.append(csi.create("latest"))
+        pool.link.say("hold")
+        pool.kill("east")
+        assert csi.volumes() == volumes
+
+
 def deleted_volume(csi, name, **parameters):
     """The calls that Kubernetes may repeat for a volume whose group has been deleted."""
     volume = csi.create(name, parameters={NAMESPACE: name, **parameters})

@@ -7,10 +7,13 @@
  */
 #include "tools/csi/listing.h"
 
+#include <poll.h>
 #include <stdlib.h>
 
 #define TOKEN_PREFIX '>'
 #define ENTRIES_MAX 8192 /* keeps a response below the 4 MiB that clients accept */
+#define FAILOVER_WAIT_MS 3000U
+#define FAILOVER_POLL_MS 500
 
 int listing_begin(struct call *call, int32_t max_entries, const char *token, enum id_kind kind,
 		  struct listing *ret)
@@ -61,6 +64,32 @@ void listing_add(struct call *call, struct listing *listing, const char *id, voi
 		APPEND(call, listing, items, item);
 }
 
+static bool lacks_a_primary(const struct call *call, const struct survey *survey)
+{
+	for (size_t i = 0; i < survey->n_groups; i++) {
+		const struct surveyed_group *group = survey->groups[i];
+
+		if (!group->object->current && !group->disowned &&
+		    !group_is_foreign(call, group->object))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A replica may not yet show the last change that its primary acknowledged, so wait for a failover
+ * to end.  A group that stays without a primary is listed from its replica, as abnormal.
+ */
+static void survey_after_failovers(struct call *call, struct survey *ret)
+{
+	catalog_survey(call, ret);
+	for (uint64_t end_ms = monotonic_ms() + FAILOVER_WAIT_MS;
+	     ret->outage == NULL && lacks_a_primary(call, ret) && monotonic_ms() < end_ms;) {
+		poll(NULL, 0, FAILOVER_POLL_MS);
+		catalog_survey(call, ret);
+	}
+}
+
 int listing_fill(struct call *call, struct listing *listing,
 		 int (*add_group)(struct call *call, const struct surveyed_group *group,
 				  struct listing *listing))
@@ -68,7 +97,7 @@ int listing_fill(struct call *call, struct listing *listing,
 	struct survey survey;
 	int rc = 0;
 
-	catalog_survey(call, &survey);
+	survey_after_failovers(call, &survey);
 	if (survey.outage != NULL)
 		return call_fail(call, GRPC_UNAVAILABLE, "%s", survey.outage);
 	for (size_t i = 0; rc == 0 && i < survey.n_groups && listing->n_items <= listing->limit;
