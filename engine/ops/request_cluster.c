@@ -550,6 +550,7 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 	Adm__ClusterReply reply = ADM__CLUSTER_REPLY__INIT;
 	Adm__ClusterSite sites[CLUSTER_SITES_MAX], *site_list[CLUSTER_SITES_MAX];
 	struct answer x = {.c = c};
+	size_t site_count = 0;
 	bool complete;
 
 	while (authority_view_at(c->site.authority, capacity) != NULL)
@@ -557,10 +558,11 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 	x.rows = calloc(capacity + UNIQUE_ITEMS_MAX, sizeof(*x.rows));
 	reply.groups = calloc(capacity + UNIQUE_ITEMS_MAX, sizeof(Adm__ClusterGroup *));
 	cluster_gather(c, &x.facts);
-	for (; reply.n_sites < x.facts.plan.site_count; reply.n_sites++) {
-		site_list[reply.n_sites] = &sites[reply.n_sites];
-		fill_site(&x, &x.facts.sites[reply.n_sites], &sites[reply.n_sites]);
+	for (; site_count < x.facts.plan.site_count; site_count++) {
+		site_list[site_count] = &sites[site_count];
+		fill_site(&x, &x.facts.sites[site_count], &sites[site_count]);
 	}
+	reply.n_sites = site_count;
 	reply.sites = site_list;
 	reply.site = name_of(&x, c->o.site);
 	reply.confirmed = a->confirmed;
@@ -578,7 +580,7 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 		   (!a->check_health || add_health(&x, a, &reply));
 	fit_notes(&reply);
 	to->send(to, ADM__RESPONSE__BODY_CLUSTER, complete ? &reply.base : NULL);
-	for (size_t i = 0; i < reply.n_sites; i++)
+	for (size_t i = 0; i < site_count; i++)
 		free(sites[i].problem);
 	for (size_t i = 0; i < reply.n_groups; i++)
 		free(reply.groups[i]->problem);
