@@ -8,6 +8,7 @@ log. Problems are raised when a cluster or a pytest case ends. Those that remain
 import atexit
 import contextlib
 import ctypes
+import glob
 import os
 import re
 import signal
@@ -42,7 +43,7 @@ class Daemon(subprocess.Popen):
     def _is_aborting(self):
         """Whether SIGABRT is pending or being handled. A thread that merely blocks all signals does not count."""
         abort, other = 1 << signal.SIGABRT - 1, 1 << signal.SIGILL - 1
-        for status in Path(f"/proc/{self.pid}/task").glob("*/status"):
+        for status in map(Path, glob.glob(f"/proc/{self.pid}/task/*/status")):  # none if it has just been reaped
             with contextlib.suppress(OSError):
                 masks = re.findall(r"(?:SigPnd|ShdPnd|SigBlk):\s(\w+)", status.read_text())
                 if any(int(mask, 16) & (abort | other) == abort for mask in masks):
