@@ -2,16 +2,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """The controller's calls against real sites. Each case must leave nothing."""
 import os
+import time
 
 import pytest
 
-from csi_client import MIB, NAMESPACE, capability, volume_request
+from csi_client import MIB, NAMESPACE, Refused, capability, volume_request
 from csi_driver import Controller, Pool, process_status
 from csi_life import life_cycle
 from cluster import BUILD, wait_for
 from scenes import expect
 
 NODE, OTHER_NODE = "one@test", "two@test"
+CLASS_LOCK_WAIT_S = 30
 
 pytestmark = [pytest.mark.asan_full, pytest.mark.xdist_group("controller")]
 
@@ -310,8 +312,17 @@ def test_many_volumes_spill_over_and_are_paged(pool, csi):
             page = csi.call(method, max_entries=size, starting_token=page.next_token)
             entries += page.entries
         return entries
-    pending = [csi.begin("CreateVolume", **volume_request(f"v{i}")) for i in range(260)]
-    volumes = sorted(finish().volume.volume_id for finish in pending)
+
+    def created(name, finish):
+        try:
+            return finish()
+        except Refused as e:
+            waited = time.monotonic() - began >= CLASS_LOCK_WAIT_S
+            expect("a call is aborted only after it waited for its turn", e.code == "ABORTED" and waited, e)
+            return csi.retry("CreateVolume", **volume_request(name))
+    began = time.monotonic()
+    pending = {f"v{i}": csi.begin("CreateVolume", **volume_request(f"v{i}")) for i in range(260)}
+    volumes = sorted(created(name, finish).volume.volume_id for name, finish in pending.items())
     expect("a second group is added", len(pool.groups()) == 2)
     snapshots = [csi.snapshot(f"s{9 - i}", volume) for i, volume in enumerate(volumes[:3] + volumes[-2:])]
     expect("snapshots are paged", [e.snapshot.snapshot_id for e in pages("ListSnapshots", 2)] == sorted(snapshots))
