@@ -473,6 +473,24 @@ static int find_site(struct sim *s, bool voter)
 	return -1;
 }
 
+/* Growth to five voters took the last followers, so the one destroyed voter keeps its vote. */
+static bool has_no_successor(struct sim *s)
+{
+	const struct member *leader = leader_of(s);
+	const struct roster *r = leader != NULL ? fsm_roster(leader->fsm) : NULL;
+	uint32_t voting = 0;
+
+	if (r == NULL || !s->m[FOUNDERS - 1].is_witness || r->count != VOTERS_LARGE - 1 ||
+	    member_voter_count(leader) != VOTERS_LARGE || !consensus_is_settled(leader->consensus))
+		return false;
+	for (uint32_t node = 0; node < NODES; node++) {
+		uint32_t seat = member_seat_named(leader, s->c.names[node]);
+
+		voting += seat != 0 && !leader->voteless[seat] && follows(s, node, leader);
+	}
+	return voting == VOTERS_LARGE - 1;
+}
+
 /* The other machines keep failing during each transfer. */
 static void lose_voters(struct sim *s)
 {
@@ -487,8 +505,11 @@ static void lose_voters(struct sim *s)
 
 		if (s->now_ms < begin + 2ULL * VOTE_TIMEOUT_MS && pick(s, 100) == 0)
 			injure(s);
-		if (s->now_ms > begin + RECOVERY_MS)
-			give_up(s, "the vote of a destroyed site");
+		if (s->now_ms > begin + RECOVERY_MS) {
+			if (!has_no_successor(s))
+				give_up(s, "the vote of a destroyed site");
+			return;
+		}
 		/* The quorum has grown if the witness was away for long enough. */
 		if (!has_voters(s, FOUNDERS) &&
 		    !(s->m[FOUNDERS - 1].is_witness && has_voters(s, VOTERS_LARGE)))
