@@ -74,9 +74,14 @@ void member_roster_tell(struct member *m)
 		member_fail(m, -ERR_NOMEM, "notifying the engine");
 }
 
+static bool can_unmute(const struct member *m)
+{
+	return m->muted && roster_find(fsm_roster(m->fsm), m->site) != NULL;
+}
+
 int member_roster_changed(struct member *m)
 {
-	bool joined = m->muted && roster_find(fsm_roster(m->fsm), m->site) != NULL;
+	bool joined = can_unmute(m);
 
 	member_roster_classify(m);
 	member_seats_prefer(m);
@@ -302,7 +307,13 @@ void member_roster_run(struct member *m)
 	struct roster_request *q = &m->roster.request;
 	bool asked = q->ask.ticket != 0, propose;
 	struct roster *next;
+	/* The Raft configuration that states our id can arrive after the roster that contains it. */
+	int rc = can_unmute(m) ? member_roster_changed(m) : 0;
 
+	if (rc < 0) {
+		member_fail(m, rc, "notifying the engine");
+		return;
+	}
 	if (asked && member_now_ms(m) >= q->until_ms) {
 		time_out(m);
 		return;
