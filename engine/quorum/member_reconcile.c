@@ -60,6 +60,23 @@ static bool promotion_is_due(const struct member *m)
 	return false;
 }
 
+/* A site has a vote in the roster but not yet in Raft.  A lost one counts only in a small quorum. */
+static bool awaits_successor(const struct member *m)
+{
+	const struct roster *r = fsm_roster(m->fsm);
+	struct voter_facts facts;
+
+	member_voter_facts(m, r, &facts);
+	for (uint32_t i = 0; i < r->count; i++) {
+		uint32_t seat = member_seat_named(m, r->sites[i].name);
+
+		if (r->sites[i].voter && (seat == 0 || m->voteless[seat]) &&
+		    (facts.health[i] != VOTER_LOST || member_voter_count(m) <= VOTERS_MIN))
+			return true;
+	}
+	return false;
+}
+
 static void hand_over(struct member *m)
 {
 	for (uint32_t turn = 0; turn < m->count; turn++) {
@@ -80,6 +97,8 @@ static bool demote(struct member *m, struct consensus_server *server, bool may_d
 
 	if (site == 0 || (s != NULL && (s->voter || m->voteless[seat])))
 		return false;
+	/* A site that stays keeps its vote while the successor is unreachable. */
+	may_demote &= s == NULL || !awaits_successor(m);
 	/* A lost voter goes first, so that the majority never depends on its successor. */
 	may_demote |= member_is_lost(m, seat);
 	if (!m->voteless[seat] && (!may_demote || !member_has_majority(m, seat, 0)))
