@@ -60,6 +60,8 @@ enum {
 	MEMBER_MUTANT_REPEAT_IN_TRANSIT, /* member_traffic.c: retries flood a slow link */
 	MEMBER_MUTANT_VOTES_STAY,	 /* member_votes.c: a lost site keeps its vote */
 	MEMBER_MUTANT_RECOVER_TWICE,	 /* R19: a recovery ignores another one */
+	MEMBER_MUTANT_STALE_ANSWER,	 /* member_reconcile.c: an old reply unseats a newer disk */
+	MEMBER_MUTANT_DEMOTE_EARLY,	 /* member_reconcile.c: a vote goes before its successor's comes */
 };
 
 enum member_state {

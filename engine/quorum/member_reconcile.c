@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/member_state.h"
 
 #define RECONCILE_MS 100U
@@ -98,7 +99,8 @@ static bool demote(struct member *m, struct consensus_server *server, bool may_d
 	if (site == 0 || (s != NULL && (s->voter || m->voteless[seat])))
 		return false;
 	/* A site that stays keeps its vote while the successor is unreachable. */
-	may_demote &= s == NULL || !awaits_successor(m);
+	may_demote &= s == NULL || !awaits_successor(m) ||
+		      SEEDED_BUG(m->mutant, MEMBER_MUTANT_DEMOTE_EARLY);
 	/* A lost voter goes first, so that the majority never depends on its successor. */
 	may_demote |= member_is_lost(m, seat);
 	if (!m->voteless[seat] && (!may_demote || !member_has_majority(m, seat, 0)))
@@ -172,6 +174,15 @@ static void admit(struct member *m, const struct roster_site *s, const struct qu
 	member_submit(m, servers, kept);
 }
 
+static uint64_t configuration_index(const struct member *m)
+{
+	uint64_t index;
+	uint32_t bytes;
+
+	(void)consensus_members(m->consensus, &bytes, &index);
+	return index;
+}
+
 static void take_answer(struct member *m)
 {
 	const struct roster_site *s = roster_find(fsm_roster(m->fsm), m->roster.calling);
@@ -180,6 +191,10 @@ static void take_answer(struct member *m)
 
 	m->roster.calling = 0;
 	m->roster.call_ms = member_now_ms(m) + CALL_PAUSE_MS;
+	/* Another leader may have seated a newer disk than the one that answered. */
+	if (m->roster.calling_index != configuration_index(m) &&
+	    !SEEDED_BUG(m->mutant, MEMBER_MUTANT_STALE_ANSWER))
+		return;
 	if (s == NULL || a->rc < 0 ||
 	    (seat != 0 && (qlinks_peer(m->links, seat)->open ||
 			   uuid_equal(&m->identity.peer[seat].disk, &a->hello.disk))))
@@ -200,6 +215,7 @@ static bool call(struct member *m, const struct roster_site *s, bool unseated_on
 		v.conf = consensus_members(m->consensus, &v.conf_bytes, &v.index);
 	if (qlinks_call(m->links, seat != 0 ? m->address[seat] : s->quorum_address, &v))
 		m->roster.calling = s->id;
+	m->roster.calling_index = configuration_index(m);
 	return true;
 }
 

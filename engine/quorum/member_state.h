@@ -64,6 +64,7 @@ struct member_roster {
 	bool settled; /* the seed has nothing to add */
 	uint64_t propose_ms, reconcile_ms, call_ms;
 	uint32_t calling, urgent, refused; /* site ids: being called, to call next, last refused */
+	uint64_t calling_index;		   /* of the Raft configuration when that call began */
 	uint32_t calls, next_call[2];
 	uint32_t handed_to; /* raft id */
 	bool resigning;

@@ -8,7 +8,8 @@
  * After every event we check I8 (tests/unit/quorum/cluster.c), that a session includes everything
  * committed before it was requested (R17), and that ids are permanent and no group has a removed
  * site (R16).  When the faults end, every site must follow the log and three members must vote.
- * Voters are then destroyed one after another, and their votes must pass on without a command.
+ * Two races that random faults seldom produce are then staged.
+ * Finally, voters are destroyed in turn, and their votes must pass on without a command.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,6 +27,7 @@
 #define TICK_MS 20U
 #define STORM_MS 30000U
 #define VOTE_TIMEOUT_MS 3000U
+#define STAGE_MS 1500U
 #define RECOVERY_MS 40000U
 
 enum kind {
@@ -35,6 +37,8 @@ enum kind {
 	WIPED,
 	VOTES_MOVED,
 	VOTERS_LOST,
+	STALE_ANSWERS,
+	LATE_SUCCESSORS,
 	REFUSED,
 	SESSIONS,
 	INSTALLS,
@@ -48,15 +52,22 @@ static struct runner_kind kinds[KINDS] = {
 	[WIPED] = {"followers that lost their disk", 0, true},
 	[VOTES_MOVED] = {"votes moved", 0, true},
 	[VOTERS_LOST] = {"voters replaced without a command", 0, true},
+	[STALE_ANSWERS] = {"leaders re-elected with an old answer", 0, true},
+	[LATE_SUCCESSORS] = {"votes moved to an unreachable site", 0, true},
 	[REFUSED] = {"removed sites turned away", 0, true},
 	[SESSIONS] = {"sessions of followers", 0, true},
 	[INSTALLS] = {"snapshots installed", 0, true},
 };
 
-static const char *const mutants[] = {"none", "removal-unchecked", "followers-count", "votes-stay",
+static const char *const mutants[] = {"none",	    "removal-unchecked", "followers-count",
+				      "votes-stay", "stale-answer",	 "demote-early",
 				      NULL};
-static const uint32_t mutant_codes[] = {0, MEMBER_MUTANT_REMOVAL_UNCHECKED,
-					MEMBER_MUTANT_FOLLOWERS_COUNT, MEMBER_MUTANT_VOTES_STAY};
+static const uint32_t mutant_codes[] = {0,
+					MEMBER_MUTANT_REMOVAL_UNCHECKED,
+					MEMBER_MUTANT_FOLLOWERS_COUNT,
+					MEMBER_MUTANT_VOTES_STAY,
+					MEMBER_MUTANT_STALE_ANSWER,
+					MEMBER_MUTANT_DEMOTE_EARLY};
 
 struct machine {
 	struct roster_seed seed; /* with the roster that its daemon would have saved */
@@ -473,6 +484,94 @@ static int find_site(struct sim *s, bool voter)
 	return -1;
 }
 
+static void await_recovery(struct sim *s)
+{
+	for (uint64_t begin = s->now_ms; straggler(s) != NULL && s->c.fault[0] == '\0'; tick(s))
+		if (s->now_ms > begin + RECOVERY_MS)
+			give_up(s, straggler(s));
+}
+
+static void run_for(struct sim *s, uint64_t ms)
+{
+	for (uint64_t end = s->now_ms + ms; s->now_ms < end && s->c.fault[0] == '\0';)
+		tick(s);
+}
+
+/* Replace the disk of a site, and start it at once. */
+static void wipe(struct sim *s, uint32_t node)
+{
+	install(s, node);
+	recover(s, node);
+}
+
+/* A leader is deposed during a call to an empty site, which has yet another disk on its return. */
+static void stage_stale_answer(struct sim *s, uint32_t follower)
+{
+	uint32_t old = (uint32_t)cluster_leader(&s->c), id = s->m[follower].id;
+	const struct member *m = s->c.n[old].member;
+
+	wipe(s, follower);
+	cut(s, follower, UINT32_MAX, true);
+	run_for(s, STAGE_MS);
+	cut(s, old, UINT32_MAX, true);
+	for (uint32_t i = 0; i < STAGE_MS / TICK_MS && member_leader(m) == m->self; i++)
+		tick(s);
+	cut(s, old, 1U << follower, false);
+	run_for(s, STAGE_MS);
+	wipe(s, follower);
+	cut(s, old, UINT32_MAX, true);
+	run_for(s, 2 * STAGE_MS);
+	kinds[STALE_ANSWERS].count +=
+		m->roster.calling == id && s->m[old].is_witness && qlinks_answer(m->links)->rc == 0;
+	cut(s, old, ~(1U << follower), false);
+	for (uint32_t i = 0; i < 8 && s->m[old].is_witness && m->roster.calling == id; i++)
+		run_for(s, STAGE_MS);
+	cut(s, old, UINT32_MAX, false);
+}
+
+/* Returns once the roster has the change, which the Raft configuration cannot follow yet. */
+static void request_vote(struct sim *s, uint32_t node, bool voter)
+{
+	memset(&s->step, 0, sizeof(s->step));
+	s->step.kind = voter ? MEMBERS_ADD : MEMBERS_REMOVE;
+	s->step.node = node;
+	for (uint64_t begin = s->now_ms; s->c.fault[0] == '\0'; tick(s)) {
+		const struct member *m = leader_of(s);
+
+		if (m != NULL && roster_named(fsm_roster(m->fsm), s->c.names[node])->voter == voter)
+			return;
+		if (s->now_ms > begin + RECOVERY_MS)
+			give_up(s, "a request for a vote");
+	}
+}
+
+static void stage_late_successor(struct sim *s, uint32_t follower)
+{
+	int voter = find_site(s, true);
+
+	if (voter < 0)
+		return;
+	cluster_crash(&s->c, follower, WORLD_CRASH_KILL);
+	request_vote(s, follower, true);
+	request_vote(s, (uint32_t)voter, false);
+	run_for(s, STAGE_MS);
+	if (leader_of(s) != NULL && member_voter_count(leader_of(s)) < FOUNDERS)
+		fail(s, "%s lost its vote before %s had one", s->c.names[voter],
+		     s->c.names[follower]);
+	kinds[LATE_SUCCESSORS].count++;
+	recover(s, follower);
+}
+
+static void stage(struct sim *s, void (*race)(struct sim *s, uint32_t follower))
+{
+	int follower = s->c.fault[0] == '\0' && leader_of(s) != NULL ? find_site(s, false) : -1;
+
+	if (follower < 0)
+		return;
+	race(s, (uint32_t)follower);
+	await_recovery(s);
+}
+
 /* Growth to five voters took the last followers, so the one destroyed voter keeps its vote. */
 static bool has_no_successor(struct sim *s)
 {
@@ -546,9 +645,10 @@ static void run(const struct runner_opts *o, uint64_t seed, struct runner_result
 		tick(s);
 	for (s->storm = true; s->now_ms < STORM_MS && s->c.fault[0] == '\0';)
 		tick(s);
-	for (s->storm = false; straggler(s) != NULL && s->c.fault[0] == '\0'; tick(s))
-		if (s->now_ms > STORM_MS + RECOVERY_MS)
-			give_up(s, straggler(s));
+	s->storm = false;
+	await_recovery(s);
+	stage(s, stage_stale_answer);
+	stage(s, stage_late_successor);
 	lose_voters(s);
 	ret->failed = s->c.fault[0] != '\0';
 	snprintf(ret->what, sizeof(ret->what), "%s", s->c.fault);
