@@ -198,6 +198,8 @@ int consensus_receive(struct consensus *c, uint64_t now_ms, uint32_t from, const
 	if (rc < 0 || from == 0 || from > QUORUM_PEERS_MAX)
 		return -ERR_CORRUPT;
 	m.server_address = c->address[from];
+	if ((q.type == QUORUM_APPEND || q.type == QUORUM_INSTALL) && q.term >= consensus_term(c))
+		c->leader_heard_ms = now_ms;
 	switch ((enum quorum_raft_type)q.type) {
 	case QUORUM_APPEND:
 		return receive_append(c, &e, &q);
@@ -224,7 +226,7 @@ int consensus_receive(struct consensus *c, uint64_t now_ms, uint32_t from, const
 							    .last_log_term = q.index_term,
 							    .disrupt_leader = q.disrupt,
 							    .pre_vote = q.pre_vote};
-		break;
+		return consensus_answer_candidate(c, &e);
 	case QUORUM_VOTE_RESULT:
 		if (raft_state(&c->raft) != RAFT_CANDIDATE) {
 			clear(c); /* K8 */
@@ -598,6 +600,7 @@ static int message_out(struct consensus *c, const struct raft_message *m)
 	switch (m->type) {
 	case RAFT_APPEND_ENTRIES:
 		fill_append(c, &m->append_entries, &q);
+		consensus_withhold_demotion(c, m->server_id, &q);
 		consensus_note_append(c, m);
 		break;
 	case RAFT_APPEND_ENTRIES_RESULT:

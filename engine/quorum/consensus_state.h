@@ -35,6 +35,7 @@ struct consensus {
 	uint32_t append_first, append_count;
 	struct consensus_effects effects;
 	uint32_t message_capacity;
+	uint64_t leader_heard_ms; /* K13 */
 	bool change_early;
 	bool stale; /* the AppendEntries being stepped is of an older term: K9 */
 	char address[QUORUM_PEERS_MAX + 1][8];
@@ -54,5 +55,9 @@ bool consensus_has_vote(const struct consensus *c, uint32_t id);
 int consensus_without_vote(const struct consensus *c, const struct quorum_entry *change,
 			   uint8_t ret[CONSENSUS_CONF_BYTES_MAX]); /* K11: its size, or an error */
 void consensus_cut_append(const struct consensus *c, struct quorum_raft *q); /* K10 */
+
+/* consensus_election.c */
+int consensus_answer_candidate(struct consensus *c, struct raft_event *event);
+void consensus_withhold_demotion(const struct consensus *c, raft_id to, struct quorum_raft *q);
 
 #endif

@@ -3,7 +3,7 @@ quorum_sources = files(
   'authority.c',
   'authority_alone.c', 'authority_changes.c', 'authority_forward.c', 'authority_mirror.c',
   'authority_own.c', 'authority_told.c',
-  'consensus.c', 'consensus_commit.c', 'consensus_members.c',
+  'consensus.c', 'consensus_commit.c', 'consensus_election.c', 'consensus_members.c',
   'fsm.c',
   'fsm_codec.c', 'fsm_roster.c', 'fsm_table.c',
   'heads.c',

@@ -386,6 +386,137 @@ START_TEST(a_new_leader_changes_no_members_before_its_term_has_a_committed_entry
 }
 END_TEST
 
+/* Leader 2 commits a configuration in which this member has no vote. */
+static void become_non_voter(struct rig *r)
+{
+	struct consensus_server servers[3] = {{.id = 1, .text = "a 1", .joining = true},
+					      {.id = 2, .text = "b 2"},
+					      {.id = 3, .text = "c 3"}};
+	uint64_t index;
+
+	while (consensus_next(r->c, &index) != NULL)
+		ck_assert_int_eq(consensus_advance(r->c, r->now), 0);
+	r->first_bytes = consensus_first_entry(servers, 3, r->first, sizeof(r->first));
+	ck_assert_int_eq(append_types(r, 1, "m", 2), 0);
+	ck_assert_int_eq(consensus_persisted(r->c, r->now), 0);
+	ck_assert_uint_eq(consensus_last_index(r->c), 2);
+}
+
+static bool grants(struct rig *r, uint32_t candidate, uint64_t last_index, bool pre_vote)
+{
+	struct quorum_raft m = {.type = QUORUM_VOTE,
+				.version = 2,
+				.term = TERM + 1,
+				.candidate = candidate,
+				.index = last_index,
+				.index_term = TERM,
+				.pre_vote = pre_vote};
+	uint8_t bytes[256];
+	int n = quorum_raft_encode(&m, bytes, sizeof(bytes));
+
+	ck_assert_int_gt(n, 0);
+	ck_assert_int_eq(consensus_receive(r->c, r->now, candidate, bytes, (uint32_t)n), 0);
+	ck_assert(sent(r));
+	ck_assert_int_eq(r->out.type, QUORUM_VOTE_RESULT);
+	return r->out.granted;
+}
+
+/* K13 */
+START_TEST(a_member_that_missed_its_promotion_votes_like_a_voter)
+{
+	struct rig r;
+
+	rig_open(&r);
+	r.now = 10000;
+	become_non_voter(&r);
+	ck_assert(!grants(&r, 3, 3, true)); /* the leader is alive */
+	r.now += 500;
+	ck_assert(!grants(&r, 3, 1, true)); /* a shorter log */
+	ck_assert(grants(&r, 3, 3, true));
+	ck_assert(grants(&r, 3, 3, false));
+	ck_assert(consensus_effects(r.c)->meta);
+	ck_assert_uint_eq(consensus_effects(r.c)->vote, 3);
+	ck_assert(!grants(&r, 2, 3, false)); /* one vote in a term */
+	ck_assert_int_eq(consensus_timeout(r.c, r.now + 5000), 0);
+	ck_assert_int_eq(consensus_role(r.c), CONSENSUS_FOLLOWER);
+	rig_close(&r);
+}
+END_TEST
+
+/* The newest entry that the last step sent to that member; 0: none. */
+static uint64_t newest_sent(const struct rig *r, uint32_t to)
+{
+	const struct consensus_effects *fx = consensus_effects(r->c);
+	static struct quorum_raft m;
+	uint64_t newest = 0;
+
+	for (uint32_t i = 0; i < fx->message_count; i++) {
+		ck_assert_int_eq(
+			quorum_raft_decode(fx->messages[i].payload, fx->messages[i].bytes, &m), 0);
+		if (fx->messages[i].to == to && m.type == QUORUM_APPEND && m.entry_count != 0)
+			newest = m.index + m.entry_count;
+	}
+	return newest;
+}
+
+static void answer_append(struct rig *r, uint32_t from, uint64_t last_index, uint64_t rejected)
+{
+	struct quorum_raft m = {.type = QUORUM_APPEND_RESULT,
+				.version = 1,
+				.term = consensus_term(r->c),
+				.index = last_index,
+				.rejected = rejected};
+	uint8_t bytes[256];
+	int n = quorum_raft_encode(&m, bytes, sizeof(bytes));
+
+	ck_assert_int_gt(n, 0);
+	ck_assert_int_eq(consensus_receive(r->c, r->now, from, bytes, (uint32_t)n), 0);
+}
+
+static void apply_all(struct rig *r)
+{
+	uint64_t index;
+
+	while (consensus_next(r->c, &index) != NULL)
+		ck_assert_int_eq(consensus_advance(r->c, r->now), 0);
+}
+
+/* K14 */
+START_TEST(a_voter_learns_of_its_demotion_after_the_commit)
+{
+	struct consensus_server servers[3] = {{.id = 1, .text = "a 1"},
+					      {.id = 2, .text = "b 2"},
+					      {.id = 3, .text = "c 3", .joining = true}};
+	static struct quorum_raft m;
+	struct rig r;
+
+	rig_open(&r);
+	apply_all(&r);
+	ck_assert_int_eq(append(&r, 1, 1, 1, 1, 1), 0);
+	m = (struct quorum_raft){
+		.type = QUORUM_TIMEOUT_NOW, .term = 1, .index = 1, .index_term = 1};
+	ck_assert_int_eq(feed(&r, &m), 0);
+	m = (struct quorum_raft){
+		.type = QUORUM_VOTE_RESULT, .version = 2, .term = 2, .granted = true};
+	ck_assert_int_eq(feed(&r, &m), 0);
+	ck_assert_int_eq(consensus_begin_term(r.c, r.now), 0);
+	ck_assert_int_eq(consensus_persisted(r.c, r.now), 0);
+	answer_append(&r, 2, 2, 0);
+	answer_append(&r, 3, 2, 0);
+	apply_all(&r);
+
+	ck_assert_int_eq(consensus_change(r.c, r.now, servers, 3), 0);
+	ck_assert_uint_eq(newest_sent(&r, 2), 3);
+	ck_assert_uint_eq(newest_sent(&r, 3), 0);
+	ck_assert_int_eq(consensus_persisted(r.c, r.now), 0);
+	answer_append(&r, 2, 3, 0);
+	apply_all(&r);
+	answer_append(&r, 3, 2, 3); /* it rejects the next heartbeat */
+	ck_assert_uint_eq(newest_sent(&r, 3), 3);
+	rig_close(&r);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("quorum-consensus");
@@ -403,6 +534,8 @@ int main(void)
 	tcase_add_test(t, a_second_change_of_members_tells_that_the_first_is_committed);
 	tcase_add_test(t, a_new_leader_changes_no_members_before_its_term_has_a_committed_entry);
 	tcase_add_test(t, an_install_drops_the_snapshot_being_taken);
+	tcase_add_test(t, a_member_that_missed_its_promotion_votes_like_a_voter);
+	tcase_add_test(t, a_voter_learns_of_its_demotion_after_the_commit);
 	suite_add_tcase(s, t);
 	r = srunner_create(s);
 	srunner_run_all(r, CK_NORMAL);
