@@ -169,6 +169,7 @@ void group_facts(struct group *g, struct rules_facts *f)
 	}
 	f->elsewhere = v != NULL && v == authority_own_view(c->site.authority, &g->uuid) &&
 		       !authority_is_held(c->site.authority, &g->uuid);
+	v = f->view; /* during a recovery, the authority's view can be older */
 	f->elsewhere = f->elsewhere || survey_delays_start(g);
 	older_look(g);
 	repairs_rebuild(g);

@@ -246,10 +246,13 @@ void replica_head(const struct replica *r, struct lsn *ret_tail, struct lsn *ret
 
 uint32_t replica_epochs(const struct replica *r, struct epoch_entry *ret, uint32_t max)
 {
-	uint32_t n = r->epoch_count < max ? r->epoch_count : max;
+	uint32_t n = 0;
 
-	memcpy(ret, r->epochs + (r->epoch_count - n),
-	       n * sizeof(*ret)); /* the newest, oldest first */
+	/* An epoch that was opened twice is listed once, because peers reject a repeated number. */
+	for (uint32_t i = r->epoch_count; i-- > 0 && n < max;)
+		if (i == 0 || r->epochs[i - 1].epoch.number != r->epochs[i].epoch.number)
+			ret[max - ++n] = r->epochs[i];
+	memmove(ret, ret + (max - n), n * sizeof(*ret)); /* the newest, oldest first */
 	return n;
 }
 

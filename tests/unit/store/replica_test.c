@@ -391,6 +391,27 @@ START_TEST(epochs_and_volumes_survive)
 }
 END_TEST
 
+START_TEST(an_epoch_that_was_opened_twice_is_listed_once)
+{
+	struct rb *b = rb_open(8, 0);
+	uint8_t body[RECORD_BODY_BYTES_MAX];
+	struct record_epoch again = {0, 1};
+	struct epoch_entry e[4];
+
+	ck_assert_int_eq(rb_start(b), 0);
+	ck_assert_int_eq(rb_append_body(b, RECORD_EPOCH, body, record_epoch_encode(&again, body)),
+			 0);
+	rb_settle(b);
+	ck_assert_uint_eq(replica_epochs(b->r, e, 4), 1);
+	fake_run_for(b->f, SEC_NS); /* folded */
+	rb_crash(b);
+	ck_assert_int_eq(rb_reopen(b), 0);
+	ck_assert_uint_eq(replica_epochs(b->r, e, 4), 1);
+	ck_assert_uint_eq(e[0].first.v, 0);
+	rb_close(&b);
+}
+END_TEST
+
 START_TEST(deleted_replica_is_gone_and_its_space_is_free)
 {
 	struct rb *b = rb_open(9, 0);
@@ -457,6 +478,7 @@ int main(void)
 	tcase_add_test(c, cut_forgets_uncommitted_records_for_ever);
 	tcase_add_test(c, damaged_home_block_is_reported_not_returned);
 	tcase_add_test(c, epochs_and_volumes_survive);
+	tcase_add_test(c, an_epoch_that_was_opened_twice_is_listed_once);
 	tcase_add_test(c, deleted_replica_is_gone_and_its_space_is_free);
 	tcase_add_test(c, any_crash_keeps_every_acknowledged_write);
 	suite_add_tcase(suite, c);
