@@ -13,8 +13,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 OPERATIONS = "tests/process/operations_test.py"
+# sim_load is not searched: its bounds on throughput, latency and fairness are measurements of its fixed seeds.
 SIMULATORS = ("store", "sites", "etcd", "operations", "stores", "pool", "copies", "roster", "store_moves", "cluster",
-              "liveness")
+              "liveness", "recovery", "three", "bad_blocks")
 TARGETS = {"seeds": [f"sim_{name}" for name in SIMULATORS], "authority": ["sim_authority"],
            "operations": [OPERATIONS, f"{OPERATIONS} --pool --steps 25"]}
 HANG_S, FUZZ_S = 1200, 10

@@ -152,7 +152,7 @@ static int boot_member(struct pool_node *n)
 				      .inbox = n->outbox,
 				      .join = n->joins,
 				      .mutant = p->member_mutant,
-				      .site = n->id,
+				      .site = n->engine != NULL ? n->id : 0,
 				      .seed = n->engine != NULL ? &n->seed : NULL};
 
 	return member_open(&n->quorum->env, &n->quorum_disk->disk, &o, &n->member);

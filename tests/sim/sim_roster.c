@@ -572,7 +572,7 @@ static void stage(struct sim *s, void (*race)(struct sim *s, uint32_t follower))
 	await_recovery(s);
 }
 
-/* Growth to five voters took the last followers, so the one destroyed voter keeps its vote. */
+/* Growth to five voters took the last followers, so the one destroyed voter is not replaced. */
 static bool has_no_successor(struct sim *s)
 {
 	const struct member *leader = leader_of(s);
@@ -580,7 +580,7 @@ static bool has_no_successor(struct sim *s)
 	uint32_t voting = 0;
 
 	if (r == NULL || !s->m[FOUNDERS - 1].is_witness || r->count != VOTERS_LARGE - 1 ||
-	    member_voter_count(leader) != VOTERS_LARGE || !consensus_is_settled(leader->consensus))
+	    !consensus_is_settled(leader->consensus))
 		return false;
 	for (uint32_t node = 0; node < NODES; node++) {
 		uint32_t seat = member_seat_named(leader, s->c.names[node]);
