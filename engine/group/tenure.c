@@ -347,6 +347,16 @@ void tenure_step(struct group *g)
 							 .site = self});
 }
 
+/* After a move between stores, the old one can answer while the view names the new one. */
+static bool has_earned_renewal(const struct group *g, const struct sync_peer *p)
+{
+	struct repl_peer_status ps;
+
+	return vg_in_isr(&g->view, p->site) && p->floor_cfg > g->features->tenure.shared &&
+	       group_link_status(g, p->site, &ps) == 0 &&
+	       !vg_is_replaced(&g->view, p->site, &ps.store);
+}
+
 /* The command that records what the in-sync sites have earned; false: not now. */
 static bool renewal(struct group *g, struct vg_cmd *ret)
 {
@@ -358,7 +368,7 @@ static bool renewal(struct group *g, struct vg_cmd *ret)
 	    t->earned <= t->shared)
 		return false;
 	FOR_EACH_SYNC_PEER(p, g) {
-		news |= vg_in_isr(&g->view, p->site) && p->floor_cfg > t->shared &&
+		news |= has_earned_renewal(g, p) &&
 			!(is_recorded(g, p->site) && is_recorded(g, self));
 	}
 	if (!news || !is_due(g))
@@ -372,7 +382,7 @@ static bool renewal(struct group *g, struct vg_cmd *ret)
 	ret->view.cfg++;
 	ret->view.site[vg_site_index(&g->view, self)].joined = t->earned;
 	FOR_EACH_SYNC_PEER(p, g) {
-		if (vg_in_isr(&g->view, p->site) && p->floor_cfg > t->shared)
+		if (has_earned_renewal(g, p))
 			ret->view.site[vg_site_index(&g->view, p->site)].joined = p->floor_cfg;
 	}
 	return true;
