@@ -70,11 +70,13 @@ def install(method, test_build, work):
 
 def inspect(t, root, test_build, is_release):
     t.check("test builds mark seeded bugs", SEEDED_BUG_MARKER in (test_build / "engine/node/twinshored").read_bytes())
+    # _FORTIFY_SOURCE needs optimization, which the build for coverage turns off.
+    fortified = () if os.environ.get("TS_COVERAGE") and not is_release else ("printf_chk",)
     for name in PROGRAMS:
         if is_release:
             t.check(f"{name} has no seeded bugs", SEEDED_BUG_MARKER not in Path(t.c.bin(name)).read_bytes())
         elf = sh(["readelf", "--wide", "--segments", "--dynamic", "--dyn-syms", t.c.bin(name)])
-        for feature in ("GNU_RELRO", "BIND_NOW", " PIE", "__stack_chk_fail", "printf_chk"):
+        for feature in ("GNU_RELRO", "BIND_NOW", " PIE", "__stack_chk_fail", *fortified):
             t.check(f"{name} has {feature}", feature in elf)
         version = sh([t.c.bin(name), "--version"]).split()[1]
         t.check(f"{name} reports the release", (ROOT / "debian/changelog").read_text().split()[1] == f"({version})",

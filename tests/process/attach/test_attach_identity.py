@@ -122,13 +122,14 @@ def test_a_revoked_hold_fails_the_attachment():
 
 
 def test_an_idle_helper_returns_its_memory():
+    limit_mib = 11 if os.environ.get("TS_COVERAGE") else 8  # gcov makes the program 2.5 MiB larger
     with Sites() as c:
         c.create_local("16MiB")
         with attached(c, "pg/db") as (helper, uri):
             def is_small():
                 status = Path(f"/proc/{helper.pid}/status").read_text()
-                return max(map(int, re.findall(r"Vm(?:RSS|Lck):\s*(\d+)", status))) <= 8192
+                return max(map(int, re.findall(r"Vm(?:RSS|Lck):\s*(\d+)", status))) <= limit_mib * 1024
 
             for command in ("write", "read"):
                 c.sh(["qemu-io", "-f", "raw", "-c", f"{command} -P 7 0 16M", uri])
-                wait_for("the helper has at most 8 MiB", 30, is_small)
+                wait_for(f"the helper has at most {limit_mib} MiB", 30, is_small)
