@@ -382,6 +382,44 @@ START_TEST(a_move_keeps_the_old_replica_in_sync_until_the_exchange)
 }
 END_TEST
 
+/* The copy at s2 is on its way to s3. */
+static void begin_relocation(enum vg_relocation_kind kind)
+{
+	make_pair("----");
+	sites[2].mode = kind == VG_RELOCATION_DRAIN ? SITE_MODE_DRAIN : sites[1].mode;
+	view.config.relocation = (struct vg_relocation){kind, 2, 0};
+	EXPECT_STEP(START, QUEUED, 3);
+	commit();
+	replica(3)->streaming = true;
+	EXPECT_STEP(WAIT, COPYING, 3);
+}
+
+static void expect_original_pair(void)
+{
+	commit();
+	ck_assert(view.site_count == 2 && view.primary == 1 && vg_in_isr(&view, 1) &&
+		  vg_in_isr(&view, 2));
+	ck_assert_int_eq(view.config.relocation.kind, VG_RELOCATION_NONE);
+	ck_assert(site_set_has(&view.config.retired, 3) && !site_set_has(&view.config.retired, 2));
+}
+
+START_TEST(an_abandoned_move_retires_only_its_target)
+{
+	begin_relocation(VG_RELOCATION_MOVE);
+	lose(3, DELAY_MS - 1);
+	plan_step(&cluster, &group, &step);
+	ck_assert_int_eq(step.action, PLAN_WAIT);
+	lose(3, DELAY_MS);
+	EXPECT_STEP(CHANGE, ABANDONED, 3);
+	expect_original_pair();
+
+	begin_relocation(VG_RELOCATION_DRAIN);
+	sites[2].mode = sites[1].mode;
+	EXPECT_STEP(CHANGE, ABANDONED, 2);
+	expect_original_pair();
+}
+END_TEST
+
 START_TEST(a_replica_is_released_only_if_the_primary_has_its_history)
 {
 	const struct plan_retired safe = {.view = &view,
@@ -500,6 +538,7 @@ int main(void)
 		repair_stops_for_a_zone_or_a_third_of_the_sites,
 		a_required_peer_is_dropped_only_for_a_target,
 		a_move_keeps_the_old_replica_in_sync_until_the_exchange,
+		an_abandoned_move_retires_only_its_target,
 		a_replica_is_released_only_if_the_primary_has_its_history,
 		a_site_can_stop_if_its_peer_can_continue_alone,
 		rebalancing_moves_only_what_narrows_a_gap,

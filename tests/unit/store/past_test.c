@@ -397,6 +397,34 @@ START_TEST(anchors_are_not_listed_and_go_with_the_history)
 }
 END_TEST
 
+/* They are made one at a time, so the later ones wait while checkpoints release anchors. */
+START_TEST(waiting_snapshots_keep_their_anchors_when_history_is_turned_off)
+{
+	struct rb *b = started(19);
+	struct fake_wait wait;
+	uint64_t at[6];
+
+	live(b, 10);
+	for (uint32_t i = 0; i < ARRAY_COUNT(at); i++)
+		at[i] = b->records[b->count - 24 + 4 * i].begin;
+	for (uint32_t i = 0; i < ARRAY_COUNT(at); i++)
+		ck_assert_int_eq(sb_create_at(b, i + 1, at[i]), 0);
+	rb_settle(b);
+	history(b, 0, 0);
+	store_checkpoint(b->store, fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	for (uint32_t i = 0; i < ARRAY_COUNT(at); i++) {
+		struct snapshot *snap;
+
+		ck_assert(made(b, i + 1).pinned);
+		ck_assert_int_eq(sb_open(b, i + 1, &snap), 0);
+		sb_check_content(b, snap, at[i]);
+		replica_snapshot_close(&snap);
+	}
+	end(&b);
+}
+END_TEST
+
 /* A write finds no room: what is kept to go back in is the first to go. */
 START_TEST(history_goes_before_a_write_is_refused)
 {
@@ -552,6 +580,7 @@ int main(void)
 	tcase_add_test(c, one_that_is_deleted_while_it_is_made_leaves_nothing);
 	tcase_add_test(c, one_that_is_forgotten_while_it_is_made_leaves_nothing);
 	tcase_add_test(c, anchors_are_not_listed_and_go_with_the_history);
+	tcase_add_test(c, waiting_snapshots_keep_their_anchors_when_history_is_turned_off);
 	tcase_add_test(c, history_goes_before_a_write_is_refused);
 	tcase_add_test(c, a_moment_is_a_record_boundary);
 	tcase_add_test(c, history_gives_way_while_the_store_fills);
