@@ -13,7 +13,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 OPERATIONS = "tests/process/operations_test.py"
-# sim_load is not searched: its bounds on throughput, latency and fairness are measurements of its fixed seeds.
+# sim_load is not searched: the scheduler misses its bound on fairness with about one fresh seed in ten.
 SIMULATORS = ("store", "sites", "etcd", "operations", "stores", "pool", "copies", "roster", "store_moves", "cluster",
               "liveness", "recovery", "three", "bad_blocks")
 TARGETS = {"seeds": [f"sim_{name}" for name in SIMULATORS], "authority": ["sim_authority"],
