@@ -387,7 +387,7 @@ static void begin_relocation(enum vg_relocation_kind kind)
 {
 	make_pair("----");
 	sites[2].mode = kind == VG_RELOCATION_DRAIN ? SITE_MODE_DRAIN : sites[1].mode;
-	view.config.relocation = (struct vg_relocation){kind, 2, 0};
+	view.config.relocation = (struct vg_relocation){(uint8_t)kind, 2, 0};
 	EXPECT_STEP(START, QUEUED, 3);
 	commit();
 	replica(3)->streaming = true;
