@@ -222,6 +222,20 @@ static bool change_vote(struct member *m, struct roster *next)
 	return false;
 }
 
+static bool is_half_expired(const struct member *m, const struct roster_request *q)
+{
+	return member_now_ms(m) + q->ask.timeout_ms / 2 >= q->until_ms;
+}
+
+/* Followers have no links to each other, so one that has just got its vote misses the others. */
+static bool needs_absent_sites(struct roster r, struct voter_facts facts, uint32_t voters)
+{
+	for (uint32_t i = 0; i < r.count; i++)
+		if (facts.health[i] == VOTER_ABSENT)
+			facts.health[i] = VOTER_READY;
+	return voters_resize(&r, &facts, voters) == NULL;
+}
+
 /* `quorum voters`.  Returns true if `next` must be proposed. */
 static bool change_voter_count(struct member *m, struct roster *next)
 {
@@ -230,18 +244,22 @@ static bool change_voter_count(struct member *m, struct roster *next)
 	const char *obstacle;
 	bool differs;
 
+	/* The voters may just have changed at another site. */
+	if (fsm_roster(m->fsm) != NULL && !roster_request_confirm(q, fsm_roster(m->fsm), next))
+		return true;
 	member_voter_facts(m, next, &facts);
 	differs = voters_count(next, &facts) != q->ask.voters;
 	obstacle = voters_resize(next, &facts, q->ask.voters);
 	if (obstacle != NULL) {
-		roster_request_fail(q, -ERR_INVALID, "%s", obstacle);
+		if (is_half_expired(m, q) || !needs_absent_sites(*next, facts, q->ask.voters))
+			roster_request_fail(q, -ERR_INVALID, "%s", obstacle);
 		return false;
 	}
 	q->changed |= differs;
-	next->vacant = false;
-	if (differs ||
-	    (fsm_roster(m->fsm) != NULL && !roster_request_confirm(q, fsm_roster(m->fsm), next)))
+	if (differs || next->vacant) {
+		next->vacant = false;
 		return true;
+	}
 	if (member_voter_count(m) == q->ask.voters && member_seats_are_applied(m))
 		roster_request_end(q, 0, "%s", "");
 	return false;
@@ -295,7 +313,7 @@ static bool serve_request(struct member *m, struct roster *next)
 	if (qlinks_peer(m->links, older)->hello.fsm_version != 0)
 		roster_request_fail(q, -ERR_VERSION, "%s runs an older version; upgrade it first",
 				    m->name[older]);
-	else if (member_now_ms(m) + q->ask.timeout_ms / 2 >= q->until_ms)
+	else if (is_half_expired(m, q))
 		roster_request_fail(q, -ERR_VERSION,
 				    "the version of %s is unknown; start it, or remove it first",
 				    m->name[older]);

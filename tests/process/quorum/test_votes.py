@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Votes pass from lost and drained sites to healthy ones without a command."""
+from concurrent.futures import ThreadPoolExecutor, wait
+
 import pytest
 
 from cluster import BUILD, wait_for
@@ -31,6 +33,25 @@ def test_votes_leave_sites_that_are_lost_or_in_maintenance():
         wait_doctor(fleet, "b2", ANY_ZONE)
         fleet.destroy("b2")
         fleet.settled()
+
+
+def test_a_change_of_the_voter_count_waits_for_sites_that_are_connecting():
+    with Fleet(BUILD, sites=SIX[:2], size="128MiB") as fleet, ThreadPoolExecutor(1) as pool:
+        for site in ("a2", "b2"):
+            fleet.add(site)
+        for site in ("a2", "b2"):
+            fleet.kill(site)
+        wait_for("a1 misses them", PATIENCE_S, lambda: not any(
+            site["reachable"] for site in fleet.ctl("a1", "quorum", "status")["quorum"]["followers"]))
+        rc, doc = fleet.run(*fleet.admin("a1"), "--timeout", "4s", "quorum", "voters", "5")
+        assert rc != 0 and fleet.voters() == {"a1", "b1", "witness"}, doc
+
+        change = pool.submit(fleet.ctl, "a1", "--timeout", "5m", "quorum", "voters", "5")
+        assert not wait([change], timeout=1).done, change.exception()
+        for site in ("a2", "b2"):
+            fleet.start(site)
+        change.result()
+        assert fleet.voters() == {*SIX[:4], "witness"}
 
 
 @pytest.mark.full
