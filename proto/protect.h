@@ -23,6 +23,8 @@
 #define PROTECT_OWNER "protect/owner" /* the policy that created it and will delete it */
 #define PROTECT_EPOCH "protect/epoch" /* of the primary at its creation */
 #define PROTECT_SHIP "protect/ship"   /* the site that should receive it */
+/* "UNTIL DELETED", in seconds since 1970: it stays only for a deleted volume, and yields to writes. */
+#define PROTECT_LAST_COPY "protect/last-copy"
 
 #define PROTECT_AGENT_FAULT \
 	"policies and hooks are not running" /* begins a warning in the status */

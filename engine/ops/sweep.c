@@ -7,6 +7,8 @@
 #include "engine/ops/sweep.h"
 
 #include "engine/ops/request_object.h"
+#include "engine/store/admission.h"
+#include "proto/protect.h"
 
 #define OWNERS_PER_RECORD (RECORD_LABEL_BYTES_MAX / LABEL_OVERHEAD_BYTES)
 #define RESCAN_NS (60 * SEC_NS) /* history expires without a change of labels */
@@ -21,6 +23,17 @@ static bool is_requested(const struct group *g, const struct uuid *snapshot)
 	return false;
 }
 
+/* The last copy of a deleted volume yields to writes.  They wait for that while we note that one exists. */
+static bool last_copy_yields(struct group *g)
+{
+	struct group_usage usage;
+
+	room_note_reclaimable(g->c);
+	room_group_usage(g, &usage);
+	return usage.store_full || usage.peer_full ||
+	       (store_room(g->c->store) == STORE_ROOM_LITTLE && !store_is_freeing(g->c->store));
+}
+
 /* Each of these returns true if it appended a record. */
 static bool sweep_snapshot(struct group *g, const struct replica *replica)
 {
@@ -28,20 +41,25 @@ static bool sweep_snapshot(struct group *g, const struct replica *replica)
 
 	for (uint32_t i = 0; i < set->count; i++) {
 		struct record_snap rec = {.op = RECORD_SNAP_DELETE, .uuid = set->items[i]->owner};
+		bool last_copy = strcmp(set->items[i]->key, PROTECT_LAST_COPY) == 0;
 		uint8_t body[RECORD_BODY_BYTES_MAX];
 		struct snapshot_info info;
 		struct lsn end;
 
-		if (strcmp(set->items[i]->key, LABEL_DEFERRED) != 0 ||
+		if ((strcmp(set->items[i]->key, LABEL_DEFERRED) != 0 && !last_copy) ||
 		    replica_snapshot_by_uuid(replica, &rec.uuid, &info) < 0 ||
-		    snapshot_is_needed(&info) || ships_need(g, &info) || is_requested(g, &rec.uuid))
+		    snapshot_is_needed(&info) || ships_need(g, &info) ||
+		    is_requested(g, &rec.uuid) || (last_copy && !last_copy_yields(g)))
 			continue;
 		if (group_append_control(g, RECORD_SNAP, body, record_snap_encode(&rec, body),
 					 &end) < 0)
 			return false;
-		conductor_event(g->c, EVENT_SNAPSHOT, g, info.name, "deleted", 0, 0,
-				"deleting snapshot %s@%s: it is no longer in use", g->name,
-				info.name);
+		conductor_event(
+			g->c, EVENT_SNAPSHOT, g, info.name, "deleted", 0, 0,
+			"deleting snapshot %s@%s: %s", g->name, info.name,
+			last_copy
+				? "it is the last copy of a deleted volume, but writes need its space"
+				: "it is no longer in use");
 		return true;
 	}
 	return false;

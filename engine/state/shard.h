@@ -94,6 +94,8 @@ struct room {
 	uint32_t stalled_replicas; /* at the last poll (stall_report.c) */
 	struct mono_ns better_since;
 	struct mono_ns freeing; /* when space was last being freed */
+	struct mono_ns
+		reclaimable_until; /* a snapshot that yields to writes was seen just before */
 	uint64_t reported_bytes, polled_bytes;
 	uint32_t reports_due;
 	struct mono_ns reported;

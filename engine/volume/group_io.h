@@ -131,6 +131,8 @@ bool room_is_full(const struct conductor *c);
 void room_poll(struct conductor *c);
 /* Space was freed here a moment ago, so the peers' reports may be about to rise. */
 bool room_peers_may_be_freeing(const struct conductor *c);
+/* A snapshot can be deleted for space, so for a moment writes wait instead of failing. */
+void room_note_reclaimable(struct conductor *c);
 void room_group_usage(const struct group *g, struct group_usage *ret);
 uint64_t room_quota_bytes(const struct replica *replica); /* 0: none */
 

@@ -15,6 +15,7 @@
 #include "engine/volume/stall_report.h"
 #define PEER_WAIT_NS (10 * SEC_NS)
 #define PEER_FREEING_NS (2 * SEC_NS)
+#define RECLAIM_NS (3 * SEC_NS) /* longer than the interval of ops/sweep.c */
 #define BETTER_NS (500 * MS_NS) /* an improvement is reported when it has lasted this long */
 #define ROOM_WORD_FULL 3u	/* after enum store_room */
 #define ROOM_WORDS 4u
@@ -101,6 +102,17 @@ static bool peer_may_admit(const struct group *g, const struct peer_space *peer,
 	       (room_peers_may_be_freeing(g->c) && now < q->since.v + PEER_FREEING_NS);
 }
 
+void room_note_reclaimable(struct conductor *c)
+{
+	c->room.reclaimable_until.v = clock_now(c->env->clock).v + RECLAIM_NS;
+}
+
+static bool may_reclaim(const struct conductor *c, const struct admit_request *q)
+{
+	return clock_now(c->env->clock).v <
+	       min_u64(c->room.reclaimable_until.v, q->since.v + PEER_WAIT_NS);
+}
+
 enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, bool split)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
@@ -131,12 +143,15 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	case ADMIT_WAIT:
 		return ROOM_WAIT;
 	case ADMIT_LIMIT:
-		return behind || peer_may_admit(g, peer, &q) ? ROOM_WAIT : ROOM_FULL;
+		if (behind || peer_may_admit(g, peer, &q))
+			return ROOM_WAIT;
+		break;
 	case ADMIT_QUOTA:
+		return ROOM_FULL;
 	case ADMIT_FULL:
 		break;
 	}
-	return ROOM_FULL;
+	return may_reclaim(g->c, &q) ? ROOM_WAIT : ROOM_FULL;
 }
 
 static const char *growth_text(int rc)

@@ -98,6 +98,7 @@ struct search {
 	const struct recovery *request;
 	struct origin *found;
 	json_t *groups;
+	bool has_claims, skipped_newer;
 };
 
 static void note_point(void *arg, const struct backup_point *point)
@@ -114,6 +115,11 @@ static void note_point(void *arg, const struct backup_point *point)
 	if (name != NULL && !equal(point->name, name) && !equal(point->id, name))
 		return;
 	json_object_set(s->groups, point->group, json_true());
+	/* The backups of a deleted namespace continue, with only the volume of its objects. */
+	s->skipped_newer = name == NULL && s->has_claims && point->volume_count <= 1;
+	if (s->skipped_newer)
+		return;
+	s->has_claims = point->volume_count > 1;
 	s->found->group = format("%s", point->group);
 	s->found->point = format("%s", or_else(name, point->name));
 	s->found->time_s = point->time_s;
@@ -147,6 +153,10 @@ int origin_of_backup(struct recovery *r, struct origin *ret)
 		return fail_hint("ambiguous", "Select one with --group.",
 				 "cannot choose among the backed-up groups of %s: %s", r->namespace,
 				 summarize(keys_of(search.groups, NULL)));
+	if (search.skipped_newer)
+		ctl_note(
+			"using backup %s, because the later ones have no claims; --snapshot chooses another",
+			ret->point);
 	return 0;
 }
 

@@ -19,7 +19,8 @@
 
 static json_t *describe(const Adm__Object *o)
 {
-	json_t *labels = PACK("{}"), *members = PACK("{}"), *holders = PACK("{}");
+	json_t *labels = PACK("{}"), *members = PACK("{}"), *holders = PACK("{}"),
+	       *ids = PACK("{}");
 
 	for (size_t i = 0; object_holder(o, i) != NULL; i++)
 		json_object_set(holders, object_holder(o, i)->node, json_true());
@@ -29,13 +30,16 @@ static json_t *describe(const Adm__Object *o)
 		json_object_del(labels, STANDBY_STATE); /* they may have come with a backup */
 		json_object_del(labels, STANDBY_LOCK);
 	}
-	for (size_t i = 0; i < o->n_members; i++)
+	for (size_t i = 0; i < o->n_members; i++) {
 		json_object_set(members, o->members[i]->name, json_true());
-	return PACK("{sO sO sO ss* ss* sI sI sb sb sb}", "labels", labels, "members", members,
-		    "holders", holders, "holder", o->holder != NULL ? o->holder->node : NULL,
-		    "token", o->holder != NULL ? o->holder->token : NULL, "time_ns",
-		    (json_int_t)o->time_ns, "lsn", (json_int_t)o->lsn, "ready", o->ready, "partial",
-		    o->partial, "current", o->current);
+		json_object_set(ids, o->members[i]->uuid, json_true());
+	}
+	return PACK("{sO sO sO sO ss* ss* sI sI sb sb sb}", "labels", labels, "members", members,
+		    "member_ids", ids, "holders", holders, "holder",
+		    o->holder != NULL ? o->holder->node : NULL, "token",
+		    o->holder != NULL ? o->holder->token : NULL, "time_ns", (json_int_t)o->time_ns,
+		    "lsn", (json_int_t)o->lsn, "ready", o->ready, "partial", o->partial, "current",
+		    o->current);
 }
 
 static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, const char *group)

@@ -79,7 +79,7 @@ MUST_CHECK int group_confirm(struct app_group *g);
 int group_report(struct app_group *g, const char *key, int rc);
 MUST_CHECK int volume_label(struct app_group *g, const char *volume, json_t *labels);
 
-/* Volumes or snapshots by name: {labels, holders, holder, token, time_ns, lsn, ready, partial, members}. */
+/* Volumes or snapshots by name: {labels, holders, holder, token, time_ns, lsn, ready, partial, members, member_ids}. */
 json_t *group_list(const struct app_group *g, struct storage_site *site, Adm__ObjectKind kind);
 const Adm__Group *group_status(const struct app_group *g, struct storage_site *site);
 

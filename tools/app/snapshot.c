@@ -7,6 +7,10 @@
  */
 #include "tools/app/snapshot.h"
 
+#include "proto/protect.h"
+#include "tools/backup/retention.h"
+#include "tools/backup/site.h"
+
 #define SCHEDULED "app/scheduled"
 #define ATTEMPTS 3
 
@@ -66,13 +70,36 @@ json_t *app_snapshot(struct app_group *g, const char *name, json_t *report)
 static int expire(struct app_group *g, uint64_t keep)
 {
 	json_t *snapshots = group_list(g, g->site, ADM__OBJECT_KIND__SNAPSHOT), *names = PACK("[]");
+	struct retention_item *items = scope_allocate(json_object_size(snapshots) * sizeof(*items));
+	int64_t *marked_s = scope_allocate(json_object_size(snapshots) * sizeof(*marked_s));
+	struct retention_rule rule = {(uint32_t)MIN(keep, UINT32_MAX),
+				      .deleted_s = RETAIN_DELETED_S_DEFAULT};
+	json_t *seen = PACK("{}");
 
 	FOR_KEYS(name, snapshots)
 		if (has_key(at(json_object_get(snapshots, name), "labels"), SCHEDULED))
 			append_text(names, name);
-	for (size_t i = 0; i + keep < json_array_size(names); i++)
-		if (group_delete_snapshot(g, text_of(json_array_get(names, i))) < 0)
+	for (size_t i = json_array_size(names); i-- > 0;) {
+		const json_t *s = json_object_get(snapshots, text_of(json_array_get(names, i)));
+
+		items[i] = (struct retention_item){
+			number_at(s, "time_ns") / (int64_t)SEC_NS,
+			.last_copy = retention_is_last_copy(seen, at(s, "member_ids"),
+							    json_is_true(at(s, "ready")))};
+		site_last_copy_parse(member_text(at(s, "labels"), PROTECT_LAST_COPY),
+				     &items[i].deleted_at_s, &marked_s[i]);
+	}
+	retention_select(&rule, items, json_array_size(names), wall_s());
+	for (size_t i = 0; i < json_array_size(names); i++) {
+		const char *name = text_of(json_array_get(names, i));
+
+		if (!items[i].keep && group_delete_snapshot(g, name) < 0)
 			return -1;
+		if (items[i].keep && items[i].until_s != marked_s[i] &&
+		    site_last_copy_mark(g->site->bulk, g->name, name, items[i].deleted_at_s,
+					items[i].until_s, &failure) < 0)
+			return -1;
+	}
 	return snapshots != NULL ? 0 : -1;
 }
 

@@ -117,6 +117,9 @@ struct backup_point {
 	uint64_t stored_bytes;	   /* of its newest layer */
 	uint64_t unreadable_bytes; /* that it holds as placeholders */
 	uint32_t layers;	   /* that a restore reads; 0: one of them is missing */
+	uint32_t volume_count;
+	/* If its policy keeps it only for a deleted volume: since and until when.  Otherwise 0. */
+	int64_t deleted_at_s, last_copy_until_s;
 };
 
 struct backup_result {
@@ -177,6 +180,7 @@ struct backup_retention {
 	uint32_t keep;	       /* the newest points of each group UUID; at least one is kept */
 	int64_t keep_within_s; /* and those at most this much older than the newest */
 	uint32_t keep_periods[RETAIN_PERIODS]; /* and the newest of so many hours, days and so on */
+	uint32_t keep_deleted_s;	       /* and the last with a deleted volume, for so long */
 	bool compact;			       /* rewrite layers even if that frees little space */
 	bool dry_run;
 	backup_visit *removed, *locked; /* called for each expired point; may be NULL */

@@ -348,7 +348,7 @@ static int list_group(void *arg, struct catalog *c, struct ts_error *error)
 {
 	const struct listing *l = arg;
 
-	if (catalog_load(c, error) < 0)
+	if (catalog_load(c, error) < 0 || last_copies_load(c, error) < 0)
 		return -1;
 	for (size_t i = 0; i < c->point_count; i++)
 		l->visit(l->arg, &c->points[i].info);

@@ -109,6 +109,14 @@ MUST_CHECK int catalog_check_chain(const struct catalog *c, const struct point *
 				   struct ts_error *error);
 MUST_CHECK int catalog_check_damage(const struct catalog *c, struct ts_error *error);
 
+/* --- last_copy.c --- */
+
+/* Fill in, or store, `deleted_at_s` and `last_copy_until_s` of all points. */
+MUST_CHECK int last_copies_load(struct catalog *c, struct ts_error *error);
+MUST_CHECK int last_copies_store(const struct catalog *c, struct ts_error *error);
+/* As retention_is_last_copy.  The packs must have been counted. */
+bool point_is_last_copy(json_t *seen, const struct point *p);
+
 /* --- recheck.c: these mark a damaged layer in the repository, and fail --- */
 
 /* Read the layers of a chain that the chain of `other`, which may be NULL, does not have. */

@@ -336,24 +336,11 @@ static int key_digest(const struct backup_repo *repo, const char *key_file, char
 	return 0;
 }
 
-/* An object with the digests as keys.  It is only advice, so its loss must not prevent a change. */
-static json_t *retired_keys_load(struct backup_repo *repo, struct ts_error *error)
-{
-	struct blob b = {.data = allocate(OBJECT_BYTES_MAX), .capacity = OBJECT_BYTES_MAX};
-	int rc = object_get(repo, repo->bucket, RETIRED_KEYS, object_decrypt, &b, error);
-	json_t *keys = rc == 0 ? json_loadb((char *)b.data + OBJECT_HEADER_BYTES,
-					    b.bytes - OBJECT_HEADER_BYTES, 0, NULL)
-			       : NULL;
-
-	free(b.data);
-	return keys == NULL && (rc == 0 || error_is_damage(error)) ? json_object() : keys;
-}
-
 static int retire_key(struct backup_repo *repo, struct ts_error *error)
 {
 	char digest[ID_BYTES];
 	json_t *keys = key_digest(repo, repo->target.key_file, digest, error) == 0
-			       ? retired_keys_load(repo, error)
+			       ? object_get_advice(repo, RETIRED_KEYS, error)
 			       : NULL;
 
 	if (keys == NULL)
@@ -372,7 +359,7 @@ bool backup_key_is_retired(const struct backup_target *target, const char *key_f
 
 	if (backup_open(target, false, &repo, &ignored) < 0)
 		return false;
-	keys = retired_keys_load(repo, &ignored);
+	keys = object_get_advice(repo, RETIRED_KEYS, &ignored);
 	retired = json_object_size(keys) > 0 && key_digest(repo, key_file, digest, &ignored) == 0 &&
 		  json_object_get(keys, digest) != NULL &&
 		  member_number(keys, digest) < repo->key_count;

@@ -22,10 +22,7 @@
 
 uint64_t history_epoch_of(const Adm__Object *snapshot)
 {
-	for (size_t i = 0; i < snapshot->n_labels; i++)
-		if (strcmp(snapshot->labels[i]->key, PROTECT_EPOCH) == 0)
-			return strtoull(snapshot->labels[i]->value, NULL, 10);
-	return 0;
+	return strtoull(site_object_label(snapshot, PROTECT_EPOCH), NULL, 10);
 }
 
 static int compare_snapshots(const void *a, const void *b)

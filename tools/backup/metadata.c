@@ -168,8 +168,11 @@ void point_describe(struct point *p, const struct archive_begin *begin)
 	p->info.time_s = (int64_t)(begin->time.v / SEC_NS);
 	p->info.lsn = begin->lsn.v;
 	p->info.data_bytes = 0;
-	for (uint32_t i = 0; i < begin->volume_count; i++)
+	p->info.volume_count = 0;
+	for (uint32_t i = 0; i < begin->volume_count; i++) {
 		p->info.data_bytes += begin->volumes[i].used_bytes;
+		p->info.volume_count += !begin->volumes[i].deleted;
+	}
 }
 
 static json_t *encode_labels(const struct label_set *labels)

@@ -185,3 +185,15 @@ int object_get(struct backup_repo *repo, struct bucket *b, const char *key, obje
 		*error = s.damage;
 	return found > 0 ? 0 : -1;
 }
+
+json_t *object_get_advice(struct backup_repo *repo, const char *key, struct ts_error *error)
+{
+	struct blob b = {.data = allocate(OBJECT_BYTES_MAX), .capacity = OBJECT_BYTES_MAX};
+	int rc = object_get(repo, repo->bucket, key, object_decrypt, &b, error);
+	json_t *document = rc == 0 ? json_loadb((char *)b.data + OBJECT_HEADER_BYTES,
+						b.bytes - OBJECT_HEADER_BYTES, 0, NULL)
+				   : NULL;
+
+	free(b.data);
+	return document == NULL && (rc == 0 || error_is_damage(error)) ? json_object() : document;
+}

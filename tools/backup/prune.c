@@ -122,23 +122,53 @@ static bool rule_applies(const struct prune *p, const struct point *point, const
 	       strcmp(group_id, point->info.group_id) == 0;
 }
 
+/* Apply the rule to the `count` points that it covers. */
+static int select_kept(struct prune *p, const char *group_id, struct retention_item *items,
+		       size_t count, struct ts_error *error)
+{
+	struct retention_rule rule = {p->rule->keep, p->rule->keep_within_s,
+				      .deleted_s = p->rule->keep_deleted_s};
+	struct catalog *c = &p->catalog;
+	json_t *seen = json_object();
+	bool changed = false;
+
+	memcpy(rule.periods, p->rule->keep_periods, sizeof(rule.periods));
+	for (size_t i = c->point_count, k = count; i-- > 0;) {
+		const struct point *point = &c->points[i];
+
+		if (rule_applies(p, point, group_id))
+			items[--k] = (struct retention_item){
+				point->info.time_s, !point_is_complete(point),
+				.lacks_blocks = point->info.unreadable_bytes != 0,
+				.last_copy = point_is_last_copy(seen, point),
+				.deleted_at_s = point->info.deleted_at_s};
+	}
+	json_decref(seen);
+	retention_select(&rule, items, count, wall_s());
+	for (size_t i = 0, k = 0; i < c->point_count; i++) {
+		struct backup_point *info = &c->points[i].info;
+
+		if (!rule_applies(p, &c->points[i], group_id))
+			continue;
+		changed |= info->last_copy_until_s != items[k].until_s;
+		info->deleted_at_s = items[k].deleted_at_s;
+		info->last_copy_until_s = items[k++].until_s;
+	}
+	return changed && !p->rule->dry_run ? last_copies_store(c, error) : 0;
+}
+
 static int expire_of_group(struct prune *p, const char *group_id, struct ts_error *error)
 {
-	struct retention_rule rule = {p->rule->keep, p->rule->keep_within_s};
 	struct catalog *c = &p->catalog;
 	struct retention_item *items = allocate(c->point_count * sizeof(*items));
 	int64_t until_s = p->rule->dry_run ? 0 : lock_deadline(c->repo);
 	struct layer *oldest_kept = NULL;
 	size_t count = 0;
-	int rc = 0;
+	int rc;
 
-	memcpy(rule.periods, p->rule->keep_periods, sizeof(rule.periods));
 	for (size_t i = 0; i < c->point_count; i++)
-		if (rule_applies(p, &c->points[i], group_id))
-			items[count++] = (struct retention_item){
-				c->points[i].info.time_s, !point_is_complete(&c->points[i]),
-				.lacks_blocks = c->points[i].info.unreadable_bytes != 0};
-	retention_select(&rule, items, count, wall_s());
+		count += rule_applies(p, &c->points[i], group_id);
+	rc = select_kept(p, group_id, items, count, error);
 	for (size_t i = c->point_count; rc == 0 && i-- > 0;) {
 		struct point *point = &c->points[i];
 
@@ -373,7 +403,8 @@ static int prune(struct prune *p, struct ts_error *error)
 			return -1;
 	}
 	if (catalog_load(&p->catalog, error) < 0 || catalog_check_damage(&p->catalog, error) < 0 ||
-	    catalog_count_packs(&p->catalog, error) < 0)
+	    catalog_count_packs(&p->catalog, error) < 0 ||
+	    (p->rule->keep_deleted_s != 0 && last_copies_load(&p->catalog, error) < 0))
 		return -1;
 	if ((p->rule->point != NULL ? expire_one(p, error) : expire_by_rule(p, error)) < 0)
 		return -1;

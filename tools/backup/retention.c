@@ -10,6 +10,9 @@
  * A rule by age would lose everything to one point from a clock that is far ahead, which no other
  * clock need contradict.  An implausibly long gap between two points therefore adds nothing to the
  * age of the earlier ones.  After a real pause, they expire later than they could.
+ *
+ * Newer points cannot replace the last one that has a deleted volume, so it stays for a time.  Its
+ * successor dates the deletion.  The successor expires first, so the caller has to store that date.
  */
 #include "tools/backup/retention.h"
 
@@ -82,11 +85,41 @@ static bool is_jump(const struct retention_item *items, size_t index, int64_t ga
 	return true;
 }
 
+bool retention_is_last_copy(json_t *seen, json_t *volumes, bool whole)
+{
+	bool last = false;
+
+	for (void *i = json_object_iter(volumes); i != NULL; i = json_object_iter_next(volumes, i))
+		last |= json_object_get(seen, json_object_iter_key(i)) == NULL;
+	if (whole)
+		json_object_update(seen, volumes);
+	return last;
+}
+
+/* The newest point stands for the present.  A step of the clock starts the period again. */
+static void keep_last_copies(int64_t period_s, struct retention_item *items, size_t count)
+{
+	int64_t newest_s = items[count - 1].time_s;
+	bool jumped = is_jump(items, count - 2, newest_s - items[count - 2].time_s);
+
+	for (struct retention_item *i = items; i + 1 < items + count; i++) {
+		if (i->keep || !i->last_copy)
+			continue;
+		if (i->deleted_at_s <= 0)
+			i->deleted_at_s = i[1].time_s;
+		if (jumped || i->deleted_at_s > newest_s)
+			i->deleted_at_s = newest_s;
+		i->keep = newest_s < i->deleted_at_s + period_s;
+		i->until_s = i->keep ? i->deleted_at_s + period_s : 0;
+	}
+}
+
 void retention_select(const struct retention_rule *rule, struct retention_item *items, size_t count,
 		      int64_t now_s)
 {
 	int64_t newest_s = now_s, time_s = now_s;
 	uint32_t kept = 0;
+	size_t whole = count;
 
 	for (size_t i = count; i-- > 0;) {
 		int64_t gap_s = items[i].time_s <= now_s ? time_s - items[i].time_s : 0;
@@ -98,14 +131,17 @@ void retention_select(const struct retention_rule *rule, struct retention_item *
 			newest_s = time_s;
 		items[i].keep = kept < MAX(rule->last, 1) ||
 				(rule->within_s != 0 && time_s >= newest_s - rule->within_s);
+		items[i].until_s = 0;
 		kept += items[i].keep && !items[i].broken;
 	}
 	for (enum retention_period p = 0; p < RETAIN_PERIODS; p++)
 		keep_periods(p, rule->periods[p], items, count);
-	while (count > 0 && (items[count - 1].broken || items[count - 1].lacks_blocks))
-		count--;
-	if (count > 0)
-		items[count - 1].keep = true;
+	while (whole > 0 && (items[whole - 1].broken || items[whole - 1].lacks_blocks))
+		whole--;
+	if (whole > 0)
+		items[whole - 1].keep = true;
+	if (count > 1)
+		keep_last_copies(rule->deleted_s, items, count);
 }
 
 bool retention_has_periods(const uint32_t periods[RETAIN_PERIODS])
@@ -121,5 +157,5 @@ bool retention_covers(const struct retention_rule *a, const struct retention_rul
 	for (size_t p = 0; p < RETAIN_PERIODS; p++)
 		if (a->periods[p] < b->periods[p])
 			return false;
-	return a->last >= b->last && a->within_s >= b->within_s;
+	return a->last >= b->last && a->within_s >= b->within_s && a->deleted_s >= b->deleted_s;
 }

@@ -2,6 +2,7 @@
 /* Typed wrappers around the client library's raw requests. */
 #include "tools/backup/site.h"
 
+#include "proto/protect.h"
 #include "tools/backup/history.h"
 
 static int unexpected(const struct ts_client *client, struct ts_error *error)
@@ -75,6 +76,34 @@ int site_snapshot_create(struct ts_client *client, const char *group, const char
 {
 	return ADMIN_CALL(client, error, SNAPSHOT_CREATE, snapshot_create, .group = (char *)group,
 			  .name = (char *)name);
+}
+
+const char *site_object_label(const Adm__Object *o, const char *key)
+{
+	for (size_t i = 0; i < o->n_labels; i++)
+		if (strcmp(o->labels[i]->key, key) == 0)
+			return o->labels[i]->value;
+	return "";
+}
+
+void site_last_copy_parse(const char *label, int64_t *ret_deleted_at_s, int64_t *ret_until_s)
+{
+	char *rest;
+
+	*ret_until_s = strtoll(label, &rest, 10);
+	*ret_deleted_at_s = strtoll(rest, NULL, 10);
+}
+
+int site_last_copy_mark(struct ts_client *client, const char *group, const char *snapshot,
+			int64_t deleted_at_s, int64_t until_s, struct ts_error *error)
+{
+	char text[NAME_BYTES];
+	Adm__Label *label = LABEL_OF(PROTECT_LAST_COPY, text);
+
+	FORMAT(text, "%lld %lld", (long long)until_s, (long long)deleted_at_s);
+	return ADMIN_CALL(client, error, LABEL_CHANGE, label_change, .group = (char *)group,
+			  .snapshot = (char *)snapshot, .set = &label, .n_set = until_s != 0,
+			  .remove = &label->key, .n_remove = until_s == 0);
 }
 
 static int call_delete(struct ts_client *client, const Adm__Request *request,

@@ -16,6 +16,8 @@ MUST_CHECK int site_stream(struct ts_client *client, const Adm__Request *request
 			   Adm__Response__BodyCase body, site_visit *visit, void *arg,
 			   struct ts_error *error);
 
+const char *site_object_label(const Adm__Object *o, const char *key); /* "" if it is not set */
+
 struct site_snapshot {
 	char name[NAME_BYTES], id[UUID_TEXT_BYTES];
 	uint64_t lsn;
@@ -25,6 +27,8 @@ struct site_snapshot {
 	bool readable;	/* its content is at this site */
 	bool ordinary;	/* a state of the whole group that was not replaced or abandoned */
 	bool in_use;	/* by a reader, a clone or a hold */
+	bool last_copy; /* among the snapshots of its policy; see struct retention_item */
+	int64_t deleted_at_s, last_copy_until_s; /* from PROTECT_LAST_COPY */
 };
 
 /* Zero it before the first use, and free `items` after the last. */
@@ -39,6 +43,11 @@ MUST_CHECK int site_snapshots(struct ts_client *client, const char *group,
 const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list, const char *name);
 MUST_CHECK int site_snapshot_create(struct ts_client *client, const char *group, const char *name,
 				    struct ts_error *error);
+/* Read and write the label PROTECT_LAST_COPY.  An `until_s` of 0 removes it. */
+void site_last_copy_parse(const char *label, int64_t *ret_deleted_at_s, int64_t *ret_until_s);
+MUST_CHECK int site_last_copy_mark(struct ts_client *client, const char *group,
+				   const char *snapshot, int64_t deleted_at_s, int64_t until_s,
+				   struct ts_error *error);
 /* These succeed if the object does not exist. */
 MUST_CHECK int site_snapshot_delete(struct ts_client *client, const char *group, const char *name,
 				    struct ts_error *error);

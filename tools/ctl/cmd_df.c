@@ -10,6 +10,7 @@
 #include "tools/ctl/cluster_listing.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/last_copies.h"
 #include "tools/ctl/status_query.h"
 
 static void print_size(uint64_t bytes, bool is_limit)
@@ -128,12 +129,18 @@ static void json_site(struct json *j, const struct snapshot *s)
 	json_close_array(j);
 }
 
-static void print_json(const struct snapshot *s)
+static void print_site(const struct ctl *ctl, const char *group, const struct snapshot *s)
 {
 	struct json j;
 
+	if (!ctl->json) {
+		print_text(s);
+		last_copies_show(ctl, group, NULL);
+		return;
+	}
 	json_document(&j, stdout);
 	json_site(&j, s);
+	last_copies_show(ctl, group, &j);
 	json_end(&j);
 }
 
@@ -185,6 +192,6 @@ int cmd_df(struct ctl *ctl, int argc, char **argv)
 			      "Upgrade twinshored, or run 'twinshore status'.",
 			      "cannot show space usage: the daemon is too old");
 	else if (rc == 0)
-		(ctl->json ? print_json : print_text)(&s);
+		print_site(ctl, group != NULL ? group : "", &s);
 	return rc;
 }

@@ -12,6 +12,7 @@
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/last_copies.h"
 #include "tools/ctl/moment.h"
 #include "tools/ctl/objects.h"
 #include "tools/ctl/show.h"
@@ -187,6 +188,8 @@ int cmd_snapshot_list(struct ctl *ctl, int argc, char **argv)
 		show_snapshots_json(stdout, group, listed.list, listed.count);
 	else if (rc == 0)
 		show_snapshots(stdout, listed.list, listed.count);
+	if (rc == 0 && !ctl->json)
+		last_copies_show(ctl, group, NULL);
 	return rc;
 }
 

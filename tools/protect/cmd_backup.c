@@ -15,13 +15,14 @@
 
 json_t *point_document(const struct backup_point *p)
 {
-	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so sI}", "group", p->group,
+	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so sI so}", "group", p->group,
 			 "group_id", p->group_id, "site", p->site, "damaged", p->damaged, "name",
 			 p->name, "id", p->id, "time", time_value(p->time_s), "policy", p->policy,
 			 "data_bytes", (json_int_t)p->data_bytes, "stored_bytes",
 			 (json_int_t)p->stored_bytes, "layers", (int)p->layers, "incremental",
 			 p->layers > 1, "locked_until", time_value(p->locked_until_s),
-			 "unreadable_bytes", (json_int_t)p->unreadable_bytes);
+			 "unreadable_bytes", (json_int_t)p->unreadable_bytes, "last_copy_until",
+			 time_value(p->last_copy_until_s));
 }
 
 int print_transfer(struct invocation *v, const struct backup_result *r, const char *direction,
@@ -260,14 +261,15 @@ static void add_document(void *arg, const struct backup_point *p)
 
 static void add_row(void *arg, const struct backup_point *p)
 {
-	json_array_append_new(arg, json_pack("[s++ o s s# s o o s o]", p->group, "@", p->name,
+	json_array_append_new(arg, json_pack("[s++ o s s# s o o s o o]", p->group, "@", p->name,
 					     time_value(p->time_s), p->site, p->group_id, 8,
 					     p->damaged			? "damaged"
 					     : p->unreadable_bytes != 0 ? "incomplete"
 					     : p->layers == 1		? "full"
 									: "incremental",
 					     size_value(p->data_bytes), size_value(p->stored_bytes),
-					     p->policy, time_value(p->locked_until_s)));
+					     p->policy, time_value(p->locked_until_s),
+					     time_value(p->last_copy_until_s)));
 }
 
 int run_backup_list(struct invocation *v)
@@ -280,9 +282,10 @@ int run_backup_list(struct invocation *v)
 	if (!command_parse(v, opts, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
 	    !repository_open(v, &o))
 		return -1;
-	items = v->ctl.json ? json_array()
-			    : json_pack("[[sssssssss]]", "BACKUP", "TIME", "SITE", "GROUP ID",
-					"KIND", "DATA", "STORED", "POLICY", "LOCKED UNTIL");
+	items = v->ctl.json
+			? json_array()
+			: json_pack("[[ssssssssss]]", "BACKUP", "TIME", "SITE", "GROUP ID", "KIND",
+				    "DATA", "STORED", "POLICY", "LOCKED UNTIL", "LAST COPY UNTIL");
 	rc = backup_list(v->repo, v->group, v->ctl.json ? add_document : add_row, items, &v->error);
 	if (!v->ctl.json) {
 		table_print(items);

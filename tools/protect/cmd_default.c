@@ -40,7 +40,7 @@ static bool keeps_less(const struct policy *before, const struct policy *after)
 {
 	struct retention_rule old_rule = policy_backup_rule(before),
 			      rule = policy_backup_rule(after);
-	bool less = after->keep < before->keep;
+	bool less = after->keep < before->keep || after->keep_deleted_s < before->keep_deleted_s;
 
 	for (size_t i = 0; i < RETAIN_PERIODS; i++)
 		less |= after->keep_periods[i] < before->keep_periods[i];

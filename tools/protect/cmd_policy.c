@@ -79,6 +79,8 @@ static int complete_policy(struct invocation *v, const struct settings *s, const
 		p->keep = retention_has_periods(p->keep_periods);
 	if (GIVEN(BACKUP) && !GIVEN(KEEP_BACKUPS))
 		p->keep_backups = p->keep;
+	if (!GIVEN(KEEP_DELETED))
+		p->keep_deleted_s = RETAIN_DELETED_S_DEFAULT;
 	if (GIVEN(DRILL) && !GIVEN(CHECK_TIMEOUT))
 		p->check_timeout_s = DRILL_TIMEOUT_S_DEFAULT;
 	if (!command_name(v, "hook", GIVEN(PRE_HOOK) ? NULL : hook, p->pre) ||
@@ -87,8 +89,8 @@ static int complete_policy(struct invocation *v, const struct settings *s, const
 	if (!GIVEN(BACKUP) &&
 	    (GIVEN(KEEP_BACKUPS) || retention_has_periods(p->keep_backup_periods)))
 		return FAIL(&v->error, "usage", "the --keep-backups options require --backup");
-	if (GIVEN(DRILL) && (p->keep != 0 || GIVEN(SHIP) || GIVEN(BACKUP) || p->pre[0] != '\0' ||
-			     p->post[0] != '\0'))
+	if (GIVEN(DRILL) && (p->keep != 0 || GIVEN(KEEP_DELETED) || GIVEN(SHIP) || GIVEN(BACKUP) ||
+			     p->pre[0] != '\0' || p->post[0] != '\0'))
 		return FAIL(
 			&v->error, "usage",
 			"a drill policy cannot have --keep, --ship, --backup or snapshot hooks");
@@ -225,6 +227,9 @@ json_t *policy_row(const json_t *d)
 		option_set(o->field, &p, number);
 		if (number != 0)
 			option_format(o, &p, text);
+		else if (i == POLICY_OPTION_KEEP_DELETED &&
+			 json_object_get(d, o->field->json) != NULL)
+			COPY(text, "0");
 		if (text[0] != '\0' && (option_is_text(o) || strcmp(text, o->initial) != 0))
 			format_into(action + strlen(action), sizeof(action) - strlen(action),
 				    "%s%s %s%s", action[0] != '\0' ? ", " : "", o->name,

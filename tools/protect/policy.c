@@ -128,7 +128,9 @@ static struct retention_item *apply_rule(const struct retention_rule *rule,
 	struct retention_item *items = allocate(own->count * sizeof(*items));
 
 	for (size_t i = 0; i < own->count; i++)
-		items[i].time_s = own->items[i].time_s;
+		items[i] = (struct retention_item){own->items[i].time_s,
+						   .last_copy = own->items[i].last_copy,
+						   .deleted_at_s = own->items[i].deleted_at_s};
 	retention_select(rule, items, own->count, 0);
 	return items;
 }
@@ -137,7 +139,8 @@ static struct retention_item *apply_rule(const struct retention_rule *rule,
 static struct retention_item *select_kept(const json_t *labels, const struct policy *p,
 					  const struct site_snapshots *own)
 {
-	struct retention_rule rule = {p->keep};
+	struct retention_rule rule = {p->keep,
+				      .deleted_s = p->backup[0] == '\0' ? p->keep_deleted_s : 0};
 	struct retention_item *items;
 	struct outcome taken;
 
@@ -230,6 +233,20 @@ const struct site_snapshot *policy_expendable(const json_t *labels, const struct
 	return found;
 }
 
+/* This precedes the deletions, because one of those snapshots may date a last copy. */
+static int mark_last_copies(struct policy_host *h, const struct site_snapshots *own,
+			    struct ts_error *error)
+{
+	struct retention_item *items = select_kept(h->labels, h->policy, own);
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < own->count; i++)
+		if (items[i].keep && items[i].until_s != own->items[i].last_copy_until_s)
+			rc = h->mark(h, own->items[i].name, &items[i], error);
+	free(items);
+	return rc < 0 && ts_error_is(error, "full") ? 0 : rc;
+}
+
 static int retain(struct policy_host *h, bool backlog, struct ts_error *error)
 {
 	struct site_snapshots own = {0};
@@ -238,6 +255,8 @@ static int retain(struct policy_host *h, bool backlog, struct ts_error *error)
 	bool *expired = allocate(own.count);
 
 	policy_select_expired(h->labels, h->policy, &own, backlog, expired);
+	if (rc == 0)
+		rc = mark_last_copies(h, &own, error);
 	for (size_t i = 0; rc == 0 && i < own.count; i++) {
 		if (!expired[i])
 			continue;

@@ -26,7 +26,7 @@ struct policy {
 	char name[NAME_BYTES];
 	struct schedule schedule;
 	int64_t since_s; /* when the schedule was set */
-	uint32_t keep, keep_backups;
+	uint32_t keep, keep_backups, keep_deleted_s;
 	uint32_t keep_periods[RETAIN_PERIODS], keep_backup_periods[RETAIN_PERIODS];
 	char ship[NAME_BYTES], backup[NAME_BYTES];
 	char pre[NAME_BYTES], post[NAME_BYTES];
@@ -89,6 +89,9 @@ struct policy_host {
 	void (*skipped)(struct policy_host *h, const char *snapshot);
 	const struct policy *policy;
 	json_t *labels;
+	/* Record the dates of a last copy, or that the snapshot is none any more. */
+	int (*mark)(struct policy_host *h, const char *snapshot, const struct retention_item *item,
+		    struct ts_error *error);
 };
 
 /* The time that names the run which is due, or 0.  Updates `o` as if that run had taken place. */

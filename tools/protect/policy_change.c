@@ -56,8 +56,13 @@ static void add_point(void *arg, const struct backup_point *p)
 	struct change *c = arg;
 
 	if (strcmp(p->policy, c->new->name) == 0 && strcmp(p->group_id, c->group->id) == 0)
-		*APPEND(c->points, c->point_count) = (struct retention_item){
-			p->time_s, p->damaged, true, p->unreadable_bytes != 0};
+		*APPEND(c->points, c->point_count) =
+			(struct retention_item){p->time_s,
+						p->damaged,
+						true,
+						p->unreadable_bytes != 0,
+						p->last_copy_until_s != 0,
+						p->deleted_at_s};
 }
 
 static bool had_target(const struct change *c)

@@ -26,13 +26,19 @@ static struct host *host_of(struct policy_host *h)
 	return (struct host *)h;
 }
 
+struct own_listing {
+	struct site_snapshots *list;
+	json_t *volumes; /* the UUIDs in each snapshot, by its name */
+};
+
 static int add_own(void *arg, const Adm__Response *response, struct ts_error *error)
 {
-	struct site_snapshots *list = arg;
+	const struct own_listing *l = arg;
 
 	for (size_t i = 0; i < response->objects->n_objects; i++) {
 		const Adm__Object *o = response->objects->objects[i];
-		struct site_snapshot *s = APPEND(list->items, list->count);
+		struct site_snapshot *s = APPEND(l->list->items, l->list->count);
+		json_t *volumes = json_object();
 
 		*s = (struct site_snapshot){.lsn = o->lsn,
 					    .epoch = history_epoch_of(o),
@@ -40,6 +46,11 @@ static int add_own(void *arg, const Adm__Response *response, struct ts_error *er
 					    .readable = o->ready,
 					    .in_use = o->hold_until_ns != 0};
 		COPY(s->name, o->name);
+		site_last_copy_parse(site_object_label(o, PROTECT_LAST_COPY), &s->deleted_at_s,
+				     &s->last_copy_until_s);
+		for (size_t k = 0; k < o->n_members; k++)
+			json_object_set_new(volumes, o->members[k]->uuid, json_true());
+		json_object_set_new(l->volumes, o->name, volumes);
 	}
 	return 0;
 }
@@ -51,13 +62,25 @@ int policy_snapshots(const struct context *c, const char *group, const char *pol
 	Adm__ObjectList *list =
 		OBJECT_QUERY(.kind = ADM__OBJECT_KIND__SNAPSHOT, .group = (char *)group,
 			     .selector = &selector, .n_selector = 1, .authoritative = true);
+	struct own_listing l = {ret, json_object()};
+	json_t *seen = json_object();
+	int rc;
 
 	owner.key = (char *)PROTECT_OWNER;
 	owner.value = (char *)policy;
 	ret->count = 0;
-	if (context_list(c, list, add_own, ret, error) < 0)
-		return -1;
-	return history_sort_at_site(c->client, group, ret, error);
+	rc = context_list(c, list, add_own, &l, error);
+	if (rc == 0)
+		rc = history_sort_at_site(c->client, group, ret, error);
+	for (size_t i = ret->count; i-- > 0;) {
+		struct site_snapshot *s = &ret->items[i];
+
+		s->last_copy = retention_is_last_copy(seen, json_object_get(l.volumes, s->name),
+						      s->readable);
+	}
+	json_decref(seen);
+	json_decref(l.volumes);
+	return rc;
 }
 
 static int host_list(struct policy_host *h, struct site_snapshots *ret, struct ts_error *error)
@@ -93,6 +116,13 @@ static int host_remove(struct policy_host *h, const char *snapshot, struct ts_er
 {
 	return site_snapshot_delete(host_of(h)->context->client, host_of(h)->group->name, snapshot,
 				    error);
+}
+
+static int host_mark(struct policy_host *h, const char *snapshot, const struct retention_item *item,
+		     struct ts_error *error)
+{
+	return site_last_copy_mark(host_of(h)->context->client, host_of(h)->group->name, snapshot,
+				   item->deleted_at_s, item->until_s, error);
 }
 
 static int host_record(struct policy_host *h, const char *prefix, const struct outcome *o,
@@ -141,7 +171,8 @@ static struct host host_for(const struct context *c, const struct job *job)
 			      host_record,
 			      host_skipped,
 			      JOB_POLICY(job),
-			      JOB_VIEW(job)->labels},
+			      JOB_VIEW(job)->labels,
+			      host_mark},
 			     c,
 			     JOB_VIEW(job)};
 }
@@ -227,7 +258,8 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 	struct backup_retention rule = {.group = h->group->name,
 					.policy = p->name,
 					.group_id = h->group->id,
-					.keep = p->keep_backups};
+					.keep = p->keep_backups,
+					.keep_deleted_s = p->keep_deleted_s};
 	struct outcome o = {
 		.lsn = (int64_t)s->lsn, .epoch = (int64_t)s->epoch, .point_s = s->time_s};
 	struct backup_result result;

@@ -121,7 +121,7 @@ bool policy_is_paused(const json_t *labels, const struct policy *p)
 
 struct retention_rule policy_backup_rule(const struct policy *p)
 {
-	struct retention_rule rule = {p->keep_backups};
+	struct retention_rule rule = {p->keep_backups, .deleted_s = p->keep_deleted_s};
 
 	memcpy(rule.periods, p->keep_backup_periods, sizeof(rule.periods));
 	return rule;
@@ -152,6 +152,8 @@ int policy_load(const json_t *labels, const char *name, struct policy *ret, stru
 			valid &= option_parse(o, value, ret, &(struct option_remark){0}) == 0;
 	}
 	COPY(ret->name, name);
+	if (json_object_get(d, rows[POLICY_OPTION_KEEP_DELETED].field->json) == NULL)
+		ret->keep_deleted_s = RETAIN_DELETED_S_DEFAULT;
 	decode_periods(json_object_get(d, "rule"), &ret->keep, ret->keep_periods);
 	decode_periods(json_object_get(d, "backup_rule"), &ret->keep_backups,
 		       ret->keep_backup_periods);
