@@ -174,6 +174,9 @@ static void explain_advice(struct lines *l, const struct diagnosis *d)
 		if (first == i)
 			line_add(l, arena_text(l->arena, d->findings[i].advice));
 	}
+	for (uint32_t i = 0; i < d->count; i++)
+		if (d->findings[i].last_resort[0] != '\0')
+			line_add(l, arena_text(l->arena, d->findings[i].last_resort));
 	if (d->count == 0)
 		line_add(l, arena_text(l->arena, "nothing"));
 }
@@ -216,6 +219,7 @@ Adm__ExplainReply *explain_group(struct arena *a, const struct admin_server *s,
 		line_add(&l, arena_format(a, "I/O is limited by: %s", group_limit_word(g->limited_by)));
 	l.text = m->advice;
 	l.count = &m->n_advice;
+	diagnosis_drop_references(&d);
 	explain_advice(&l, &d);
 	l.text = m->next;
 	l.count = &m->n_next;

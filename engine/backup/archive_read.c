@@ -318,8 +318,8 @@ static int begin_frame(struct archive_read *a)
 	if (r != NULL)
 		return fail(a, -ERR_EXISTS,
 			    "cannot import a full archive: group %s already has data at this site; "
-			    "import an incremental archive (export --since), or first run 'group "
-			    "delete --force'",
+			    "import an incremental archive (export --since), or first remove "
+			    "this copy with 'group delete-copy'",
 			    b->group_name);
 	return begin_stage(a);
 }

@@ -87,12 +87,11 @@ static void keep(struct group *g, enum plan_release verdict)
 	bool lasting = needs_operator(verdict);
 
 	if (lasting && verdict != own->release.verdict)
-		conductor_event(
-			g->c, EVENT_POLICY, g, "placement", "kept", 0, 0,
-			"the replaced replica at this site is kept because %s; to erase that too, "
-			"run 'twinshore group delete %s --force' on %s",
-			plan_release_text(verdict), g->name,
-			conductor_site_name(g->c, g->c->o.site));
+		conductor_event(g->c, EVENT_POLICY, g, "placement", "kept", 0, 0,
+				"the replaced replica at this site is kept because %s; "
+				"see 'twinshore explain %s --on %s'",
+				plan_release_text(verdict), g->name,
+				conductor_site_name(g->c, g->c->o.site));
 	own->release.verdict = verdict;
 	own->release.cursor = 0;
 	own->release.ask_at.v = now_ns(g) + (lasting ? KEPT_ASK_NS : ASK_NS);

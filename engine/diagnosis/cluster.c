@@ -36,8 +36,11 @@ static void pass_on(const struct context *x, const struct group_health *reported
 
 bool diagnose_remote_group(const struct remote_group_facts *facts, struct diagnosis *ret)
 {
-	const struct context x = {
-		{.group = facts->name, .primary = facts->primary, .peer = facts->peer}, ret};
+	const struct context x = {{.group = facts->name,
+				   .self = facts->self,
+				   .primary = facts->primary,
+				   .peer = facts->peer},
+				  ret};
 	const struct vg_config *config = facts->config;
 	struct cause_arguments policy = policy_arguments(config);
 	bool stops = (config->min_isr > 1 && facts->available < config->min_isr) ||
@@ -53,7 +56,7 @@ bool diagnose_remote_group(const struct remote_group_facts *facts, struct diagno
 			pass_on(&x, facts->reported);
 		return facts->reported->serves;
 	}
-	REPORT_IF(&x, facts->demoted, CAUSE_DEMOTED);
+	REPORT_IF(&x, facts->demoted, CAUSE_DEMOTED, .name = facts->primary);
 	REPORT_IF(&x, facts->primary_down, CAUSE_NO_PRIMARY, .site = facts->peer);
 	REPORT_IF(&x, stops && !facts->primary_down, CAUSE_POLICY_NEEDS_PEER, .name = policy.name,
 		  .option = policy.option);

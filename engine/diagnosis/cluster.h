@@ -19,6 +19,7 @@ struct loss_facts {
 struct remote_group_facts {
 	const char *name, *primary, *peer;
 	const struct vg_config *config;
+	const char *self;		     /* the site that answers */
 	const struct loss_facts *loss;	     /* NULL: an in-sync site is available */
 	const struct group_health *reported; /* by the primary; NULL: it has not answered */
 	uint32_t available;		     /* in-sync sites that are connected */

@@ -54,19 +54,21 @@ PRINTF_LIKE(3, 4) static void append(char *text, size_t bytes, const char *forma
 }
 
 static const char *value_of(const char *key, const struct cause_subject *s,
-			    const struct cause_arguments *a, char number[SIZE_TEXT_BYTES])
+			    const struct cause_arguments *a, char buffer[NAME_BYTES_MAX + 1])
 {
 	const char *const values[][2] = {
 		{"group", s->group},   {"self", s->self},     {"primary", s->primary},
 		{"peer", s->peer},     {"voters", s->voters}, {"bypass", s->bypass},
 		{"effect", s->effect}, {"site", a->site},     {"name", a->name},
-		{"option", a->option}, {"detail", a->detail}, {"n", number},
-		{"size", number}};
+		{"option", a->option}, {"detail", a->detail}, {"n", buffer},
+		{"size", buffer},      {"group-id", buffer}};
 
 	if (strcmp(key, "size") == 0)
-		size_format_short(a->size, number);
+		size_format_short(a->size, buffer);
 	else if (strcmp(key, "n") == 0)
-		snprintf(number, SIZE_TEXT_BYTES, "%" PRIu64, a->n);
+		snprintf(buffer, SIZE_TEXT_BYTES, "%" PRIu64, a->n);
+	else if (strcmp(key, "group-id") == 0)
+		uuid_qualify_name(s->uuid, s->group, buffer, NAME_BYTES_MAX + 1);
 	for (size_t i = 0; i < ARRAY_COUNT(values); i++)
 		if (strcmp(key, values[i][0]) == 0)
 			return values[i][1] != NULL ? values[i][1] : "";
@@ -82,13 +84,13 @@ void cause_expand(const char *template, const struct cause_subject *subject,
 	while ((brace = strchr(template, '{')) != NULL) {
 		int prefix = (int)strspn(brace + 1, " ,:;");
 		const char *name = brace + 1 + prefix, *end = strchr(name, '}'), *value;
-		char key[16] = "", number[SIZE_TEXT_BYTES] = "";
+		char key[16] = "", buffer[NAME_BYTES_MAX + 1] = "";
 
 		assert(end != NULL && end - name < (int)sizeof(key));
 		for (int i = 0; i < end - name; i++)
 			key[i] = (char)(subject != NULL ? name[i] : toupper(name[i]));
 		if (subject != NULL)
-			value = value_of(key, subject, arguments, number);
+			value = value_of(key, subject, arguments, buffer);
 		else
 			value = prefix == 0 ? key : "";
 		append(ret, FINDING_TEXT_BYTES, "%.*s%.*s%s", (int)(brace - template), template,
@@ -102,6 +104,7 @@ static void finding_init(struct finding *f, const struct cause_subject *subject,
 			 const struct cause_arguments *arguments)
 {
 	const struct cause_info *info = cause_info(arguments->cause);
+	char text[FINDING_TEXT_BYTES];
 
 	f->cause = arguments->cause;
 	snprintf(f->name, sizeof(f->name), "%s", info->name);
@@ -111,6 +114,20 @@ static void finding_init(struct finding *f, const struct cause_subject *subject,
 		 arguments->evidence != NULL ? arguments->evidence : "");
 	cause_expand(info->text, subject, arguments, f->text);
 	cause_expand(info->advice, subject, arguments, f->advice);
+	f->remedy_bytes = (uint32_t)strlen(f->advice);
+	f->last_resort[0] = '\0';
+	if (info->last_resort == NULL)
+		return;
+	cause_expand(info->last_resort, subject, arguments, text);
+	append(f->last_resort, sizeof(f->last_resort), "to give up data: %s", text);
+	cause_expand(SEE_LAST_RESORT, subject, arguments, text);
+	append(f->advice, sizeof(f->advice), "%s", text);
+}
+
+void diagnosis_drop_references(struct diagnosis *d)
+{
+	for (struct finding *f = d->findings; f < d->findings + d->count; f++)
+		f->advice[f->remedy_bytes] = '\0';
 }
 
 void diagnosis_init(struct diagnosis *d)
@@ -148,8 +165,11 @@ static void inherit_advice(struct diagnosis *d)
 
 	for (const struct finding *root = d->findings; root < end; root++)
 		for (struct finding *f = end - 1; f > root && has_flag(root, ROOT); f--)
-			if (!has_flag(f, INLINE) && strcmp(f->site, root->site) == 0)
+			if (!has_flag(f, INLINE) && strcmp(f->site, root->site) == 0) {
 				memcpy(f->advice, root->advice, sizeof(f->advice));
+				f->remedy_bytes = root->remedy_bytes;
+				f->last_resort[0] = '\0';
+			}
 }
 
 void diagnosis_add(struct diagnosis *d, const struct cause_subject *subject,

@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "engine/base/types.h"
+#include "engine/base/uuid.h"
 
 #define CAUSE_NAME_BYTES 32U
 #define FINDINGS_MAX 16U
@@ -37,14 +38,16 @@ struct cause_info {
 	enum severity severity;
 	unsigned flags;
 	const char *text, *advice, *next; /* templates; `next` may be NULL */
+	const char *last_resort;	  /* a template for advice that gives up data, or NULL */
 };
 
 /* The values of the placeholders that all causes of a group share.  Any may be NULL. */
 struct cause_subject {
 	const char *group, *self, *primary, *peer;
-	const char *voters; /* members of the quorum that are unreachable */
-	const char *bypass; /* the option that a failover needs here */
-	const char *effect; /* of a lack of space on writes */
+	const char *voters;	 /* members of the quorum that are unreachable */
+	const char *bypass;	 /* the option that a failover needs here */
+	const char *effect;	 /* of a lack of space on writes */
+	const struct uuid *uuid; /* of the group */
 };
 
 /* The values of the placeholders of one cause. */
@@ -61,6 +64,8 @@ struct finding {
 	enum severity severity;
 	char site[SITE_NAME_BYTES_MAX + 1]; /* that it concerns, or "" */
 	char text[FINDING_TEXT_BYTES], advice[FINDING_TEXT_BYTES];
+	char last_resort[FINDING_TEXT_BYTES]; /* only for `explain`; usually "" */
+	uint32_t remedy_bytes; /* of `advice`, before it refers to `explain` for the last resort */
 	/* An error as it was reported.  It can quote paths, so it is only for authenticated callers. */
 	char evidence[FINDING_TEXT_BYTES];
 };
@@ -81,6 +86,8 @@ void diagnosis_init(struct diagnosis *d);
 /* The order of the calls does not matter.  A full list drops its last finding. */
 void diagnosis_add(struct diagnosis *d, const struct cause_subject *subject,
 		   const struct cause_arguments *arguments);
+/* For `explain`, which shows the last resorts: remove the references to it from the advice. */
+void diagnosis_drop_references(struct diagnosis *d);
 /* The first finding of the highest severity; NULL if there is none. */
 const struct finding *diagnosis_worst(const struct diagnosis *d);
 enum severity diagnosis_severity(const struct diagnosis *d);

@@ -85,6 +85,7 @@ void group_context_init(struct group_context *x, const struct group_facts *facts
 	unreachable_voters(q, x->voters);
 	x->subject = (struct cause_subject){
 		.group = g->name,
+		.uuid = &g->uuid,
 		.self = facts->self,
 		.primary = g->primary != 0 ? name_of(x, g->primary) : "the primary",
 		.peer = x->peer != NULL ? name_of(x, x->peer->site) : "a replica",
@@ -195,7 +196,10 @@ static void check_links(const struct group_context *x)
 		if (m->reachable || !m->needs_replacing)
 			continue;
 		REPORT_IF(x, q->has_quorum || q->forming, CAUSE_MEMBER_STATE_LOST,
-			  .site = q->forming ? x->subject.self : m->name);
+			  .site = q->forming ? x->subject.self : m->name,
+			  .name = !q->forming	    ? x->subject.self
+				  : x->peer != NULL ? x->subject.peer
+						    : "SITE");
 		break;
 	}
 }
@@ -232,7 +236,8 @@ static void check_role(const struct group_context *x)
 		  .site = name_of(x, o->switching_to));
 	REPORT_IF(x, o->undrained && cut_off, CAUSE_DEMOTED_PRIMARY_LOST,
 		  .site = x->subject.primary);
-	REPORT_IF(x, x->g->demoted && !o->outsider && !o->forgotten, CAUSE_DEMOTED);
+	REPORT_IF(x, x->g->demoted && !o->outsider && !o->forgotten, CAUSE_DEMOTED,
+		  .name = x->subject.self);
 	REPORT_IF(x, o->split == SPLIT_LOST, CAUSE_SPLIT_BRAIN_LOST, .site = name_of(x, o->rival),
 		  .name = o->branch);
 	REPORT_IF(x, o->split == SPLIT_WON, CAUSE_SPLIT_BRAIN, .site = name_of(x, o->rival));
@@ -484,7 +489,10 @@ static void check_content(const struct group_context *x)
 				    ? "and that it accepted while both sites were primary"
 				    : "and that may have been acknowledged");
 	REPORT_IF(x, found->inconsistent, CAUSE_INCONSISTENT);
-	REPORT_IF(x, found->replicas_differ, CAUSE_REPLICAS_DIFFER);
+	REPORT_IF(x, found->replicas_differ, CAUSE_REPLICAS_DIFFER,
+		  .name = x->g->role != GROUP_ROLE_PRIMARY ? x->subject.self
+			  : x->g->peer_count == 1	   ? name_of(x, x->g->peers[0].site)
+							   : "REPLICA");
 	if (found->range_count == 0)
 		return;
 	snprintf(volume, sizeof(volume), "%s%s%s", first->volume,

@@ -4,20 +4,33 @@
 #define TS_DIAGNOSIS_PHRASES_H
 
 #define RECONNECT "restart {site} or restore its network connection"
-#define FAILOVER "'twinshore failover {group} --to {self}'"
-#define FAILOVER_ALONE "'twinshore failover {group} --to {self} --without-quorum'"
-#define RECONNECT_OR_FORCE                                                                    \
-	RECONNECT                                                                             \
-	"; if it is permanently lost, run 'twinshore failover {group} --to {self}{ bypass}' " \
-	"to see the data loss of a forced failover"
+#define FAILOVER "'twinshore failover {group} --to {self} --on {self}'"
+#define FAILOVER_ALONE "'twinshore failover {group} --to {self} --without-quorum --on {self}'"
+#define FAILOVER_NOW "'twinshore failover {group} --to {self}{ bypass} --on {self}'"
+#define RECONNECT_OR_FORCE                                         \
+	RECONNECT "; if it is permanently lost, run " FAILOVER_NOW \
+		  " to see the data loss of a forced failover"
 #define RESTORE_QUORUM \
 	"restart or reconnect one of {voters}; if they are permanently lost, run " FAILOVER_ALONE
-#define START_ALL                                                                          \
-	"start every site of the cluster; if one is permanently lost, run " FAILOVER_ALONE \
-	" on the site with the newest data to see the data loss of a forced failover"
-#define PROMOTE_SITE "run 'twinshore failover {group} --to {site}{ option}' on {site}"
-#define GROW "free some space, or enlarge the disk and run 'twinshore store grow' on {site}"
-#define ASK_SITE "run 'twinshore explain {group}' on {site}"
+#define START_ALL                                                                                                         \
+	"start every site of the cluster; if one is permanently lost and {self} has the newest data, run " FAILOVER_ALONE \
+	" to see the data loss of a forced failover"
+#define PROMOTE_SITE "run 'twinshore failover {group} --to {site}{ option} --on {site}'"
+#define GROW "free some space, or enlarge the disk and run 'twinshore store grow --on {site}'"
+#define ASK_SITE "run 'twinshore explain {group} --on {site}'"
+#define REPLICATE_AGAIN "'twinshore group set {group} --async {self} --on {primary}'"
+#define SEE_LAST_RESORT "; to give up data, see 'twinshore explain {group} --on {self}'"
+#define ERASE_COPY \
+	"'twinshore group delete-copy {group} --force --on {self}' erases the copy at {self}"
+#define DELETE_GROUP "'twinshore group delete {group-id} --force --on {self}'"
+#define DELETE_BRANCH \
+	"'twinshore snapshot delete {group}@{name} --on {self}' erases the branch, whose writes exist nowhere else"
+#define DELETE_LOST                                                                                                       \
+	"if its sites are gone for good, 'twinshore group delete {group} --lost --force --on {self}' deletes the group; " \
+	"all its volumes and snapshots are lost, even if a site returns"
+#define RECOVER_WITH_LOSS                                                                                         \
+	"if {site} is gone for good, 'twinshore quorum recover --accept-loss unknown --on {self}' resumes every " \
+	"waiting group; the writes that only fenced sites have are lost"
 #define ONLY_SNAPSHOTS "its data is preserved, but only its snapshots can be read"
 #define RECREATED "the quorum was recreated without this group"
 #define STUCK "no change; the group cannot recover by itself"

@@ -170,8 +170,9 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 		s->missing = 0;
 		s->measured = false;
 		conductor_event(g->c, EVENT_PEER, g, "following", "no space", 0, 0,
-				"the store of %s is full; run 'twinshore store grow' or delete "
+				"the store of %s is full; run 'twinshore store grow --on %s' or delete "
 				"snapshots, and replication will resume automatically",
+				conductor_site_name(g->c, g->c->o.site),
 				conductor_site_name(g->c, g->c->o.site));
 	} else if (s->measured || !fs->measured) {
 		s->retry_ms = s->retry_ms * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : s->retry_ms * 2;
@@ -289,9 +290,9 @@ static void shortage_note(struct group *g, uint32_t site, const struct link_room
 	if (news)
 		conductor_event(
 			g->c, EVENT_PEER, g, "following", "no space", p->missing, 0,
-			"%s needs %s more free space; run 'twinshore store grow' there or delete "
+			"%s needs %s more free space; run 'twinshore store grow --on %s' or delete "
 			"snapshots, and it will rejoin automatically",
-			name, SIZE_SHORT(p->missing));
+			name, SIZE_SHORT(p->missing), name);
 }
 
 void shortage_told(struct conductor *c, const struct link_msg *m)

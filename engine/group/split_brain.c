@@ -35,9 +35,10 @@ void split_brain_seen(struct group *g, uint32_t rival, bool lost)
 		conductor_event(
 			c, EVENT_LOSS, g, "primary", "split brain", 0, 0,
 			"split brain with %s: %s stops and keeps its writes as a branch; run "
-			"'twinshore explain %s' there",
+			"'twinshore explain %s --on %s'",
 			conductor_site_name(c, rival),
-			conductor_site_name(c, lost ? c->o.site : rival), g->name);
+			conductor_site_name(c, lost ? c->o.site : rival), g->name,
+			conductor_site_name(c, lost ? c->o.site : rival));
 	g->features->split.rival = rival;
 	g->features->split.lost = lost;
 	g->features->split.heard = clock_now(c->env->clock);

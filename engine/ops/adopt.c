@@ -131,23 +131,26 @@ static int check_unmanaged(struct conductor_request *r, struct group *g)
 		return request_fail(
 			r, -ERR_IN_USE,
 			"cannot adopt group %s: it is still registered. To serve the copy "
-			"at this site, run 'twinshore failover %s --to %s%s'",
+			"at this site, run 'twinshore failover %s --to %s%s --on %s'",
 			g->name, g->name, conductor_site_name(c, c->o.site),
 			authority_has_quorum(c->site.authority) &&
 					!handover_bypasses_quorum(g, c->o.site)
 				? ""
-				: " --without-quorum");
+				: " --without-quorum",
+			conductor_site_name(c, c->o.site));
 	if (vg_site_index(v, c->o.site) < 0)
 		return request_fail(
 			r, -ERR_IN_USE,
 			"cannot adopt group %s: its primary is %s. To use the copy at this "
-			"site, run 'twinshore clone %s@SNAPSHOT NAME --local'",
-			g->name, conductor_site_name(c, v->primary), g->name);
+			"site, run 'twinshore clone %s@SNAPSHOT NAME --local --on %s'",
+			g->name, conductor_site_name(c, v->primary), g->name,
+			conductor_site_name(c, c->o.site));
 	return request_fail(r, -ERR_IN_USE,
 			    "cannot adopt group %s: this site is already one of its replicas. Run "
-			    "'twinshore failover %s --to %s%s' instead",
+			    "'twinshore failover %s --to %s%s --on %s' instead",
 			    g->name, g->name, conductor_site_name(c, c->o.site),
-			    handover_bypasses_quorum(g, c->o.site) ? " --without-quorum" : "");
+			    handover_bypasses_quorum(g, c->o.site) ? " --without-quorum" : "",
+			    conductor_site_name(c, c->o.site));
 }
 
 static int state_risk(struct conductor_request *r, const struct group *g,

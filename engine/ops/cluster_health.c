@@ -13,7 +13,7 @@
 #include "engine/ops/lost_group.h"
 #include "engine/ops/private.h"
 
-static bool keep_worst(const struct diagnosis *d, Adm__Problem **ret)
+static bool keep_worst(struct diagnosis *d, bool explain, Adm__Problem **ret)
 {
 	struct {
 		Adm__Problem message;
@@ -25,8 +25,12 @@ static bool keep_worst(const struct diagnosis *d, Adm__Problem **ret)
 	copy = malloc(sizeof(*copy));
 	if (copy == NULL)
 		return false;
+	if (explain)
+		diagnosis_drop_references(d);
 	copy->finding = *diagnosis_worst(d);
 	copy->message = finding_message(&copy->finding);
+	if (explain)
+		copy->message.last_resort = copy->finding.last_resort;
 	*ret = &copy->message;
 	return true;
 }
@@ -36,17 +40,18 @@ bool cluster_health_of_site(Adm__ClusterSite *m)
 	struct diagnosis d;
 
 	diagnose_remote_site(m, &d);
-	return keep_worst(&d, &m->problem);
+	return keep_worst(&d, false, &m->problem);
 }
 
 bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const char *zone,
-			     bool asked, Adm__ClusterGroup *m)
+			     bool asked, bool explain, Adm__ClusterGroup *m)
 {
 	struct site_set available = cluster_available_sites(c, v), in_sync = vg_sites(v, v->isr);
 	struct remote_group_facts facts = {v->name,
 					   m->primary,
 					   m->peer,
 					   &v->config,
+					   .self = conductor_site_name(c, c->o.site),
 					   .primary_down = !site_set_has(&available, v->primary),
 					   .demoted = vg_is_demoted(v),
 					   .lacks_copy = m->in_sync < vg_sync_count(v) ||
@@ -82,5 +87,5 @@ bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const
 	m->bytes = asked ? summary_bytes(c, v) : 0;
 	m->unavailable = !diagnose_remote_group(&facts, &d);
 	m->blocks |= m->unavailable;
-	return keep_worst(&d, &m->problem);
+	return keep_worst(&d, explain, &m->problem);
 }

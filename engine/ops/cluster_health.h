@@ -10,6 +10,6 @@
 bool cluster_health_of_site(Adm__ClusterSite *m);
 /* `zone` is that of the primary.  `asked`: the primaries have just been asked for summaries. */
 bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const char *zone,
-			     bool asked, Adm__ClusterGroup *m);
+			     bool asked, bool explain, Adm__ClusterGroup *m);
 
 #endif

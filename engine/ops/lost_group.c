@@ -98,8 +98,9 @@ bool lost_group_is_unreachable(struct conductor *c, const struct vg_view *v, cha
 			       size_t bytes)
 {
 	struct loss_facts loss;
-	const struct remote_group_facts facts = {v->name, conductor_site_name(c, v->primary),
-						 .config = &v->config, .loss = &loss};
+	const struct remote_group_facts facts = {
+		v->name, conductor_site_name(c, v->primary), .config = &v->config,
+		.self = conductor_site_name(c, c->o.site), .loss = &loss};
 	struct diagnosis d;
 
 	if (!lost_group_facts(c, v, &loss))
@@ -136,8 +137,15 @@ bool lost_group_is_unserved(const struct group *g)
 	       (primary != self && is_known_replaced(g, self) && !is_reachable(g, primary));
 }
 
-/* Drop the view at this site.  The replica goes with it, as after any deletion. */
-static int forget_here(struct group *g)
+bool lost_group_is_local(const struct group *g)
+{
+	const struct authority *a = g->c->site.authority;
+
+	return !authority_is_held(a, &g->uuid) &&
+	       (authority_status(a)->told || authority_base_view(a, &g->uuid) == NULL);
+}
+
+int lost_group_forget(struct group *g)
 {
 	struct authority *a = g->c->site.authority;
 	const struct vg_view gone = {.vg = g->uuid, .flags = VG_FLAG_DELETED};
@@ -166,8 +174,8 @@ static int check_no_copy(struct conductor_request *r, struct group *g)
 	holder = conductor_site_name(r->c, survey_newest(g).site);
 	return request_fail(r, -ERR_IN_USE,
 			    "cannot delete group %s here: this site has no data, but %s has a "
-			    "copy. Run 'twinshore explain %s' there, promote it, then delete it",
-			    g->name, holder, g->name);
+			    "copy. Run 'twinshore explain %s --on %s', promote it, then delete it",
+			    g->name, holder, g->name, holder);
 }
 
 static int propose_deletion(struct conductor_request *r, const struct vg_view *v)
@@ -188,7 +196,6 @@ static int propose_deletion(struct conductor_request *r, const struct vg_view *v
 int lost_group_delete(struct conductor_request *r, struct group *g)
 {
 	struct request_state *s = request_state(r);
-	struct authority *a = r->c->site.authority;
 	bool superseded = namesake_is_superseded(g);
 	int rc;
 
@@ -201,9 +208,8 @@ int lost_group_delete(struct conductor_request *r, struct group *g)
 	if (rc < 0)
 		return rc;
 	s->uuid = g->uuid;
-	if (!authority_is_held(a, &g->uuid) &&
-	    (authority_status(a)->told || authority_base_view(a, &g->uuid) == NULL)) {
-		if (forget_here(g) == 0)
+	if (lost_group_is_local(g)) {
+		if (lost_group_forget(g) == 0)
 			s->phase = REQ_ASKED;
 		return -ERR_AGAIN;
 	}
@@ -222,10 +228,9 @@ static int check_no_former_copy(struct conductor_request *r, const struct vg_vie
 	return request_fail(
 		r, -ERR_IN_USE,
 		"cannot delete group %s as lost: %s has a copy, which may be the last one. "
-		"On that site, serve it with 'twinshore failover %s --to %s', or erase it "
-		"with 'twinshore group delete %s --force'",
+		"See 'twinshore explain %s --on %s'",
 		v->name, conductor_site_name(r->c, holder), v->name,
-		conductor_site_name(r->c, holder), v->name);
+		conductor_site_name(r->c, holder));
 }
 
 static int request_delete_lost(struct conductor_request *r)
@@ -251,8 +256,9 @@ static int request_delete_lost(struct conductor_request *r)
 		r->hint = "";
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot delete group %s as lost: its site %s is running; run "
-				    "'twinshore explain %s' there",
-				    v->name, conductor_site_name(r->c, running), v->name);
+				    "'twinshore explain %s --on %s'",
+				    v->name, conductor_site_name(r->c, running), v->name,
+				    conductor_site_name(r->c, running));
 	}
 	if (running != 0 || !authority_has_quorum(a))
 		return -ERR_AGAIN;

@@ -8,6 +8,10 @@
 
 /* No primary can be asked to delete the group. */
 bool lost_group_is_unserved(const struct group *g);
+/* Whether this site has only its own record of the group, and no part in the decisions about it. */
+bool lost_group_is_local(const struct group *g);
+/* Drops that record.  The replica goes with it, as after any deletion.  Try again after an error. */
+MUST_CHECK int lost_group_forget(struct group *g);
 /* `group delete` for such a group. */
 MUST_CHECK int lost_group_delete(struct conductor_request *r, struct group *g);
 /* True, with the cause and the way out, if this shard reaches no in-sync copy of the group. */

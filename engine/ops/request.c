@@ -187,8 +187,8 @@ int request_group_refusal(struct conductor_request *r, const struct group *g, co
 	if (g != NULL && !g->known.view_seen && !g->known.dropped && group_is_orphan(g))
 		return request_fail(r, -ERR_NOT_FOUND,
 				    "group %s is in this store but is not registered; to serve it, "
-				    "run 'twinshore group adopt %s'",
-				    name, name);
+				    "run 'twinshore group adopt %s --on %s'",
+				    name, name, conductor_site_name(r->c, r->c->o.site));
 	if (g == NULL || !g->known.view_seen || g->known.dropped)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", name);
 	if (g->open_epoch == 0 && g->view.primary != g->c->o.site)

@@ -94,6 +94,8 @@ MUST_CHECK int branch_delete(struct conductor_request *r, struct group *g);
 /* orphan.c; the second: -ERR_NOT_FOUND: the group is no orphan */
 MUST_CHECK int request_orphan_delete(struct conductor_request *r, struct group *g);
 MUST_CHECK int request_orphan_snapshot_delete(struct conductor_request *r, struct group *g);
+/* Erase the copy, once the caller has checked the consent.  -ERR_AGAIN or a refusal. */
+MUST_CHECK int request_orphan_drop(struct conductor_request *r, struct group *g);
 
 /* request_last.c: at this site only, without a record; not while it is in use */
 MUST_CHECK int request_snapshot_forget(struct conductor_request *r, const struct group *g,

@@ -36,7 +36,7 @@ struct cluster_args {
 	uint64_t place_bytes;
 	struct mono_ns asked, summaries_asked, search_at;
 	uint64_t session; /* the first mark with which the quorum was asked */
-	bool confirmed, check_health;
+	bool confirmed, check_health, explain;
 	bool unasked; /* the primaries were not asked for summaries */
 	struct plan_placement placement;
 };
@@ -427,8 +427,8 @@ static void fill_row(struct answer *x, struct group_row *row)
 		(void)find_target(x, row, move->from, move->to);
 	} else if (move->kind == VG_RELOCATION_NONE && m->in_sync < m->copies) {
 		snprintf(row->note, sizeof(row->note),
-			 "it lacks a copy; run 'twinshore explain %s' on %s for the cause", v->name,
-			 m->primary);
+			 "it lacks a copy; run 'twinshore explain %s --on %s' for the cause",
+			 v->name, m->primary);
 	}
 }
 
@@ -513,7 +513,7 @@ static bool add_health(struct answer *x, const struct cluster_args *a, Adm__Clus
 
 		complete &= cluster_health_of_group(x->c, row->view,
 						    primary != NULL ? primary->zone : "",
-						    !a->unasked, &row->message);
+						    !a->unasked, a->explain, &row->message);
 	}
 	return complete;
 }
@@ -629,6 +629,7 @@ bool command_cluster(struct conductor_request *r, const Adm__ClusterRequest *m)
 	a->check_opening = m->check_opening;
 	a->no_wait = m->no_wait && questions == 0;
 	a->check_health = m->check_health && questions == 0;
+	a->explain = m->explain && m->only_group[0] != '\0';
 	a->rebalance = m->rebalance;
 	a->place_copies = m->place_copies;
 	a->place_bytes = m->place_bytes;

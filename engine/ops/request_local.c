@@ -51,10 +51,8 @@ int branch_delete(struct conductor_request *r, struct group *g)
 	return request_fail(r, rc, "branch %s@%s: %s", r->group, info.name, err_text(rc));
 }
 
-/* The group's own step does it, as for one that the authority has deleted. */
 int request_orphan_delete(struct conductor_request *r, struct group *g)
 {
-	struct request_state *s = request_state(r);
 	bool forgotten = group_is_forgotten(g);
 	char unique[FORMER_COPY_TEXT_BYTES];
 
@@ -74,9 +72,17 @@ int request_orphan_delete(struct conductor_request *r, struct group *g)
 				    "this site is not part of group %s but has a copy%s; use "
 				    "--force to delete it",
 				    g->name, g->known.view_seen ? "" : ", possibly the only one");
+	return request_orphan_drop(r, g);
+}
+
+/* The group's own step does it, as for one that the authority has deleted. */
+int request_orphan_drop(struct conductor_request *r, struct group *g)
+{
+	struct request_state *s = request_state(r);
+
 	if (group_is_imported(g))
 		return request_fail(r, -ERR_BUSY, "group %s is being imported", g->name);
-	if (forgotten && authority_own_drop(g->c->site.authority, &g->uuid) < 0)
+	if (group_is_forgotten(g) && authority_own_drop(g->c->site.authority, &g->uuid) < 0)
 		return -ERR_AGAIN; /* wait: its file */
 	if (tombstone_for_removed_site(g) < 0)
 		return -ERR_AGAIN;

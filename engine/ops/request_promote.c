@@ -29,7 +29,7 @@ int request_refuse_demoted(struct conductor_request *r, const struct group *g)
 				    "cannot change group %s: a switchover is in progress", g->name);
 	return request_fail(
 		r, -ERR_READONLY,
-		"cannot change group %s: it is demoted. Run 'twinshore promote %s' on the "
+		"cannot change group %s: it is demoted. Run 'twinshore promote %s --on SITE' for the "
 		"site that should serve it",
 		g->name, g->name);
 }
@@ -197,8 +197,8 @@ static int check_drained(struct conductor_request *r, struct group *g)
 			clock_now(r->c->env->clock).v < request_state(r)->again.v ? -ERR_AGAIN
 										  : -ERR_REFUSED,
 			"cannot promote group %s: its primary %s is not demoted. Run 'twinshore demote "
-			"%s' there or, if it is lost, 'twinshore failover %s --to %s%s' here",
-			g->name, primary, g->name, g->name, self, flag);
+			"%s --on %s' or, if it is lost, 'twinshore failover %s --to %s%s --on %s'",
+			g->name, primary, g->name, primary, g->name, self, flag, self);
 	if (promotion_is_drained(&f))
 		return 0;
 	if (is_recalled(g))
@@ -206,13 +206,13 @@ static int check_drained(struct conductor_request *r, struct group *g)
 			r, is_connected(g, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
 			"cannot promote group %s: another site has begun a promotion and may be "
 			"serving it. Reconnect %s or, if it is lost, run 'twinshore failover %s "
-			"--to %s%s'",
-			g->name, primary, g->name, self, flag);
+			"--to %s%s --on %s'",
+			g->name, primary, g->name, self, flag, self);
 	return request_fail(
 		r, is_connected(g, v->primary) ? -ERR_AGAIN : -ERR_REFUSED,
 		"cannot promote group %s: this site may lack writes from %s. Let it catch "
-		"up or, if %s is lost, run 'twinshore failover %s --to %s%s'",
-		g->name, primary, primary, g->name, self, flag);
+		"up or, if %s is lost, run 'twinshore failover %s --to %s%s --on %s'",
+		g->name, primary, primary, g->name, self, flag, self);
 }
 
 /* A site of the pair that has restarted must first follow its peer or claim the group. */
@@ -224,11 +224,12 @@ static int check_confirmed(struct conductor_request *r, const struct group *g)
 		return 0;
 	if (r->kind == REQUEST_FAILOVER || (!f.lacks_writes && !peer_wait_needs_operator(g)))
 		return -ERR_AGAIN;
-	return request_fail(r, -ERR_REFUSED,
-			    "cannot promote group %s: this site has restarted and may lack writes. "
-			    "Start %s or, if it is lost, run 'twinshore failover %s --to %s'",
-			    g->name, conductor_site_name(r->c, group_critical_peer(g)), g->name,
-			    conductor_site_name(r->c, r->c->o.site));
+	return request_fail(
+		r, -ERR_REFUSED,
+		"cannot promote group %s: this site has restarted and may lack writes. "
+		"Start %s or, if it is lost, run 'twinshore failover %s --to %s --on %s'",
+		g->name, conductor_site_name(r->c, group_critical_peer(g)), g->name,
+		conductor_site_name(r->c, r->c->o.site), conductor_site_name(r->c, r->c->o.site));
 }
 
 static void promoted_view(struct group *g, struct vg_view *v)

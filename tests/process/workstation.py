@@ -16,14 +16,19 @@ class Workstation:
         self.program, self.config, self.cluster = find_bin(str(build), "twinshore"), config, cluster
 
     @classmethod
+    def configured(cls, c, name="alice", role="admin"):
+        """For a Cluster with `admin_tcp`, whose sites need not be running."""
+        config = Path(c.path("workstation", "client.yaml" if name == "alice" else f"{name}.yaml"))
+        if not config.exists():
+            ca, cert, key = c.make_admin_cert(name, role)
+            addresses = [c.admin_address(site) for site in c.sites if site not in c.joining]
+            config.write_text(json.dumps({"cluster": True, "ca": ca, "cert": cert, "key": key, "addresses": addresses}))
+        return cls(c.build, config, c)
+
+    @classmethod
     def of(cls, c):
-        """For a Cluster with `admin_tcp`. Returns when the sites know each other's addresses."""
-        ca, cert, key = c.make_admin_cert("alice", "admin")
-        sites = [site for site in c.sites if site not in c.joining]
-        config = Path(c.path("workstation", "client.yaml"))
-        config.write_text(json.dumps({"cluster": True, "ca": ca, "cert": cert, "key": key,
-                                      "addresses": [c.admin_address(site) for site in sites]}))
-        w = cls(c.build, config, c)
+        """Returns when the sites know each other's addresses."""
+        w, sites = cls.configured(c), [site for site in c.sites if site not in c.joining]
         w.ok("wait", "--for", "sites-up")
         for site in sites:
             wait_for(f"{site} has met all sites", 60, lambda site=site: "omitted_sites" not in w.ok(*w.at(site), "df"))

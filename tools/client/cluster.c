@@ -219,9 +219,10 @@ bool tsi_member_connect(struct tsi_member *m)
 		tsi_fail(&site->error, "unreachable", "",
 			 "it has announced no admin address; it is down, or lacks 'admin_listen'");
 	else if (m->cluster->options.tls_cert == NULL)
-		tsi_fail(&site->error, "config",
-			 "Issue one with 'twinshore pki admin', and name it in client.yaml.",
-			 "an administrator's certificate is required to contact it");
+		tsi_fail(
+			&site->error, "config",
+			"Issue one with 'twinshore pki admin', and name it in client.yaml, or run the command on that site.",
+			"an administrator's certificate is required to contact it");
 	else
 		m->client = dial(m->cluster, site->admin, m->cluster->patience_ms, &site->error);
 	site->failed = m->client == NULL || strcmp(ts_site_name(m->client), site->name) != 0;

@@ -146,8 +146,11 @@ struct ts_site *ts_cluster_select(struct ts_cluster *cluster, const char *name,
 	}
 	if (tsi_member_connect((struct tsi_member *)site))
 		return site;
-	tsi_fail(error, site->error.code, site->error.hint, "cannot reach site %s: %s", name,
-		 site->error.message);
+	tsi_fail(error, site->error.code,
+		 site->error.hint[0] != '\0'
+			 ? site->error.hint
+			 : "If that site is running, run the same command on its machine.",
+		 "cannot reach site %s: %s", name, site->error.message);
 	return NULL;
 }
 

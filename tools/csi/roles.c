@@ -46,7 +46,7 @@ static int refuse_active(struct call *call, const struct replicas *replicas)
 	return call_fail(
 		call, GRPC_ABORTED,
 		"cannot promote group %s: %s is still its primary, for cluster %s. Demote it "
-		"in that cluster, or run 'twinshore demote %s' on %s.",
+		"in that cluster, or run 'twinshore demote %s --on %s'.",
 		group->name, group->primary, label_of(group, LABEL_OWNER), group->name,
 		group->primary);
 }
@@ -66,7 +66,7 @@ static int fail_over(struct call *call, const struct replicas *replicas, bool fo
 		return call_fail(
 			call, GRPC_ABORTED,
 			"cannot promote group %s: without a quorum, %s may still be serving "
-			"it. Run 'twinshore failover %s --to %s --without-quorum' on %s.",
+			"it. Run 'twinshore failover %s --to %s --without-quorum --on %s'.",
 			failover.group, local->status->primary, failover.group, failover.site,
 			failover.site);
 	rc = pool_command(call, replicas->pool, local->site, REQUEST(FAILOVER, failover, &failover),
@@ -77,7 +77,7 @@ static int fail_over(struct call *call, const struct replicas *replicas, bool fo
 		return call_fail(
 			call, GRPC_ABORTED,
 			"cannot promote group %s: %s may still be serving it. Fence that "
-			"site, then run 'twinshore failover %s --to %s --fenced %s' on %s.",
+			"site, then run 'twinshore failover %s --to %s --fenced %s --on %s'.",
 			failover.group, loss->fence[0], failover.group, failover.site,
 			loss->fence[0], failover.site);
 	return call_fail(call, force ? GRPC_ABORTED : GRPC_FAILED_PRECONDITION,

@@ -334,7 +334,7 @@ int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
 			 "Group %s remains with the archives up to %.400s and is not writable. "
 			 "Correct the problem and repeat the command, keep this state with "
 			 "'twinshore group adopt %s --force', or remove it with "
-			 "'twinshore group delete %s --force'.",
+			 "'twinshore group delete-copy %s --force --on SITE'.",
 			 new_group, *path, new_group, new_group);
 		ctl->error_hint = remains;
 	}

@@ -202,7 +202,7 @@ static int limit_deletion(struct ctl *ctl)
 		ctl->elsewhere_hint = "To delete the group at all of its sites, pass --cluster.";
 	} else if (access(ADMIN_DEFAULT, F_OK) == 0) {
 		return ctl_usage(ctl, "this machine is a site; pass --cluster to delete the group, or "
-				      "--on SITE to delete a copy that has left it");
+				      "use 'group delete-copy' for a copy that has left it");
 	}
 	return 0;
 }
@@ -226,6 +226,22 @@ int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	return client_change(
 		ctl, REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)name, .force = force),
+		"group", name);
+}
+
+int cmd_group_delete_copy(struct ctl *ctl, int argc, char **argv)
+{
+	bool force = false;
+	const char *name;
+	const struct opt opts[] = {{"--force", NULL, &force}, {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
+		return rc;
+	if (ctl->on == NULL)
+		return ctl_usage(ctl, "name the site of the copy with --on");
+	return client_change(
+		ctl, REQUEST_OF(COPY_DELETE, copy_delete, .group = (char *)name, .force = force),
 		"group", name);
 }
 

@@ -11,6 +11,7 @@
 #include "engine/base/size.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/cluster_listing.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
@@ -155,19 +156,62 @@ int cmd_quorum_status(struct ctl *ctl, int argc, char **argv)
 	return rc;
 }
 
+/* A site without a replica still knows from the quorum why nobody serves a group. */
+static bool explain_from_cluster(const struct ctl *ctl, const char *group)
+{
+	Adm__ExplainReply e = ADM__EXPLAIN_REPLY__INIT;
+	Adm__ClusterGroup *g;
+	Adm__Response *r;
+	char *advice[2];
+
+	if (client_ask(ctl,
+		       REQUEST_OF(CLUSTER, cluster, .only_group = (char *)group,
+				  .check_health = true, .explain = true),
+		       ADM__RESPONSE__BODY_CLUSTER, &r) != 0 ||
+	    r->cluster->n_groups != 1)
+		return false;
+	g = r->cluster->groups[0];
+	if (!g->unavailable || g->problem == NULL)
+		return false;
+	advice[0] = g->problem->advice;
+	advice[1] = g->problem->last_resort;
+	e.group = g->name;
+	e.state = (char *)"blocked";
+	e.because = g->problem->text;
+	e.advice = advice;
+	e.n_advice = advice[1][0] != '\0' ? 2 : 1;
+	e.problems = &g->problem;
+	e.n_problems = 1;
+	(ctl->json ? show_explain_json : show_explain)(stdout, &e);
+	return true;
+}
+
 int cmd_explain(struct ctl *ctl, int argc, char **argv)
 {
+	struct ts_error error = {0};
 	const char *group;
+	struct ctl quiet;
 	Adm__Response *r;
 	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &group);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", group)) != 0)
 		return rc;
-	rc = client_ask(ctl, REQUEST_OF(EXPLAIN, explain, .group = (char *)group),
+	quiet = *ctl;
+	quiet.quiet = true;
+	quiet.last_error = &error;
+	rc = client_ask(&quiet, REQUEST_OF(EXPLAIN, explain, .group = (char *)group),
 			ADM__RESPONSE__BODY_EXPLAIN, &r);
-	if (rc == 0)
+	if (cluster_failed_site(0) != NULL)
+		cluster_report_failures(ctl);
+	if (rc == 0) {
 		(ctl->json ? show_explain_json : show_explain)(stdout, r->explain);
-	return rc;
+		return 0;
+	}
+	quiet.last_error = NULL;
+	if (rc == CTL_NOT_FOUND && explain_from_cluster(&quiet, group))
+		return 0;
+	error.detail = NULL; /* it belonged to the connection */
+	return error.code[0] != '\0' ? client_report(ctl, &error) : client_invalid_response(ctl);
 }
 
 int cmd_ping(struct ctl *ctl, int argc, char **argv)

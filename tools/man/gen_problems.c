@@ -29,6 +29,7 @@ static void print_cause(enum cause cause)
 	printf("| `%s` | %s |", info->name, severity_word(info->severity));
 	print_cell(info->text);
 	print_cell(info->advice);
+	print_cell(info->last_resort != NULL ? info->last_resort : "");
 	putchar('\n');
 }
 
@@ -37,9 +38,9 @@ int main(void)
 	puts("# Problems and their remedies\n\n"
 	     "<!-- Generated from engine/diagnosis/causes.tbl by tools/man/gen_problems. -->\n"
 	     "These are the causes that [every report of health](../operate/monitoring.md#problems) uses. The commands fill in the words\n"
-	     "in capitals; SELF is the site that answers.");
-#define SECTION(title)                                                                        \
-	printf("\n## %s\n\n| Cause | Severity | Message | What to do |\n|---|---|---|---|\n", \
+	     "in capitals; SELF is the site that answers. Only `explain` prints the last column.");
+#define SECTION(title)                                                                                              \
+	printf("\n## %s\n\n| Cause | Severity | Message | What to do | To give up data |\n|---|---|---|---|---|\n", \
 	       title);
 #define CAUSE(id, ...) print_cause(CAUSE_##id);
 #include "engine/diagnosis/causes.tbl"

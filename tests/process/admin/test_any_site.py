@@ -88,9 +88,9 @@ def test_a_site_that_had_the_only_copy_can_be_removed():
                 expect("a group that is served is not lost",
                        "a2 is running" in refusal(fleet, site, "group", "delete", "g", "--lost", "--force"))
             fleet.destroy("a2")
-            wait_blocked(fleet, "b1", "g", "group delete g --lost --force")
+            wait_blocked(fleet, "b1", "g", "explain g --on b1")
             expect("the move names the way out",
-                   "--lost" in refusal(fleet, "b1", "group", "move", "--all", "--from", "a2", "--wait"))
+                   "explain g" in refusal(fleet, "b1", "group", "move", "--all", "--from", "a2", "--wait"))
             refusal(fleet, "b1", "group", "delete", "g", "--force")
             refusal(fleet, "b1", "group", "delete", "g", "--lost")
             fleet.ctl("b1", "group", "delete", "g", "--lost", "--force")

@@ -299,7 +299,7 @@ class Life:
         self.write("east", theirs)
         self.c.thaw("south")
         branch, status = self.new_branch([]), self.c.group("east")
-        expect("status names the command", status["split_brain"] and f"delete pg@{branch}" in status["reason"], status)
+        expect("status names the branch", status["split_brain"] and f"pg@{branch}" in status["reason"], status)
         expect("an event", any("split brain" in e["reason"] for e in self.ctl("east", "events")["events"]))
         self.serves("south")
         self.replicates("south")

@@ -62,8 +62,10 @@ def test_failover_serves_the_restored_group():
             if restart:
                 c.ctl("south", "failover", old, *FORCE)
                 c.do_io("south", "read -P 1 0 64k", volume=f"{old}/db")
+            delete = ("group", "delete", old) if restart else ("group", "delete-copy", old, "--on", "south")
             c.refuses("south", "--force", "group", "delete", old)
-            c.ctl("south", "group", "delete", old, "--force")
+            c.refuses("south", "--force", *delete)
+            c.ctl("south", *delete, "--force")
             c.restart("south")
             wait_for("only the restored group is left", 10, lambda: c.names("south") == ["pg"])
 
@@ -91,7 +93,7 @@ def test_a_group_without_copies_can_be_deleted():
             (c.create if topology == SYNC_PAIR else c.create_local)("8MiB")
             replace_stores(c, *c.sites)
             wait_for("explain names the way out", 20,
-                     lambda: "group delete pg --force" in str(c.run(site, "explain", "pg")[1].get("advice")))
+                     lambda: f"--force --on {site}" in str(c.run(site, "explain", "pg")[1].get("advice")))
             delete_and_create_again(c, site)
 
 

@@ -27,10 +27,10 @@ class Operator(Checks):
         c = self.c
         try:
             found = wait_for(f"{site} recommends '{expected}'", 30, lambda: re.search(
-                rf"'twinshore ([^']*{expected}[^']*)'(?: on (east|west|south))?", self.advice(site)))
+                rf"'twinshore ([^']*{expected}[^']* --on (\w+))'", self.advice(site)))
         except Failed as error:
             raise Failed(f"{error}; it says: {self.advice(site)}") from error
-        site, args = found[2] or site, found[1].split()
+        site, args = found[2], found[1].split()
         result = subprocess.run([c.bin("twinshore"), "--admin", c.path(site, "admin"), "--json", *args],
                                 capture_output=True, text=True, timeout=90, check=False)
         self.check(f"'{found[1]}' is accepted", result.returncode in (0, EXIT_REFUSED), result.stdout)
@@ -59,7 +59,7 @@ class Operator(Checks):
         self.c.kill("east")
         self.c.start("west")
         self.c.wait_state("west", "blocked")
-        self.follow("west", "failover pg --to west(?=')")
+        self.follow("west", "failover pg --to west(?= --on)")
         self.serves("west")
 
     def quorum_state_then_quorum_lost(self):
@@ -78,7 +78,7 @@ class Operator(Checks):
         self.c.kill("west")
         self.c.kill("east")
         self.c.start("west")
-        self.follow("west", "failover pg --to west(?=')")
+        self.follow("west", "failover pg --to west(?= --on)")
         self.serves("west")
 
     def stale_store(self):

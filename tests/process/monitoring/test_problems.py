@@ -25,11 +25,11 @@ def cure(c, site, cause, *options):
     """Do the first thing that the advice says, and wait until the problem has gone."""
     advice = find(c, site, cause, *options)["advice"]
     members = "|".join(c.all)
-    action = re.search(rf"start (?:or reconnect one of )?({members})|'twinshore ([^']*)'(?: on ({members}))?", advice)
+    action = re.search(rf"start (?:or reconnect one of )?({members})|'twinshore ([^']* --on ({members}))'", advice)
     if action[1]:
         c.start(action[1])
     else:
-        c.ctl(action[3] or site, *action[2].replace("SIZE", "1GiB").split())
+        c.ctl(action[3], *action[2].replace("SIZE", "1GiB").split())
     wait_for(f"'{action[0]}' ends {cause}", 40, lambda: c.status(site) and cause not in problems(c, site, *options))
 
 
@@ -249,7 +249,7 @@ def test_the_advice_for_a_distant_pair_helps(cluster):
     reloaded(c, "south", "link-rejected", "east")
     assert "access-open" not in problems(c, "south")
     find(c, "south", "branch-at-peer")
-    cure(c, "east", "split-brain-lost")
+    follow(c, "east", "split-brain-lost", "snapshot delete")
     wait_for("south is healthy", 40, lambda: not problems(c, "south"))
 
 
@@ -291,4 +291,4 @@ def test_every_advised_command_and_option_exists():
     for verb, arguments in commands:
         usage = subprocess.run([find_bin(BUILD, "twinshore"), *verb.split(), "--help"], capture_output=True, text=True,
                                check=True).stdout
-        assert all(word in usage for word in (verb, *re.findall(r"--[a-z-]+", arguments))), verb + arguments
+        assert all(word in usage for word in (verb, *re.findall(r"--(?!on )[a-z-]+", arguments))), verb + arguments

@@ -61,6 +61,7 @@ STORIES = [
      " start east; synced west; west: group set pg --remove east", {}),
     ("superseded", "south", "failover",
      "kill south; reinstall east; start east; east: group create pg --async south; start south", PAIR),
+    ("removed", "west", "group delete-copy", REMOVED, {}),
     ("all-stores-replaced", "east", "group delete", "freeze east west; erase east west; start east west", {}),
     ("only-store-stale", "east", "failover", f"{REMOVED}; save east; write east; revert east; start east", {}),
     ("last-store-stale", "east", "failover", f"{ALONE}; save east; write east; rewind east; start east west", {}),
@@ -196,7 +197,7 @@ class Story:
 @pytest.mark.full
 @pytest.mark.parametrize("cause, where, word, steps, options", STORIES, ids=[story[0] for story in STORIES])
 def test_the_advised_command_helps(cluster, cause, where, word, steps, options):
-    c = cluster(**options)
+    c = cluster(admin_tcp=True, **options)
     (c.create if "west" in c.sites else c.create_local)("8MiB")
     story, (site, *scope) = Story(c), where.split()
     c.do_io("east", "write -P 1 0 64k")
@@ -225,7 +226,7 @@ def test_a_renewal_helps(cluster, cause, seconds):
     c.sh("openssl ca -batch -config cnf -name ca -policy names -md sha256 -cert ca.pem -keyfile ca.key"
          f" -outdir .. -notext -in request -enddate {end} -out short".split(), cwd=pki)
     shutil.move(pki + "short", pki + "east.pem")
-    assert "'twinshore pki renew'" in find(c, "east", cause)["advice"]
+    assert "'twinshore pki renew CA-DIRECTORY east'" in find(c, "east", cause)["advice"]
     c.sh([c.bin("twinshore"), "pki", "renew", pki, "east"])
     wait_gone(c, "east", cause)
     c.restart("west")

@@ -325,6 +325,13 @@ def local_clone(run, group):
         run.command(site, "group", "delete", "drill", "--force", done_before="not_found")
 
 
+@operation(1)
+def delete_copy_of_the_primary(run, group):
+    site = run.primary(group)
+    if run.ask(site, "group", "delete-copy", group.name, "--on", site, "--force")[0] is None:
+        raise Failed(f"group delete-copy has erased the replica of {group.name} at {site}")
+
+
 @operation(2)
 def resync(run, group):
     site = pick(run, run.cluster.sites, [run.primary(group)])

@@ -114,7 +114,7 @@ class PoolRun(PoolData):
         self.fleet.at_primary(group, "group", "set", group, "--copies", "1", "--remove", peer)
         wait_for(f"{peer} has left {group}", PATIENCE_S, lambda: any(
             g["name"] == group and g["state"] == "removed" for g in self.fleet.ctl(peer, "status")["groups"]))
-        self.fleet.ctl(peer, "group", "delete", group, "--force")  # only its own replica
+        self.fleet.ctl(peer, "group", "delete-copy", group, "--on", peer, "--force")
         self.fleet.settled()
         self.move_primary(group)
         self.set_copies(group, self.rng.choice((2, 3)))

@@ -168,7 +168,7 @@ def test_stated_shortfall_is_what_the_resync_needs():
         c.start("west")
         missing = c.shortfall()
         wait_for("the primary states the shortfall", 30, lambda: 0.95 * true <= missing() <= 1.15 * true)
-        expect("the way out is named", "resync --in-place" in c.group("east")["reason"], c.group("east"))
+        expect("the way out is named", "resync --in-place" in c.ctl("east", "explain", "pg")["advice"][-1])
         c.ctl("west", "store", "grow", "--size", f"+{missing()}", "--timeout", "1h", timeout=PATIENCE)
         c.rejoins()
 

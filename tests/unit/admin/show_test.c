@@ -178,7 +178,7 @@ START_TEST(explain_names_evidence_and_advice)
 		e = explain_group(&arena, &server, g);
 		ck_assert_ptr_nonnull(e);
 		ck_assert_uint_ge(e->n_evidence, 5);
-		ck_assert_uint_eq(e->n_advice, 1);
+		ck_assert_uint_eq(e->n_advice, s == GROUP_REMOVED ? 2 : 1);
 		arena_fini(&arena);
 	}
 }

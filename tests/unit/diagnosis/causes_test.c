@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The facts that produce each cause, and the rules that hold for all combinations of them.  This site is east. */
 #include <check.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "engine/diagnosis/cluster.h"
@@ -234,6 +235,9 @@ static void expect(enum cause cause)
 	ck_assert_msg(f < result.findings + result.count, "%s is not found",
 		      cause_info(cause)->name);
 	ck_assert_msg(is_complete(f->text) && is_complete(f->advice), "%s; %s", f->text, f->advice);
+	ck_assert_msg(strstr(f->advice, "--on '") == NULL &&
+			      strstr(f->last_resort, "--on '") == NULL,
+		      "%s names no site", f->name);
 	produced[cause] = true;
 }
 
@@ -321,7 +325,7 @@ START_TEST(every_cause_has_facts_that_produce_it)
 	for (size_t i = 0; i < ARRAY_COUNT(remote_groups); i++) {
 		struct remote_group_facts facts = remote_groups[i].facts;
 
-		facts.name = facts.primary = facts.peer = "x";
+		facts.self = facts.name = facts.primary = facts.peer = "x";
 		facts.config = &groups[0].g.config;
 		ck_assert(diagnose_remote_group(&facts, &result) == facts.lacks_copy);
 		expect(remote_groups[i].cause);
@@ -374,6 +378,36 @@ START_TEST(a_site_that_rejects_us_is_not_to_be_failed_over)
 }
 END_TEST
 
+static void check_commands(const char *text, bool may_give_up_data)
+{
+	static const char *const destructive[] = {
+		"group delete", "volume delete", "snapshot delete", "rollback",
+		"--force",	"--accept-loss", "--in-place"};
+	char command[FINDING_TEXT_BYTES];
+
+	while (text != NULL && (text = strstr(text, "'twinshore ")) != NULL) {
+		text++;
+		snprintf(command, sizeof(command), "%.*s", (int)strcspn(text, "'"), text);
+		ck_assert_msg(strstr(command, " --on ") != NULL ||
+				      strstr(command, " --cluster") != NULL ||
+				      strstr(command, " pki ") != NULL,
+			      "'%s' needs --on", command);
+		for (size_t i = 0; i < ARRAY_COUNT(destructive) && !may_give_up_data; i++)
+			ck_assert_msg(strstr(command, destructive[i]) == NULL,
+				      "'%s' belongs in .last_resort", command);
+	}
+}
+
+START_TEST(advice_names_its_site_and_keeps_data)
+{
+	for (enum cause cause = 0; cause < CAUSE_COUNT; cause++) {
+		check_commands(cause_info(cause)->text, false);
+		check_commands(cause_info(cause)->advice, false);
+		check_commands(cause_info(cause)->last_resort, true);
+	}
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("diagnosis");
@@ -386,6 +420,7 @@ int main(void)
 	tcase_add_loop_test(t, no_facts_make_an_unhealthy_state_look_healthy, GROUP_STARTING,
 			    GROUP_REMOVED + 1);
 	tcase_add_test(t, a_site_that_rejects_us_is_not_to_be_failed_over);
+	tcase_add_test(t, advice_names_its_site_and_keeps_data);
 	suite_add_tcase(s, t);
 	srunner_run_all(r, CK_NORMAL);
 	failed = srunner_ntests_failed(r);
