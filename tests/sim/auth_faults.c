@@ -230,6 +230,8 @@ static void fault_begin(struct auth_sim *s)
 		total += menu[i].weight;
 	for (pick = prng_below(&s->prng, total); pick >= menu[k].weight; k++)
 		pick -= menu[k].weight;
+	if (s->faults_begun++ == 0)
+		k = seed_kind(s->c.world->seed, ARRAY_COUNT(menu));
 	f->kind = menu[k].kind;
 	f->subject = (uint32_t)prng_below(&s->prng, 60);
 	f->other = (uint32_t)prng_below(&s->prng, 60);

@@ -206,6 +206,7 @@ struct auth_sim {
 	/* auth_faults.c */
 	bool faults_on;
 	uint64_t fault_next, fault_every;
+	uint32_t faults_begun;
 	struct auth_fault faults[AUTH_FAULTS_MAX];
 	uint32_t force_group, force_site; /* site: index plus 1, 0: nobody is forced */
 	uint64_t force_next;

@@ -60,4 +60,14 @@ static inline bool prng_ppm(struct prng *p, uint32_t ppm)
 	return prng_below(p, 1000000) < ppm;
 }
 
+/*
+ * The one of `count` kinds that a seed's number selects.  Unlike a draw, it does not depend on the
+ * earlier events of the run.  Any 2 * count - 1 consecutive seeds select every kind, and the order
+ * rotates, so that a kind is not tied to a setting that `seed % n` selects.
+ */
+static inline uint32_t seed_kind(uint64_t seed, uint32_t count)
+{
+	return (uint32_t)((seed + seed / count) % count);
+}
+
 #endif

@@ -251,14 +251,18 @@ static void start_clock(struct liveness *l)
 		l->acknowledged[g - l->run->groups] = g->acknowledged;
 }
 
-static void heal_core(struct liveness *l)
+static void heal_core(struct liveness *l, uint32_t round)
 {
 	struct cluster_run *r = l->run;
 	struct pool_node *primary = run_primary(r, &r->groups[run_draw(r, ORIGINALS)]);
 	struct pool_node *victims[] = {primary, &r->pool.nodes[run_draw(r, r->pool.node_count)]};
 
-	for (uint32_t i = 0; i < ARRAY_COUNT(victims); i++)
-		try_to_exclude(l, victims[i], (enum fault_kind)(1 + run_draw(r, FAULT_KINDS - 1)));
+	for (uint32_t i = 0; i < ARRAY_COUNT(victims); i++) {
+		uint32_t kind = round == 0 && i == 0 ? seed_kind(r->pool.w->seed, FAULT_KINDS - 1)
+						     : run_draw(r, FAULT_KINDS - 1);
+
+		try_to_exclude(l, victims[i], (enum fault_kind)(1 + kind));
+	}
 	FOR_EACH_NODE(n, r)
 		if (is_in_core(l, n))
 			set_fault(l, n, FAULT_NONE);
@@ -427,7 +431,7 @@ static void play(struct liveness *l)
 	for (uint32_t round = 0; round < ROUNDS && !l->run->pool.failed; round++) {
 		memset(l->rebooted, 0, sizeof(l->rebooted));
 		storm(l);
-		heal_core(l);
+		heal_core(l, round);
 		require(l, SERVICE_NS, is_served, "the core serves every group");
 		require(l, REDUNDANCY_NS, has_no_dead_voter, "no dead site has a vote");
 		require(l, REDUNDANCY_NS, is_redundant, "every group has its copies");

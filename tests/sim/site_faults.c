@@ -284,6 +284,8 @@ static void fault_begin(struct sim *s)
 	pick = prng_below(&s->prng, total);
 	for (i = 0; pick >= menu[i].weight; i++)
 		pick -= menu[i].weight;
+	if (s->faults_begun++ == 0)
+		i = seed_kind(s->w->seed, ARRAY_COUNT(menu));
 	f->kind = menu[i].kind;
 	f->subject = (uint32_t)prng_below(&s->prng, 6);
 	if (f->kind == SIM_PAUSE_FROZEN && !s->frozen_clocks)

@@ -175,7 +175,7 @@ static bool lose(struct force *f)
 			 oracle_error(client_oracle(s->clients[0])));
 	f->generation = generation_at(f->lost, &state);
 	f->end = end_of(f->lost);
-	f->stopped = !f->alive && prng_below(&s->prng, 2);
+	f->stopped = !f->alive && seed_kind(s->w->seed, 2) == 0;
 	if (f->alive)
 		cut_off(f, true);
 	else if (f->stopped)

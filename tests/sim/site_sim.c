@@ -322,12 +322,12 @@ static void seed_flow(struct sim *s, uint64_t seed)
 		if (s->failed || !verify(s, "after a disk was replaced") || !digests_equal(s))
 			return;
 	}
-	if (!s->failed && prng_below(&s->prng, 4) == 0 &&
+	if (!s->failed && seed_kind(seed, 3) == 0 &&
 	    sim_run(s, LIVE_NS + hold_down_ns(s), sim_is_in_sync)) {
 		if (s->has_own)
 			sim_force_taken(s, VOLUME_BYTES);
 		else
-			sim_force(s, VOLUME_BYTES, s->solo || prng_below(&s->prng, 3) == 0);
+			sim_force(s, VOLUME_BYTES, s->solo || seed_kind(seed / 3, 3) == 0);
 		if (s->failed || s->force_ended || !digests_equal(s))
 			return;
 	}

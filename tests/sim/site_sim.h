@@ -190,6 +190,7 @@ struct sim {
 	/* faults */
 	bool faults_on;
 	uint64_t next_fault, fault_every;
+	uint32_t faults_begun;
 	struct sim_fault faults[SIM_FAULTS_MAX];
 	struct wevent tick;
 	/* the distant site */

@@ -118,6 +118,7 @@ def test_a_frozen_peer_is_dropped_by_groups_that_wait_for_their_turn(cluster):
         c.freeze("west")
         wait_for("all groups go on alone", 30, lambda: all(g["state"] == "degraded" for g in load.groups(c)))
         c.thaw("west")
+        load.wait_in_sync(c)
 
 
 def test_a_limited_volume_leaves_buffers_to_the_others(cluster):
