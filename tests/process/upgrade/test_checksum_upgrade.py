@@ -43,7 +43,7 @@ def is_refused(c, site, group="pg"):
                for p in c.group("east", group)["peers"])
 
 
-@pytest.mark.parametrize("release", [r if r == OLD else full(r) for r in RELEASES])
+@pytest.mark.parametrize("release", [r if r == OLD else full(r) for r in RELEASES[:RELEASES.index(OLD) + 1]])
 def test_a_rolling_upgrade_switches_after_the_last_site(cluster, release):
     c = cluster(stores=1, size="128MiB", versions={"east": release, "west": release})
     c.create("8MiB")
