@@ -52,6 +52,13 @@ if meson.can_run_host_binaries()
   endif
 endif
 
+# Every installed program depends on this, so that the tests notice its crashes.  Sanitizers write their own reports.
+crash_log_dep = declare_dependency()
+if get_option('tests') and get_option('b_sanitize') == 'none'
+  crash_log_dep = declare_dependency(link_whole: static_library('ts_crash_log', 'tests/lib/crash_log.c'),
+                                     link_args: '-Wl,--wrap=sigaction,--wrap=sigfillset,--wrap=pthread_create')
+endif
+
 subdir('engine/base')
 subdir('proto')
 subdir('engine/option')

@@ -105,6 +105,8 @@ class Controller(Client):
         return self
 
     def __exit__(self, failure, *_):
+        if not failure:
+            self.process.stop_if_sampled("controller")
         self.kill()
         if failure:
             print(self.log()[-2000:])

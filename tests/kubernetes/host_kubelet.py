@@ -25,6 +25,7 @@ import urllib.error
 import urllib.request
 import uuid
 
+import crash_log
 import yaml
 from alone import find_bin
 from cluster import Failed, die_with_parent, wait_for
@@ -120,7 +121,7 @@ class Pod(threading.Thread):
         self.log = self.log_path.open("ab")
         self.process, self.volumes, self.reported, self.starts, self.probe_output = None, {}, None, 0, ""
         self.env = {"PATH": PATH, "KUBERNETES_SERVICE_HOST": "127.0.0.1",
-                    "KUBERNETES_SERVICE_PORT": str(self.plane.port)}
+                    "KUBERNETES_SERVICE_PORT": str(self.plane.port), crash_log.VARIABLE: "/crashes"}
         self.liveness_due, self.liveness_failures = 0, 0
         self.programs = node.kubelets.images.get(self.container["image"], node.kubelets.programs)
 
@@ -170,6 +171,8 @@ class Pod(threading.Thread):
         root = self.dir / "root"
         for path in (*mounts, "/old", "/etc"):
             pathlib.Path(f"{root}{path}").mkdir(parents=True, exist_ok=True)
+        (root / "crashes").touch()
+        mounts["/crashes"] = ["--bind", crash_log.path()]
         if self.runs_once():
             message = self.container["terminationMessagePath"]
             for path in self.dir / "message", pathlib.Path(f"{root}{message}"):

@@ -22,7 +22,7 @@ import time
 import urllib.request
 
 from cluster_config import member_keys, to_yaml
-from daemons import Daemon, DaemonFailed, check_crashes, die_with_parent, take_problems
+from daemons import Daemon, DaemonFailed, check_crashes, die_with_parent, stop_sample, take_problems
 from releases import ROOT, release_build
 
 BUILD = os.path.abspath(os.environ.get("TS_BUILD") or ROOT / "build/gcc")
@@ -255,6 +255,8 @@ class Cluster:
             raise
 
     def __exit__(self, kind, value, trace):
+        if kind is None:
+            stop_sample({m: p for m, p in self.procs.items() if m not in self.builds})
         for m in list(self.procs):
             self.kill(m)
         self.cleanup.close()

@@ -3,7 +3,8 @@
 
 A Daemon notes which exits its test has asked for: death by a signal that the test sent, status 0 after SIGTERM, and
 status 0 or 1 while the test waits for it to end. Any other exit is a problem, and so is a sanitizer's report in its
-log. Problems are raised when a cluster or a pytest case ends. Those that remain make the program exit with status 1.
+log, and a crash of any other program of ours (crash_log.py). Problems are raised when a cluster or a pytest case ends.
+Those that remain make the program exit with status 1.
 """
 import atexit
 import contextlib
@@ -15,11 +16,15 @@ import signal
 import subprocess
 import sys
 import time
+import zlib
 from pathlib import Path
+
+import crash_log
 
 PR_SET_PDEATHSIG = 1
 SANITIZER_REPORT = re.compile(rb"(?:ERROR|WARNING): \w+Sanitizer.*|: runtime error: .*")
 UNCHECKED = []
+STOP_S = 60
 
 
 class DaemonFailed(Exception):
@@ -37,7 +42,7 @@ class Daemon(subprocess.Popen):
         with open(log, "ab") as output:
             super().__init__(args, stdin=subprocess.DEVNULL, stdout=output, stderr=output, preexec_fn=preexec_fn,
                              **options)
-        self.started = time.monotonic()
+        self.started, self.hung = time.monotonic(), False
         UNCHECKED.append(self)
 
     def _is_aborting(self):
@@ -75,6 +80,20 @@ class Daemon(subprocess.Popen):
                 raise DaemonFailed(f"the daemon of {self.log} did not stop on SIGSTOP")
             time.sleep(0.001)
 
+    def stop_if_sampled(self, name):
+        """Call at the end of a test. One in $TS_STOP_EVERY daemons must shut down cleanly, which also reveals leaks.
+
+        The names of the test and of the daemon decide, so that a failure can be repeated.
+        """
+        test = os.environ.get("PYTEST_CURRENT_TEST", os.path.basename(sys.argv[0])).split(" (")[0]
+        if self.frozen or zlib.crc32(f"{test} {name}".encode()) % int(os.environ.get("TS_STOP_EVERY", 5)):
+            return
+        self.terminate()
+        try:
+            self.wait(STOP_S)
+        except subprocess.TimeoutExpired:
+            self.hung = True
+
     def may_exit(self):
         """Allow it to exit by itself, but not to crash. Returns its status, or None while it runs."""
         self.expected |= {0, 1, 3}  # 3: a removed site under a service manager
@@ -92,6 +111,8 @@ class Daemon(subprocess.Popen):
             text = b""
         if report := SANITIZER_REPORT.search(text):
             return f"{self.log} has a sanitizer report:\n{text[report.start():][:4000].decode(errors='replace')}"
+        if self.hung:
+            return f"the daemon of {self.log} did not exit within {STOP_S} s of SIGTERM"
         if self.poll() is None or self.returncode in self.expected:
             return None
         how = signal.Signals(-self.returncode).name if self.returncode < 0 else f"status {self.returncode}"
@@ -106,13 +127,20 @@ def check_crashes():
             raise DaemonFailed(daemon.problem())
 
 
+def stop_sample(processes):
+    for name, process in processes.items():
+        if isinstance(process, Daemon):
+            process.stop_if_sampled(name)
+
+
 def take_problems(directory=""):
-    """The problems of the daemons that log below a directory, as text. Each exit is reported once."""
+    """All crashes, and the problems of the daemons that log below a directory, as text. Each is reported once."""
+    crashes = list(crash_log.take({(daemon.pid, -status) for daemon in UNCHECKED for status in daemon.expected}))
     daemons = [daemon for daemon in UNCHECKED if daemon.log.startswith(str(directory))]
     for daemon in daemons:
         if daemon.poll() is not None:
             UNCHECKED.remove(daemon)
-    return "\n".join(dict.fromkeys(filter(None, (daemon.problem() for daemon in daemons))))
+    return "\n".join(dict.fromkeys(filter(None, (*(daemon.problem() for daemon in daemons), *crashes))))
 
 
 @atexit.register

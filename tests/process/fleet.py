@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import Failed, die_with_parent, find_bin, own_ports, unwind_on_sigterm, wait_for, watermark_files
-from daemons import Daemon, DaemonFailed, take_problems
+from daemons import Daemon, DaemonFailed, stop_sample, take_problems
 from etcd import Etcd
 from scenes import SOME, expect
 from workstation import Workstation
@@ -63,6 +63,8 @@ class Fleet:
     def __exit__(self, kind, value, trace):
         for client in self.clients:
             client.kill()
+        if kind is None:
+            stop_sample(self.procs)
         for machine in list(self.procs):
             self.kill(machine)
         if self.etcd:

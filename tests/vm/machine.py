@@ -11,6 +11,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../process"))
+import crash_log  # noqa: E402
 from cluster import Cluster, Failed, die_with_parent  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -116,7 +117,8 @@ class Machine:
         self.p = subprocess.Popen(
             ["qemu-system-x86_64", "-accel", "tcg,thread=single", "-cpu", "max", "-m", "768", "-smp", "1", "-nographic", "-no-reboot",
              "-nodefaults", "-serial", "stdio", "-kernel", os.path.join(packages, "boot/vmlinux"), "-initrd", initrd,
-             "-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check", "-netdev", "user,id=n0" + forward,
+             "-append", f"console=ttyS0 quiet panic=-1 mitigations=off no_timer_check {crash_log.GUEST_ARGUMENTS}",
+             *crash_log.qemu_options(), "-netdev", "user,id=n0" + forward,
              "-device", "virtio-net-pci,netdev=n0,romfile=", *options],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, preexec_fn=die_with_parent)
 

@@ -9,4 +9,4 @@ app_lib = static_library('ts_app', app_parsing_sources,
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',
   files('agent.c', 'agent_job.c', 'cmd_protect.c', 'cmd_recover.c', 'cmd_status.c', 'command.c', 'main.c'),
-  c_args: admin_c_args, install: true, dependencies: app_dep)
+  c_args: admin_c_args, install: true, dependencies: [app_dep, crash_log_dep])

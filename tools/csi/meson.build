@@ -24,4 +24,4 @@ csi_exe = executable('twinshore-csi', csi_framing_sources,
   c_args: csi_c_args, install: true, install_dir: get_option('sbindir'),
   dependencies: [csi_transport_dep, client_dep, attach_helper_dep, plan_dep, quorum_dep, dep_ssl, dep_yaml, dep_microhttpd,
                  dependency('blkid', include_type: sys), dependency('mount', include_type: sys),
-                 dependency('libnbd', include_type: sys)])
+                 dependency('libnbd', include_type: sys), crash_log_dep])

@@ -13,4 +13,4 @@ twinshore_exe = executable('twinshore',
         'init_quorum.c', 'cmd_site.c', 'cmd_wait.c',
         'cmd_archive.c', 'cmd_attach.c', 'cmd_change.c', 'cmd_look.c', 'cmd_pki.c', 'cmd_protect.c', 'cmd_quorum.c', 'cmd_role.c', 'cmd_scrub.c', 'cmd_snapshot.c', 'cmd_store.c', 'cmd_store_look.c', 'cmd_verify.c', 'job.c', 'main.c', 'offline.c', 'store_file.c', 'volume_rollback.c'),
   c_args: admin_c_args, include_directories: root_inc,
-  dependencies: [ctl_common_dep, admin_alone_dep, store_dep, uring_dep, tls_dep, config_dep, site_roster_dep, dep_ssl, attach_helper_dep], install: true)
+  dependencies: [ctl_common_dep, admin_alone_dep, store_dep, uring_dep, tls_dep, config_dep, site_roster_dep, dep_ssl, attach_helper_dep, crash_log_dep], install: true)

@@ -12,6 +12,6 @@ protect_exe = executable('twinshore-protect',
         'repository.c', 'restore_image.c', 'restore_volume.c', 'cmd_default.c', 'default_policy.c', 'shared_target.c', 'sites.c'),
   files('cmd_standby.c', 'standby_discovery.c', 'standby_jobs.c'),
   c_args: admin_c_args, install: true,
-  dependencies: [scheduler_dep, ctl_common_dep, cc.find_library('m'),
+  dependencies: [scheduler_dep, ctl_common_dep, crash_log_dep, cc.find_library('m'),
                  nbd_alone_dep, uring_dep, dependency('blkid', include_type: 'system'), dependency('fuse3', include_type: 'system')])
 install_data('hooks/fsfreeze', 'hooks/postgresql', install_dir: get_option('datadir') / 'twinshore/hooks', install_mode: 'rwxr-xr-x')

@@ -168,7 +168,7 @@ def test_the_page_copes_with_500_groups():
                         s.ctl_bin],
                        input="\n".join(f"g{i:03}" for i in range(499)), text=True, stdout=subprocess.DEVNULL,
                        check=True,
-                       env={"TWINSHORE_ADMIN": s.path("admin"), "PATH": os.environ["PATH"]})
+                       env={**os.environ, "TWINSHORE_ADMIN": s.path("admin")})
         with Page(None) as page:
             page.get(f"http://127.0.0.1:{s.port}/")
             page.shows("#groups", "300 more groups")
