@@ -1,43 +1,33 @@
 # SPDX-License-Identifier: Apache-2.0
 """The fixtures of the Python tests, and the rules by which tests are selected and judged.
 
-tools/test sets TS_FULL=0 to leave out the tests marked `full`, TS_QUICK=1 to run only those marked `quick`, and
-TS_RESULTS to the directory in which --full remembers passes. Without them, pytest runs whatever it is given.
+tools/test sets TS_FULL=0 to leave out the tests marked `full`, and TS_QUICK=1 to run only those marked `quick`.
+Without them, pytest runs whatever it is given.
 """
 import contextlib
 import os
 import signal
 import subprocess
-from pathlib import Path
 
 import pytest
 
-import results
+import crash_log
 from cluster import BUILD, ROOT, Cluster, Failed
 from daemons import take_problems
 from s3_server import Minio
 from steps import MARKERS, ONLY_FULL, REUSED, SERIAL
 
-OUTCOME, RESULT_FILE = pytest.StashKey[str](), pytest.StashKey[Path]()
+OUTCOME = pytest.StashKey[str]()
 
 
 def pytest_configure(config):
+    crash_log.create()
     os.environ.update(TS_BUILD=BUILD, PYTHONPATH=str(ROOT / "tests/process"), no_proxy="127.0.0.1,localhost",
                       GRPC_ENABLE_FORK_SUPPORT="0", TWINSHORE_CLIENT_CONFIG="")
     with contextlib.suppress(ValueError):  # xdist does not always use the main thread
         signal.signal(signal.SIGTERM, signal.default_int_handler)
     for step in MARKERS:
         config.addinivalue_line("markers", f"{step}: a step of tools/test")
-
-
-def result_file(item):
-    """A parameter that starts with the name of a program adds that program to the test's inputs."""
-    values = item.callspec.params.values() if hasattr(item, "callspec") else ()
-    names = [value.partition(" ")[0] for value in values if isinstance(value, str)]
-    places = (ROOT, Path(BUILD, "tests/sim"), Path(BUILD, "tests/fuzz"))
-    programs = [place / name for place in places for name in names if os.path.isfile(place / name)]
-    inputs = results.with_imports([item.path, *programs])
-    return Path(os.environ["TS_RESULTS"], results.fingerprint(item.nodeid + results.shared_inputs(BUILD), inputs))
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -51,10 +41,6 @@ def pytest_collection_modifyitems(items):
         if ("full" in marks and os.environ.get("TS_FULL") == "0" or
                 "quick" not in marks and os.environ.get("TS_QUICK") == "1"):
             item.add_marker(pytest.mark.skip(ONLY_FULL))
-        elif os.environ.get("TS_RESULTS") and "lint" not in marks:
-            item.stash[RESULT_FILE] = result_file(item)
-            if item.stash[RESULT_FILE].exists():
-                item.add_marker(pytest.mark.skip(REUSED))
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -65,8 +51,6 @@ def pytest_runtest_makereport(item):
             report.outcome, report.longrepr = "failed", f"CI does not allow this skip: {report.longrepr}"
     if item.stash.get(OUTCOME, "passed") == "passed":
         item.stash[OUTCOME] = report.outcome
-    if report.when == "teardown" and item.stash[OUTCOME] == "passed" and RESULT_FILE in item.stash:
-        item.stash[RESULT_FILE].touch()
 
 
 @pytest.fixture
@@ -74,24 +58,29 @@ def build():
     return BUILD
 
 
-@pytest.fixture(scope="session", autouse=True)
-def sanitizer_reports(tmp_path_factory):
-    """Sanitizers report to files, because tests discard the output of many programs."""
-    reports = tmp_path_factory.mktemp("sanitizers")
-    for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS", "TSAN_OPTIONS"):
-        os.environ[name] = f"{os.environ.get(name, '')}:log_path={reports}/report"
-    return reports
-
-
-@pytest.fixture(autouse=True)
-def no_crashes(sanitizer_reports):
-    yield
+def fail_on_crashes(sanitizer_reports):
     problems = take_problems()
     for report in sanitizer_reports.iterdir():
         problems += report.read_text(errors="replace")
         report.unlink()
     if problems:
         pytest.fail(problems, pytrace=False)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def sanitizer_reports(tmp_path_factory):
+    """Sanitizers report to files, because tests discard the output of many programs."""
+    reports = tmp_path_factory.mktemp("sanitizers")
+    for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS", "TSAN_OPTIONS"):
+        os.environ[name] = f"{os.environ.get(name, '')}:handle_abort=2:handle_sigill=1:log_path={reports}/report"
+    yield reports
+    fail_on_crashes(reports)  # fixtures with a wider scope end after the last test's check
+
+
+@pytest.fixture(autouse=True)
+def no_crashes(sanitizer_reports):
+    yield
+    fail_on_crashes(sanitizer_reports)
 
 
 @pytest.fixture

@@ -25,7 +25,7 @@ PROGRAMS = [
     ("csi-descriptor", "", "tests/csi/descriptor_test.py BUILD"),
     ("protection-model", "", f"{PROTECTION} --steps 7"),
     ("install", "install", "tests/install/install_test.py BUILD built"),
-    ("clients", "clients quick", "tests/process/attach/clients_test.py BUILD"),
+    ("clients", "clients", "tests/process/attach/clients_test.py BUILD"),
     ("power-cut-20", "power-cut may_skip", "tests/process/stores/power_cut_test.py BUILD --points 20"),
 
     ("lint-deep", "lint full", "tools/lint --build BUILD --deep"),

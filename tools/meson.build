@@ -18,5 +18,5 @@ if get_option('tests')
   test('tidy', files('tidy'), suite: 'tidy', timeout: 120)
   test('doc-constants', files('doc-constants'), args: '--check', suite: 'tidy', timeout: 120)
   test('doc-constants-tool', files('../tests/tidy/doc_constants_test.py'), suite: 'tidy', timeout: 120)
-  test('tidy-canaries', files('../tests/tidy/run'), suite: 'tidy', timeout: 300)
+  test('tidy-canaries', files('../tests/tidy/run'), suite: ['tidy', 'ci'], timeout: 300)
 endif

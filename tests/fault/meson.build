@@ -12,10 +12,10 @@ test('fault-store-fail',
      suite: 'fault', timeout: 400)
 test('fault-store-crash',
      executable('store_crash_test', 'store_crash_test.c', dependencies: [store_bench_dep]),
-     env: fault_env, suite: ['fault', 'long'], timeout: 600, priority: 5)
+     env: fault_env, suite: ['fault', 'ci'], timeout: 600, priority: 5)
 test('fault-store-rot',
      executable('store_rot_test', 'store_rot_test.c', dependencies: [store_bench_dep]),
-     env: fault_env, suite: ['fault', 'long'], timeout: 400, priority: 5)
+     env: fault_env, suite: ['fault', 'ci'], timeout: 400, priority: 5)
 # Length 2 takes a quarter of an hour with sanitizers: there it is length 1, and tools/test --full runs both builds.
 sequences_env = ['MALLOC_PERTURB_=0']
 if get_option('b_sanitize') != 'none'
@@ -25,7 +25,7 @@ store_sequences = executable('store_sequences_test', 'store_sequences_test.c', d
 # By far the longest, so in two parts, and begun first: both cores are busy to the end.
 foreach part : ['1/2', '2/2']
   test('fault-store-sequences-' + part.split('/')[0], store_sequences, args: ['--part', part],
-       env: sequences_env, suite: ['fault', 'long'], timeout: 900, priority: 10)
+       env: sequences_env, suite: ['fault', 'ci'], timeout: 900, priority: 10)
 endforeach
 # Nine hundred stores of 96 MiB: filling each with a pattern at malloc would be most of its work.
 test('fault-snapshot-crash',

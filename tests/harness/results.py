@@ -1,55 +1,80 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The passes that tools/test --full remembers, so that it can resume.
+"""The results that tools/test remembers: passes, so that --full can resume, and failures, to expose flaky tests.
 
-A pass is a file whose name is a hash of the test's name and of its inputs. The inputs of a C test are the files on its
-command line. Those of a Python test are the built programs, the scripts and data of the source tree, and the Python
-files that it imports, directly or not. When an input changes, the file is no longer found.
+A result is a file in build/results that is named after a fingerprint of the test and its inputs (inputs.py), so it is
+no longer found when an input changes. A test with both a pass and a failure under one fingerprint is flaky. That record
+is filed under the test's name instead, and stays until somebody clears it with a reason.
+
+Some tests do more under --full. A failure there does not contradict a pass of a shorter run.
 """
-import functools
 import hashlib
-import re
+import json
+import shutil
+import time
+from dataclasses import dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-DATA = ("debian", "docs/recover", "docs/start", "proto", "tests", "tools")
+DIRECTORY = Path(__file__).resolve().parents[2] / "build/results"
+OUTPUT_CHARACTERS_MAX = 20000
 
 
-@functools.cache
-def digest(path):
-    if path.is_dir():
-        return fingerprint("", path.iterdir())
-    with open(path, "rb") as f:
-        return hashlib.file_digest(f, "sha256").hexdigest()
+def _write(path, text):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.with_suffix(".new").write_text(text)
+    path.with_suffix(".new").replace(path)
 
 
-def fingerprint(name, paths):
-    return hashlib.sha256(repr([name, sorted((str(p), digest(p)) for p in paths)]).encode()).hexdigest()
+@dataclass
+class Result:
+    name: str
+    fingerprint: str
+    full: bool
+
+    def _path(self, kind, full):
+        return DIRECTORY / kind / f"{self.fingerprint}-{'full' if full else 'short'}"
+
+    def reusable_cases(self):
+        """The number of cases if the latest result of this test is a pass under --full, and otherwise 0."""
+        path = self._path("reusable", True)
+        return int(path.read_text()) if path.exists() else 0
+
+    def record_pass(self, cases=1):
+        _write(self._path("passed", self.full), "")
+        self._detect_flakiness()
+        if self.full:
+            _write(self._path("reusable", True), str(cases))
+
+    def record_failure(self, output):
+        self._path("reusable", True).unlink(missing_ok=True)
+        _write(self._path("failed", self.full),
+               json.dumps({"name": self.name, "time": time.strftime("%F %T"),
+                           "output": output[-OUTPUT_CHARACTERS_MAX:].splitlines()}, indent=1))
+        self._detect_flakiness()
+
+    def _detect_flakiness(self):
+        for failed_in_full, passed_in_full in (False, False), (False, True), (True, True):
+            failure = self._path("failed", failed_in_full)
+            if failure.exists() and self._path("passed", passed_in_full).exists():
+                _write(_flaky_path(self.name), failure.read_text())
+                failure.unlink()
 
 
-@functools.cache
-def _python_files():
-    return list((ROOT / "tests").rglob("*.py"))
+def _flaky_path(name):
+    return DIRECTORY / "flaky" / f"{hashlib.sha256(name.encode()).hexdigest()[:16]}.json"
 
 
-@functools.cache
-def _imports(path):
-    statements = re.findall(r"(?m)^\s*(?:from \S+ )?import (?:\([^)]*|.*)", path.read_text())
-    words = set(re.findall(r"\w+", " ".join(statements)))
-    return {p for p in _python_files() if p.stem in words}
+def flaky_tests():
+    """The name of each, the time of its last failure, and the file with that failure's output."""
+    records = {path: json.loads(path.read_text()) for path in DIRECTORY.glob("flaky/*.json")}
+    return sorted((record["name"], record["time"], path) for path, record in records.items())
 
 
-def with_imports(paths):
-    found = set(paths)
-    while more := {q for p in found if p.suffix == ".py" for q in _imports(p)} - found:
-        found |= more
-    return found
+def clear_flaky(name, reason):
+    with open(DIRECTORY / "cleared.log", "a", encoding="utf-8") as log:
+        print(time.strftime("%F %T"), f"{name}:", *reason.split(), file=log)
+    _flaky_path(name).unlink()
 
 
-@functools.cache
-def shared_inputs(build):
-    """The fingerprint of what any Python test may use."""
-    programs = [p for name in ("engine", "tools", "tests/process") for p in Path(build, name).rglob("*")
-                if p.is_file() and p.stat().st_mode & 0o100]
-    data = [p for name in DATA for p in (ROOT / name).rglob("*")
-            if p.is_file() and p.suffix not in (".c", ".h", ".py", ".pyc") and p.name != "README.md"]
-    return fingerprint("", [*programs, *data, *with_imports([ROOT / "tests/conftest.py"])])
+def restart():
+    """Make --full run every test again."""
+    shutil.rmtree(DIRECTORY / "reusable", ignore_errors=True)

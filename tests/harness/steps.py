@@ -6,6 +6,7 @@ A step is a suite of meson or a marker of pytest. A Python test without such a m
 """
 import os
 from dataclasses import dataclass, field
+from pathlib import Path
 
 CORES = len(os.sched_getaffinity(0))
 JOBS = int(os.environ.get("TS_JOBS") or min(3 * CORES, 12))  # process tests wait for most of their time
@@ -15,9 +16,9 @@ SEEDED = ("seeds", "authority", "operations", "fuzz")
 SERIAL = ("package", "vm", "pgbench", "applications", "kubernetes", "pool", "recovery", "restore", "space", "distro")
 MARKERS = (*PARALLEL, *SEEDED, *SERIAL, "timing")
 
-QUICK = (*SUITES, "process")
-DEFAULT = tuple(dict.fromkeys((*SUITES, *PARALLEL, "disk", "sanitizers")))
-FULL = (*DEFAULT, *SEEDED, "timing", *SERIAL)
+DEFAULT = (*SUITES, "process")  # without the suite `ci`, and only the Python tests of default_tests.txt
+CI = tuple(dict.fromkeys((*SUITES, *PARALLEL, "disk", "sanitizers")))
+FULL = (*CI, *SEEDED, "timing", *SERIAL)
 
 ONLY_FULL, REUSED = "left to a longer run", "passed in an earlier run"  # reasons for which pytest skips a test
 
@@ -37,6 +38,39 @@ BUILDS = {
                          [*DAEMONS, "tools/csi/twinshore-csi", "tools/app/twinshore-app"]),
     "programs-thread": ("clang", [*SANITIZED, "-Db_sanitize=thread"], DAEMONS),
 }
+
+
+@dataclass
+class Reads:
+    """What all tests of a step read. A change to these files discards the step's results; see inputs.py."""
+    programs: tuple = ()  # the executables in these directories of the build
+    data: tuple = ()  # the files in these directories, except for C, Python and Markdown
+    sources: tuple = ()  # all of these
+
+
+PROGRAMS = ("engine", "tools", "tests/process")
+TEST_DATA = ("proto", "tests/clients", "tests/csi", "tests/images", "tests/process", "tests/vm", "tools/completion",
+             "tools/csi", "tools/deploy", "tools/monitoring", "tools/protect", "tools/systemd")
+PRODUCT = ("LICENSE", "README.md", "debian", "docs", "engine", "meson.build", "meson_options.txt", "proto", "tools")
+READS = {
+    **dict.fromkeys(("unit", "fault", "corpus", "sim"), Reads()),
+    **dict.fromkeys(("tidy", "lint"),
+                    Reads(sources=(*PRODUCT, ".ci", ".clang-format", ".clang-tidy", ".flake8", "bench", "tests"))),
+    **dict.fromkeys(("mutants", "seeds", "authority"), Reads(data=("tests/sim",))),
+    "model": Reads(data=("tests/model",)),
+    "fuzz": Reads(data=("tests/fuzz",)),
+    "clients": Reads(PROGRAMS, TEST_DATA, ("tests/clients",)),
+    **dict.fromkeys(("process", "power-cut", "upgrade", "operations", "timing", "vm", "pgbench", "restore", "space"),
+                    Reads(PROGRAMS, TEST_DATA)),
+    **dict.fromkeys(("applications", "kubernetes", "pool", "recovery"),
+                    Reads(PROGRAMS, (*TEST_DATA, "tests/kubernetes"))),
+    **dict.fromkeys(("install", "package", "distro"), Reads(PROGRAMS, (*TEST_DATA, "tests/distro"), PRODUCT)),
+}
+
+
+def default_tests():
+    lines = Path(__file__).with_name("default_tests.txt").read_text().splitlines()
+    return [line for line in lines if line and not line.startswith("#")]
 
 
 @dataclass
@@ -62,7 +96,8 @@ def plan(steps, full):
     if among("disk"):
         yield Run("disk", markers="disk", jobs=3, on_disk=True)
     if among("sanitizers"):
-        yield Run("asan", markers="asan or asan_full" if full else "asan", build="programs-address", jobs=3)
+        yield Run("asan", markers="asan or asan_full" if full else "asan", build="programs-address", jobs=3,
+                  env={"TS_STOP_EVERY": "1"})
         yield Run("tsan", markers="tsan", build="programs-thread", jobs=3)
     if full and (suites := among("unit", "fault", "sim")):
         yield Run("c-asan", suites, build="asan")

@@ -4,9 +4,11 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 
 import pytest
 
+import steps
 from cluster import ROOT
 
 MESON = """project('tiny')
@@ -37,7 +39,7 @@ class Project:
                                 env={"PATH": os.environ["PATH"], "TS_JOBS": "0", **env}, stdout=subprocess.PIPE)
         self.output = result.stdout
         print(self.output)
-        return result.returncode, self.output.splitlines()[-1]
+        return result.returncode, self.output.rstrip().rpartition("\n")[2]
 
 
 @pytest.fixture
@@ -66,6 +68,69 @@ def test_a_python_case_runs_again_when_its_inputs_change(project):
         assert ("1 passed in an earlier run" in project.output) == reused
     project.write("tests/process/helper.py", "GOOD = ()")
     assert project.run("--full --step model") == (1, "0 passed, 2 failed, 0 skipped")
+
+
+def test_the_default_run_is_a_sample_of_ci(project):
+    project.write("meson.build", MESON.replace("'full'", "'ci'"))
+    project.write("tests/test_a.py", "def test_a(): pass\ndef test_b(): assert False")
+    project.write("tests/harness/default_tests.txt", "# comment\ntests/test_a.py::test_a\n")
+    assert project.run("") == (0, "3 passed, 0 failed, 1 skipped")
+    assert project.run("--step unit --step process") == (1, "5 passed, 1 failed, 0 skipped")
+
+
+def test_ci_runs_every_test_of_the_default_run():
+    listing = subprocess.run([sys.executable, "-m", "pytest", "--collect-only", "-q", *steps.default_tests(),
+                              "-m", f"({' or '.join(steps.PARALLEL)}) and not full and not alone"],
+                             cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
+    assert "deselected" not in listing
+
+
+@pytest.mark.parametrize("step, name", [("corpus", "check"), ("model", "tests/test_a.py::test_a")], ids=["c", "python"])
+def test_a_flaky_test_is_listed_until_it_is_cleared(project, step, name):
+    def run(options="", **env):
+        return project.run(f"--step {step} {options}", **env)[0], f"FLAKY {name}:" in project.output
+
+    project.write("meson.build", MESON.replace("'unit'", "'corpus'", 1))
+    project.write("check", '#!/bin/sh\n[ -z "$UNLUCKY" ]')
+    project.write("tests/test_a.py", "import os, pytest\n@pytest.mark.model\n"
+                  "def test_a(): assert 'UNLUCKY' not in os.environ")
+    assert run(UNLUCKY="1") == (1, False)
+    assert run(TS_CASE="other") == (0, False)
+    assert run("--full --restart") == (0, True)
+    project.run("--step tidy --restart")
+    assert f"FLAKY {name}:" in project.output
+    assert project.run(f"--clear-flaky {name}")[0] == project.run("--clear-flaky typo --reason fixed")[0] == 2
+    assert project.run(f"--clear-flaky {name} --reason fixed")[0] == 0
+    assert f"{name}: fixed" in (project.root / "build/results/cleared.log").read_text()
+    assert run() == (0, False)
+    assert run(UNLUCKY="1") == (1, True)
+    assert run("--full", UNLUCKY="1") == (1, True)  # the earlier pass no longer counts
+
+
+def test_a_repaired_test_is_not_flaky(project):
+    for status in (1, 0):
+        project.write("check", f"#!/bin/sh\nexit {status}")
+        assert project.run("--step unit")[0] == status and "FLAKY" not in project.output
+
+
+def test_a_document_discards_only_the_results_of_its_readers(project):
+    def reused_after_editing(name, **env):
+        project.write(name, os.urandom(8).hex())
+        assert project.run("--full --step operations", **env) == (0, "2 passed, 0 failed, 0 skipped")
+        return "".join(re.findall(r"(\d) passed in an earlier run", project.output))
+
+    for name, body in ("a", "open('docs/operate/a.md')"), ("b", "pass"):
+        project.write(f"tests/test_{name}.py", f"import pytest\n@pytest.mark.operations\ndef test_it(): {body}")
+    edited = ("docs/operate/a.md", "tools/man/a.1", "docs/operate/a.md", "tests/process/data")
+    assert list(map(reused_after_editing, edited)) == ["", "2", "1", ""]
+    assert reused_after_editing("unread", TS_CASE="a") == ""
+
+
+def test_a_crash_outside_a_cluster_fails_its_test(project):
+    project.write("tests/test_a.py", "import os\ndef test_a(): os.system('echo 1 11 twinshore >>$TS_CRASH_LOG')\n"
+                  "def test_b(): pass")
+    assert project.run("--step process", TS_JOBS="1") == (1, "1 passed, 1 failed, 0 skipped")
+    assert "crashed with SIGSEGV" in project.output
 
 
 def test_missing_history_skips_by_name_except_in_ci(project):

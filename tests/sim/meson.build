@@ -97,7 +97,7 @@ endforeach
 test('sim-store-every-io', sim_store, args: ['--exhaustive', '--seeds', '1..1'], suite: ['sim', 'full'], timeout: 300)
 test('sim-authority', sim_authority, args: ['--seeds', '1..25', '--twice', '2'], suite: 'sim', timeout: 240)
 test('sim-roster', sim_roster, args: ['--seeds', '1..20', '--twice', '2'], suite: 'sim', timeout: 240)
-test('sim-scenarios', scenarios, args: ['--seeds', '1..1'], suite: 'sim', timeout: 300, priority: 10)
+test('sim-scenarios', scenarios, args: ['--seeds', '1..1'], suite: ['sim', 'ci'], timeout: 300, priority: 10)
 test('sim-scenarios-2', scenarios, args: ['--seeds', '2..2'], suite: ['sim', 'full'], timeout: 300)
 test('sim-scenarios-power-failure', scenarios, args: ['--seeds', '3..10', 'last-writes-are-lost-in-a-power-failure'],
      suite: ['sim', 'full'], timeout: 120)
