@@ -11,6 +11,7 @@
 
 #include "engine/base/err.h"
 #include "engine/ops/handler.h"
+#include "engine/ops/label_roles.h"
 #include "engine/ops/request_label.h"
 #include "engine/ops/request_object.h"
 
@@ -26,7 +27,9 @@ static int change_labels(struct conductor_request *r, struct group *g, struct re
 				    key);
 	if (label_terms_changed(&r->terms, set, &d->owner) == NULL)
 		return 0;
-	rc = draft_terms(r, g, d);
+	rc = label_roles_admit(r, g);
+	if (rc == 0)
+		rc = draft_terms(r, g, d);
 	return rc < 0 ? rc : draft_finish(r, g, d, REQ_WRITTEN);
 }
 
