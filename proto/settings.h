@@ -8,9 +8,11 @@
 
 #include "proto/admin.pb-c.h"
 
-#define SETTING_TARGET "target."  /* + NAME: document, key, credentials, ca */
-#define SETTING_POLICY "policy."  /* + NAME: document */
-#define SETTING_CRL "crl."	  /* + an id of the issuer, which the daemon appends: crl */
+#define SETTING_TARGET "target." /* + NAME: document, key, credentials, ca */
+#define SETTING_POLICY "policy." /* + NAME: document */
+#define SETTING_CRL "crl." /* + an id of the issuer, which the daemon appends: crl, withdrawn */
+#define SETTING_ALLOW \
+	"allow." /* + the client, which the daemon replaces by a hash: document (the entry) */
 #define SETTING_WEBHOOK "webhook" /* document (the name of the format), url, token, ca */
 
 #define SETTING_NAME_BYTES 80U
@@ -37,6 +39,15 @@ static inline ProtobufCBinaryData setting_field(const Adm__Setting *s, const cha
 		if (strcmp(s->fields[i]->name, name) == 0 && s->fields[i]->value.len != 0)
 			return s->fields[i]->value;
 	return (ProtobufCBinaryData){0, none};
+}
+
+/* A withdrawn revocation list stays in the set, so that neither it nor an older one returns in a merge. */
+static inline bool setting_is_withdrawn(const Adm__Setting *s)
+{
+	for (size_t i = 0; i < s->n_fields; i++)
+		if (strcmp(s->fields[i]->name, "withdrawn") == 0)
+			return true;
+	return false;
 }
 
 /* NULL if there is none, not even a deleted one. */

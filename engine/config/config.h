@@ -111,6 +111,7 @@ struct config {
 	uint32_t nbd_client_certs;
 	char nbd_allow[CONFIG_ALLOW_MAX][ALLOW_ENTRY_BYTES];
 	uint32_t nbd_allow_count;
+	uint32_t nbd_cluster_allow; /* enum config_cluster_allow */
 	char replication_listen[CONFIG_ADDRESS_BYTES];
 	struct config_place sites[CLUSTER_SITES_MAX]; /* count 0: a site alone */
 	uint32_t site_count;

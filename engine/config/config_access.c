@@ -28,6 +28,12 @@ static bool is_not_reachable(const char *text)
 	       (address_parse(text, &a) < 0 || a.is_unix || a.host[strspn(a.host, ":.0")] == '\0');
 }
 
+bool config_access_entry_is_valid(const char *entry)
+{
+	return allow_kind(entry) != ALLOW_BAD && !allow_is_mistyped_address(entry) &&
+	       strchr(entry, ',') == NULL;
+}
+
 int config_access_check(const struct config *c, const struct config_notes *notes)
 {
 	if (c->admin_listen[0] != '\0' && c->tls_ca[0] == '\0')
@@ -52,11 +58,15 @@ int config_access_check(const struct config *c, const struct config_notes *notes
 		return config_fail(
 			notes, line_of(notes, "nbd.client_certs", 0), "nbd.client_certs",
 			"cannot be enforced for clients without TLS; set nbd.tls to 'required'");
+	if (c->nbd_cluster_allow == CONFIG_CLUSTER_ALLOW_REQUIRED && c->site_count != 0 &&
+	    c->insecure)
+		return config_fail(
+			notes, line_of(notes, "nbd.cluster_allow", 0), "nbd.cluster_allow",
+			"cannot be required with 'insecure: true', because settings travel only over TLS");
 	for (uint32_t i = 0; i < c->nbd_allow_count; i++) {
 		const char *entry = c->nbd_allow[i];
 
-		if (allow_kind(entry) == ALLOW_BAD || allow_is_mistyped_address(entry) ||
-		    strchr(entry, ',') != NULL)
+		if (!config_access_entry_is_valid(entry))
 			return config_fail(
 				notes, line_of(notes, "nbd.allow[]", i), "nbd.allow[]",
 				"'%s' is not a certificate name, address, network or uid:N, optionally followed by :ro",
@@ -75,13 +85,19 @@ void config_access_list(const struct config *c, char ret[CONFIG_ALLOW_LIST_BYTES
 				       i > 0 ? "," : "", c->nbd_allow[i]);
 }
 
-const char *config_access_warning(const struct config *c)
+bool config_access_has_tcp(const struct config *c)
 {
-	if (c->nbd_allow_count > 0 || c->nbd_client_certs == CONFIG_CLIENT_CERTS_REQUIRED)
-		return NULL;
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		if (strncmp(c->nbd_listen[i], "unix:", 5) != 0)
-			return "any host that can reach the NBD port can read and write every group that has no "
-			       "allow list; set nbd.allow or 'nbd.client_certs: required'";
-	return NULL;
+			return true;
+	return false;
+}
+
+const char *config_access_warning(const struct config *c)
+{
+	if (c->nbd_allow_count > 0 || c->nbd_client_certs == CONFIG_CLIENT_CERTS_REQUIRED ||
+	    c->nbd_cluster_allow == CONFIG_CLUSTER_ALLOW_REQUIRED || !config_access_has_tcp(c))
+		return NULL;
+	return "any host that can reach the NBD port can read and write every group that has no "
+	       "allow list; set nbd.allow or 'nbd.client_certs: required'";
 }

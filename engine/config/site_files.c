@@ -38,7 +38,7 @@ int certs_load(const struct config *config, enum identity_use use, struct identi
 
 	site_file_path(config, "crl", published, sizeof(published));
 	if (config->kind == CONFIG_SITE && access(published, R_OK) == 0)
-		crls[1] = published;
+		crls[IDENTITY_CRL_CLUSTER] = published;
 	return certs_read_lists(paths, crls, use, use == IDENTITY_LINK ? config->name : NULL,
 				ret_identity, ret_fault);
 }

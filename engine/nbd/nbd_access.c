@@ -58,6 +58,6 @@ int nbd_access_check(struct net_conn *net, struct volume_info *info, const char 
 	snprintf(message, bytes,
 		 "access denied: neither %.80s nor the client's certificate is in the allow "
 		 "list (%s)",
-		 peer, info->allow[0] != '\0' ? "group set --allow" : "nbd.allow");
+		 peer, info->allow[0] != '\0' ? "group set --allow" : "nbd.allow or twinshore allow");
 	return -ERR_PERMISSION;
 }

@@ -41,7 +41,7 @@ struct daemon {
 	char peer_listener[CONFIG_ADDRESS_BYTES]; /* "": not open */
 	bool sharded;
 	struct rebind_list listener_retries;
-	char nbd_allow[CONFIG_ALLOW_LIST_BYTES]; /* the NBD server reads it at each handshake */
+	struct allow_list allow; /* the NBD server reads it at each handshake */
 	char nbd_addresses[CONFIG_LISTEN_MAX][CONFIG_ADDRESS_BYTES];
 	const char *access_warning;
 	struct log_stderr log;

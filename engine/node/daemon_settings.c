@@ -37,6 +37,13 @@ static bool load_certificates(void *owner)
 	return reload_certificates(&((struct daemon *)owner)->reload);
 }
 
+static void resolve_allow(void *owner)
+{
+	struct daemon *d = owner;
+
+	daemon_apply_access(d, &d->reload.running);
+}
+
 static bool links_are_secure(void *owner)
 {
 	const struct daemon *d = owner;
@@ -50,6 +57,9 @@ int daemon_open_settings(struct daemon *d)
 		.loop = d->loop,
 		.config = &d->reload.running,
 		.shards = shard_set_directory(shard_threads_set(d->shards)),
+		.allow = &d->allow,
+		.resolve_allow = resolve_allow,
+		.check_webhook = webhook_check,
 		.load_certificates = load_certificates,
 		.configure_webhook = configure_webhook,
 		.links_are_secure = links_are_secure,

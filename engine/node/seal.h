@@ -22,7 +22,7 @@ MUST_CHECK int seal_open(struct env *env, const struct config *config, enum seal
 struct tls *seal_tls(struct seal *s);
 /* When its certificate or CA expires; kept up to date. */
 const struct wall_ns *seal_end(const struct seal *s);
-/* New connections show and believe what the identity says; those that are open go on. */
+/* New connections show and believe what the identity says; open ones go on unless it revokes them. */
 void seal_renew(struct seal *s, struct identity **identity);
 /* Done fires when nothing is in flight; its owners have closed their connections before. */
 void seal_stop(struct seal *s, struct completion *done);

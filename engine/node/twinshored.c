@@ -241,9 +241,11 @@ static int daemon_open_beside(struct daemon *d, const char *kind, bool inherit,
 
 void daemon_apply_access(struct daemon *d, const struct config *config)
 {
-	config_access_list(config, d->nbd_allow);
-	d->access_warning = config_access_warning(config);
-	if (d->access_warning != NULL)
+	const char *before = d->access_warning;
+
+	site_settings_allow(d->settings, config, &d->allow);
+	d->access_warning = d->allow.summary.source == ALLOW_SOURCE_NONE ? config_access_warning(config) : NULL;
+	if (d->access_warning != NULL && before == NULL)
 		log_warn(&d->log.log, "node", "%s", d->access_warning);
 }
 
@@ -329,7 +331,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 		o->nbd_listen[o->nbd_listen_count++] = nbd_address(c, i, d->nbd_addresses[i]);
 	o->nbd_connections_max = 10240;
 	advertised_endpoints(c, &o->endpoints);
-	o->nbd_allow = d->nbd_allow;
+	o->nbd_allow = d->allow.text;
 	if (d->seals[SEAL_REPLICATION] != NULL)
 		o->links = tls_net(seal_tls(d->seals[SEAL_REPLICATION]));
 	if (d->seals[SEAL_NBD] != NULL && c->nbd_tls != CONFIG_TLS_OFF)
@@ -514,6 +516,8 @@ static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 	const struct cause_arguments faults[] = {
 		{CAUSE_WEBHOOK_FAILING, .evidence = webhook_fault(d->webhook)},
 		{CAUSE_SETTINGS_FAILING, .evidence = site_settings_fault(d->settings)},
+		{CAUSE_ACCESS_CLOSED, .evidence = d->allow.unusable},
+		{CAUSE_ACCESS_DIFFERS, .evidence = site_settings_allow_difference(d->settings)},
 		{CAUSE_CRL_FOREIGN, .evidence = d->crl_guard.warning[0] != '\0' ? d->crl_guard.warning : NULL},
 		{CAUSE_NETWORK_NOT_LISTENING, .evidence = desk_metrics_fault(d->desk)}};
 

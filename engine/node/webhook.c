@@ -164,17 +164,41 @@ static json_t *next_document(struct webhook *w)
 				       : alerts_for_alertmanager(&w->alerts, &batch);
 }
 
+static char *first_line(char *text)
+{
+	if (strncmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
+		text += strlen(BYTE_ORDER_MARK);
+	text[strcspn(text, "\r\n")] = '\0';
+	return text;
+}
+
+const char *webhook_check(const char *url, const void *token, size_t token_bytes)
+{
+	char content[TOKEN_BYTES];
+	CURLU *parsed = curl_url();
+	const char *why = NULL;
+
+	snprintf(content, sizeof(content), "%.*s", (int)token_bytes, (const char *)token);
+	if (curl_url_set(parsed, CURLUPART_URL, url, 0) != CURLUE_OK)
+		why = "its URL is malformed";
+	else if (token_bytes >= sizeof(content))
+		why = "its token file is too large";
+	else if (token_bytes != 0 && first_line(content)[0] == '\0')
+		why = "the first line of its token file is empty";
+	explicit_bzero(content, sizeof(content));
+	curl_url_cleanup(parsed);
+	return why;
+}
+
 static bool authorize(struct webhook *w, CURL *curl)
 {
-	char content[TOKEN_BYTES] = "", *token = content;
+	char content[TOKEN_BYTES] = "", *token;
 	int rc;
 
 	if (w->target.token_file[0] == '\0')
 		return true;
 	rc = file_read(w->target.token_file, content, sizeof(content) - 1);
-	if (strncmp(token, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
-		token += strlen(BYTE_ORDER_MARK);
-	token[strcspn(token, "\r\n")] = '\0';
+	token = first_line(content);
 	if (rc < 0 || token[0] == '\0')
 		snprintf(w->cause, sizeof(w->cause), "cannot read a token from %.160s: %s",
 			 w->target.token_file, rc < 0 ? err_text(rc) : "its first line is empty");

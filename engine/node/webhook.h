@@ -18,6 +18,8 @@ struct webhook;
 MUST_CHECK int webhook_configure(struct webhook **hook, struct uring_loop *loop,
 				 const struct admin_server *admin,
 				 const struct config_webhook *config, struct wall_ns since);
+/* NULL, or why nothing could ever be sent with this URL and this content of a token file. */
+const char *webhook_check(const char *url, const void *token, size_t token_bytes);
 /* Why events are not arriving, or NULL.  `hook` may be NULL. */
 const char *webhook_fault(const struct webhook *hook);
 void webhook_close(struct webhook **hook);

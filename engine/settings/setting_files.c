@@ -117,7 +117,8 @@ int setting_files_export(const char *state, const Adm__Settings *list)
 	bool made = false;
 
 	for (size_t i = 0; rc == 0 && i < list->n_settings; i++) {
-		if (setting_is(list->settings[i], SETTING_CRL))
+		if (setting_is(list->settings[i], SETTING_CRL) ||
+		    setting_is(list->settings[i], SETTING_ALLOW))
 			continue;
 		if (!made)
 			rc = file_make_folder(state);
@@ -133,6 +134,7 @@ int setting_files_export(const char *state, const Adm__Settings *list)
 int setting_files_export_crls(const char *path, const Adm__Settings *list, struct pem_text cas)
 {
 	char *text = malloc(adm__settings__get_packed_size(list) + 1);
+	bool withdrawn = false;
 	size_t bytes = 0;
 	int rc;
 
@@ -143,11 +145,19 @@ int setting_files_export_crls(const char *path, const Adm__Settings *list, struc
 
 		if (!setting_is_trusted_crl(list->settings[i], cas))
 			continue;
+		if (setting_is_withdrawn(list->settings[i])) {
+			withdrawn = true;
+			continue;
+		}
 		memcpy(text + bytes, crl.data, crl.bytes);
 		bytes += crl.bytes;
-		text[bytes++] = '\n';
+		if (text[bytes - 1] !=
+		    '\n') /* a blank line would hide a list that has a byte order mark */
+			text[bytes++] = '\n';
 	}
 	rc = bytes != 0 ? update_file(path, text, bytes) : 0; /* a lost set must not undo them */
+	if (bytes == 0 && withdrawn)
+		rc = unlink(path) == 0 ? 1 : errno == ENOENT ? 0 : err_from_errno(errno);
 	free(text);
 	return rc;
 }

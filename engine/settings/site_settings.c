@@ -39,7 +39,7 @@ struct site_settings {
 	uint32_t shard;			/* that talks to the other sites */
 	uint32_t used_shards;		/* one bit for each that may have an offer */
 	bool unapplied, crls_unloaded, stopped;
-	char fault[SETTINGS_CAUSE_BYTES];
+	char fault[SETTINGS_CAUSE_BYTES], difference[SETTINGS_CAUSE_BYTES];
 };
 
 static struct site_settings *settings_of(struct settings_port *p)
@@ -66,6 +66,7 @@ static void apply(struct site_settings *s, struct pem_text cas)
 	int exported = setting_files_export(s->state, s->set.list);
 	bool hooked = s->o.configure_webhook(s->o.owner);
 
+	s->o.resolve_allow(s->o.owner);
 	if (listed > 0 || s->crls_unloaded)
 		s->crls_unloaded = !s->o.load_certificates(s->o.owner);
 	if (saved < 0)
@@ -95,9 +96,9 @@ static void offer_here(struct shard_view *v, void *arg)
 	struct site_settings *s = arg;
 
 	if (v->conductor != NULL)
-		settings_exchange_offer(
-			v->conductor,
-			&(struct settings_offer){s->set.image, s->fault[0] != '\0', wake, s});
+		settings_exchange_offer(v->conductor,
+					&(struct settings_offer){s->set.image, s->fault[0] != '\0',
+								 wake, s, s->o.allow->summary});
 }
 
 static void take_here(struct shard_view *v, void *image)
@@ -164,6 +165,42 @@ static void merge_received(struct site_settings *s, struct pem_text cas)
 	s->unapplied = true;
 }
 
+struct peer_list {
+	struct settings_peer peers[CLUSTER_SITES_MAX];
+	uint32_t count;
+	bool known;
+};
+
+static void peers_here(struct shard_view *v, void *arg)
+{
+	struct peer_list *list = arg;
+
+	list->known = v->conductor != NULL;
+	if (list->known)
+		list->count = settings_exchange_peers(v->conductor, list->peers);
+}
+
+/* Two sites that both use the cluster's list differ only while a change spreads. */
+static void compare_allow_lists(struct site_settings *s)
+{
+	const struct allow_summary own = s->o.allow->summary;
+	struct peer_list list = {0};
+
+	if (own.digest != 0 && !call_shard(s, peers_here, &list))
+		return;
+	s->difference[0] = '\0';
+	for (const struct settings_peer *p = list.peers; p < list.peers + list.count; p++) {
+		size_t used = strlen(s->difference);
+
+		if (p->allow.digest != 0 && p->allow.digest != own.digest &&
+		    (own.source == ALLOW_SOURCE_FILE || p->allow.source == ALLOW_SOURCE_FILE ||
+		     strcmp(p->state, "current") == 0))
+			snprintf(s->difference + used, sizeof(s->difference) - used, "%s %s",
+				 used == 0 ? "the default allow list differs from that of" : ",",
+				 s->o.shards->site_name(s->o.shards, p->site));
+	}
+}
+
 static void synchronize(void *arg)
 {
 	struct site_settings *s = arg;
@@ -184,6 +221,7 @@ static void synchronize(void *arg)
 		free(cas.data);
 	}
 	offer(s);
+	compare_allow_lists(s);
 }
 
 static uint32_t tick(struct ticker *t)
@@ -195,6 +233,21 @@ static uint32_t tick(struct ticker *t)
 
 /* --- commands --- */
 
+/* Such a list would cut this site off before the others have confirmed it. */
+static bool revokes_this_site(const struct site_settings *s, struct pem_text crl)
+{
+	const struct config *c = s->o.config;
+	const char *const paths[IDENTITY_PARTS] = {c->tls_ca, c->tls_cert, c->tls_key};
+	struct identity *identity = NULL;
+	struct identity_fault fault;
+	bool revoked = certs_read(paths, NULL, IDENTITY_NBD, NULL, &identity, &fault) == 0 &&
+		       identity_try_list(identity, crl.data, (uint32_t)crl.bytes,
+					 clock_wall(uring_loop_env(s->o.loop)->clock));
+
+	identity_close(&identity);
+	return revoked;
+}
+
 static int check_crl(const struct site_settings *s, const Adm__SettingChange *m,
 		     struct pem_text cas, char name[SETTING_NAME_BYTES], char *cause)
 {
@@ -205,13 +258,21 @@ static int check_crl(const struct site_settings *s, const Adm__SettingChange *m,
 
 	if (why != NULL)
 		return REFUSE(cause, -ERR_INVALID, "the revocation list is refused: %s", why);
+	if (m->setting->n_fields != 1)
+		return REFUSE(cause, -ERR_INVALID, "a revocation list has only the field 'crl'");
+	if (revokes_this_site(s, crl))
+		return REFUSE(
+			cause, -ERR_INVALID,
+			"the list revokes the certificate of %s itself; replace that first, or choose another site with --on",
+			s->o.config->name);
 	snprintf(name, SETTING_NAME_BYTES, SETTING_CRL "%s", issuer);
 	old = setting_find(s->set.list, name);
 	if (old == NULL || !setting_is_trusted_crl(old, cas))
 		return 0;
 	if (crl_compare(crl, setting_crl(old)) < 0)
 		return REFUSE(cause, -ERR_STALE, "the revocation list is older than the cluster's");
-	if (!m->force && crl_dropped(setting_crl(old), crl) != 0)
+	if (!m->force && !setting_is_withdrawn(old) &&
+	    crl_dropped(setting_crl(old), crl, NULL) != 0)
 		return REFUSE(
 			cause, -ERR_STALE,
 			"the revocation list omits certificates that the cluster's has revoked; "
@@ -252,6 +313,49 @@ static int check_webhook(const Adm__Setting *setting, char *cause)
 	return 0;
 }
 
+static int check_new_webhook(const struct site_settings *s, const Adm__Setting *setting,
+			     char *cause)
+{
+	ProtobufCBinaryData url = setting_field(setting, "url"), ca = setting_field(setting, "ca"),
+			    token = setting_field(setting, "token");
+	char text[CONFIG_PATH_BYTES];
+	const char *why;
+
+	if (check_webhook(setting, cause) < 0)
+		return -ERR_INVALID;
+	snprintf(text, sizeof(text), "%.*s", (int)url.len, url.data);
+	why = s->o.check_webhook(text, token.data, token.len);
+	if (why == NULL && ca.len != 0 && !pem_has_certificate((struct pem_text){ca.data, ca.len}))
+		why = "its CA file contains no PEM certificate";
+	return why == NULL ? 0 : REFUSE(cause, -ERR_INVALID, "the webhook is refused: %s", why);
+}
+
+static int check_allow(const struct site_settings *s, const Adm__Setting *setting,
+		       char name[SETTING_NAME_BYTES], char *cause)
+{
+	const char *entry = setting->name + strlen(SETTING_ALLOW);
+	ProtobufCBinaryData value = setting_field(setting, "document");
+	const Adm__Setting *old;
+
+	if (!allow_list_setting_name(entry, name))
+		return REFUSE(cause, -ERR_INVALID, "'%.80s' is not a valid allow list entry",
+			      entry);
+	old = setting_find(s->set.list, name);
+	if (setting->n_fields == 0)
+		return old != NULL ? 0
+				   : REFUSE(cause, -ERR_NOT_FOUND, "%s is not in the allow list",
+					    entry);
+	if (setting->n_fields != 1 || value.len != strlen(entry) ||
+	    memcmp(value.data, entry, value.len) != 0)
+		return REFUSE(cause, -ERR_INVALID,
+			      "the only field must be 'document', with the entry");
+	if ((old == NULL || old->n_fields == 0) &&
+	    allow_list_bytes(s->set.list) + value.len > ALLOW_SETTING_BYTES_MAX)
+		return REFUSE(cause, -ERR_FULL, "with %s, the allow list would exceed %u bytes",
+			      entry, ALLOW_SETTING_BYTES_MAX);
+	return 0;
+}
+
 /* Gives the name under which the setting is stored. */
 static int check_change(const struct site_settings *s, const Adm__SettingChange *m,
 			struct pem_text cas, char name[SETTING_NAME_BYTES], char *cause)
@@ -266,17 +370,22 @@ static int check_change(const struct site_settings *s, const Adm__SettingChange 
 			s->o.config->name);
 	if (cas.data == NULL)
 		return REFUSE(cause, -ERR_IO, "cannot read %.200s", s->o.config->tls_ca);
-	if (setting_is(setting, SETTING_CRL))
+	if (setting_is(setting, SETTING_ALLOW))
+		return check_allow(s, setting, name, cause);
+	if (setting_is(setting, SETTING_CRL) && setting->n_fields != 0)
 		return check_crl(s, m, cas, name, cause);
+	if (setting_is(setting, SETTING_CRL) && !m->force)
+		return REFUSE(cause, -ERR_REFUSED, "withdrawing a revocation list needs --force");
 	if (!setting_is_well_formed(setting) ||
-	    !(is_webhook || setting_is(setting, SETTING_TARGET) ||
-	      setting_is(setting, SETTING_POLICY) || setting_is(setting, STANDBY_SETTING)))
+	    !(is_webhook || setting_is(setting, SETTING_CRL) ||
+	      setting_is(setting, SETTING_TARGET) || setting_is(setting, SETTING_POLICY) ||
+	      setting_is(setting, STANDBY_SETTING)))
 		return REFUSE(cause, -ERR_INVALID,
 			      "the name of the setting or of a field is invalid");
 	snprintf(name, SETTING_NAME_BYTES, "%s", setting->name);
 	if (setting->n_fields == 0)
 		return old != NULL ? 0 : REFUSE(cause, -ERR_NOT_FOUND, "%s is not set", name);
-	return is_webhook ? check_webhook(setting, cause) : 0;
+	return is_webhook ? check_new_webhook(s, setting, cause) : 0;
 }
 
 static int store_change(struct site_settings *s, Adm__Setting *setting, struct pem_text cas,
@@ -311,6 +420,20 @@ static int store_change(struct site_settings *s, Adm__Setting *setting, struct p
 	return 0;
 }
 
+static int withdraw_crl(struct site_settings *s, Adm__Setting setting, struct pem_text cas,
+			char *cause)
+{
+	Adm__SettingField crl = ADM__SETTING_FIELD__INIT, mark = ADM__SETTING_FIELD__INIT;
+	Adm__SettingField *fields[] = {&crl, &mark};
+
+	crl.name = (char *)"crl";
+	crl.value = setting_field(setting_find(s->set.list, setting.name), "crl");
+	mark.name = (char *)"withdrawn";
+	setting.fields = fields;
+	setting.n_fields = ARRAY_COUNT(fields);
+	return store_change(s, &setting, cas, cause);
+}
+
 static int port_change(struct settings_port *p, const Adm__SettingChange *m,
 		       char cause[SETTINGS_CAUSE_BYTES])
 {
@@ -321,7 +444,9 @@ static int port_change(struct settings_port *p, const Adm__SettingChange *m,
 	int rc = check_change(s, m, cas, name, cause);
 
 	setting.name = name;
-	if (rc == 0)
+	if (rc == 0 && setting_is(&setting, SETTING_CRL) && setting.n_fields == 0)
+		rc = withdraw_crl(s, setting, cas, cause);
+	else if (rc == 0)
 		rc = store_change(s, &setting, cas, cause);
 	free(cas.data);
 	return rc;
@@ -332,19 +457,14 @@ static const Adm__Settings *port_get(struct settings_port *p)
 	return settings_of(p)->set.list;
 }
 
-struct peer_list {
-	struct settings_peer peers[CLUSTER_SITES_MAX];
-	uint32_t count;
-	bool known;
-};
-
-static void peers_here(struct shard_view *v, void *arg)
+static char *source_word(struct allow_summary allow)
 {
-	struct peer_list *list = arg;
+	static const char *const words[] = {[ALLOW_SOURCE_UNTOLD] = "",
+					    [ALLOW_SOURCE_NONE] = "none",
+					    [ALLOW_SOURCE_FILE] = "file",
+					    [ALLOW_SOURCE_CLUSTER] = "cluster"};
 
-	list->known = v->conductor != NULL;
-	if (list->known)
-		list->count = settings_exchange_peers(v->conductor, list->peers);
+	return (char *)words[allow.source < ARRAY_COUNT(words) ? allow.source : 0];
 }
 
 static uint32_t port_sites(struct settings_port *p, Adm__SettingsSite ret[CLUSTER_SITES_MAX])
@@ -357,10 +477,12 @@ static uint32_t port_sites(struct settings_port *p, Adm__SettingsSite ret[CLUSTE
 	adm__settings_site__init(&ret[0]);
 	ret[0].name = (char *)s->o.config->name;
 	ret[0].state = (char *)(s->fault[0] != '\0' ? "failing" : "current");
+	ret[0].allow_source = source_word(s->o.allow->summary);
 	for (uint32_t i = 0; i < list.count; i++) {
 		adm__settings_site__init(&ret[i + 1]);
 		ret[i + 1].name = (char *)s->o.shards->site_name(s->o.shards, list.peers[i].site);
 		ret[i + 1].state = (char *)list.peers[i].state;
+		ret[i + 1].allow_source = source_word(list.peers[i].allow);
 	}
 	return list.count + 1;
 }
@@ -427,6 +549,32 @@ void site_settings_recheck(struct site_settings *s)
 		return;
 	s->unapplied = true;
 	wake(s);
+}
+
+void site_settings_allow(const struct site_settings *s, const struct config *config,
+			 struct allow_list *ret)
+{
+	struct setting_set stored = {0};
+	char path[SITE_PATH_BYTES];
+
+	if (s != NULL) {
+		allow_list_resolve(config, s->set.list, ret);
+		return;
+	}
+	site_file_path(config, "settings", path, sizeof(path));
+	allow_list_resolve(config, setting_files_load(path, &stored) == 0 ? stored.list : NULL,
+			   ret);
+	setting_set_free(&stored);
+}
+
+const char *site_settings_allow_difference(const struct site_settings *s)
+{
+	if (s == NULL)
+		return NULL;
+	if (s->difference[0] != '\0')
+		return s->difference;
+	return s->o.allow->overrides ? "nbd.allow overrides a different allow list of the cluster"
+				     : NULL;
 }
 
 static void field_path(const struct site_settings *s, const Adm__Setting *setting,

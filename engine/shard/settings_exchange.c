@@ -28,6 +28,7 @@ struct header {
 	uint32_t step, flags;
 	uint64_t digest;
 	uint32_t number; /* the size of the image in an announcement, otherwise an offset */
+	struct allow_summary allow; /* of a received announcement */
 };
 
 struct announcement {
@@ -60,6 +61,10 @@ static void send_step(struct conductor *c, uint32_t link, struct header h, uint3
 	put_u32(&out, h.flags);
 	put_u64(&out, h.digest);
 	put_u32(&out, h.number);
+	if (h.step == STEP_ANNOUNCE) {
+		put_u32(&out, c->settings->own.allow.source);
+		put_u64(&out, c->settings->own.allow.digest);
+	}
 	if (data_bytes != 0)
 		put_bytes(&out, c->settings->own.image.data + h.number, data_bytes);
 	m->view_bytes = (uint32_t)(sizeof(m->view) - cursor_left(&out));
@@ -143,7 +148,8 @@ void settings_exchange_offer(struct conductor *c, const struct settings_offer *o
 	c->settings = x;
 	if (copy == NULL)
 		return;
-	changed = x->own.failing != offer->failing;
+	changed = x->own.failing != offer->failing || x->own.allow.source != offer->allow.source ||
+		  x->own.allow.digest != offer->allow.digest;
 	x->own = *offer;
 	x->own.image.data = memcpy(copy, offer->image.data, offer->image.bytes);
 	x->digest = crc64(0, copy, offer->image.bytes);
@@ -181,6 +187,15 @@ static const char *state_of(struct conductor *c, uint32_t peer)
 	return x->peers[peer].said.digest == x->digest ? "current" : "differs";
 }
 
+static struct settings_peer describe_peer(struct conductor *c, uint32_t peer)
+{
+	struct settings_peer described = {c->peers[peer].site, state_of(c, peer)};
+
+	if (c->settings != NULL && is_known(c, peer))
+		described.allow = c->settings->peers[peer].said.allow;
+	return described;
+}
+
 uint32_t settings_exchange_peers(struct conductor *c, struct settings_peer ret[CLUSTER_SITES_MAX])
 {
 	uint32_t count = 0;
@@ -189,8 +204,7 @@ uint32_t settings_exchange_peers(struct conductor *c, struct settings_peer ret[C
 		const struct peer_site *peer = conductor_peer(c, c->site.sites[i].id);
 
 		if (peer != NULL)
-			ret[count++] = (struct settings_peer){
-				peer->site, state_of(c, (uint32_t)(peer - c->peers))};
+			ret[count++] = describe_peer(c, (uint32_t)(peer - c->peers));
 	}
 	return count;
 }
@@ -250,7 +264,7 @@ void settings_exchange_receive(struct conductor *c, const struct link_msg *m)
 {
 	const struct peer_site *peer = conductor_peer(c, m->site);
 	struct cursor in;
-	struct header h;
+	struct header h = {0};
 
 	if (c->settings == NULL || c->settings->own.arrived == NULL || peer == NULL ||
 	    m->shard >= SHARDS_MAX)
@@ -260,6 +274,10 @@ void settings_exchange_receive(struct conductor *c, const struct link_msg *m)
 	h.flags = get_u32(&in);
 	h.digest = get_u64(&in);
 	h.number = get_u32(&in);
+	if (h.step == STEP_ANNOUNCE && cursor_left(&in) != 0) {
+		h.allow.source = get_u32(&in);
+		h.allow.digest = get_u64(&in);
+	}
 	if (h.step == STEP_ANNOUNCE)
 		take_announcement(c, (uint32_t)(peer - c->peers), m, h);
 	else if (h.step == STEP_FETCH && h.digest == c->settings->digest)

@@ -19,16 +19,32 @@ struct settings_image {
 	uint32_t bytes;
 };
 
+/* These values are sent (proto/repl.md). */
+enum allow_source {
+	ALLOW_SOURCE_UNTOLD,
+	ALLOW_SOURCE_NONE,
+	ALLOW_SOURCE_FILE,
+	ALLOW_SOURCE_CLUSTER
+};
+
+/* What a site tells of its default allow list. */
+struct allow_summary {
+	uint32_t source; /* enum allow_source */
+	uint64_t digest; /* 0: it has no TCP listener */
+};
+
 struct settings_offer {
 	struct settings_image image;  /* copied */
 	bool failing;		      /* this site cannot apply it */
 	void (*arrived)(void *owner); /* called in the shard's thread when there is one to take */
 	void *owner;
+	struct allow_summary allow;
 };
 
 struct settings_peer {
 	uint32_t site;
 	const char *state; /* as in SettingsSite of admin_objects.proto */
+	struct allow_summary allow;
 };
 
 /* Announces this site's settings.  Repeat it every few seconds, which also retries lost messages. */

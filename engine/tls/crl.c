@@ -11,6 +11,8 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "engine/tls/names.h"
+
 typedef STACK_OF(X509_INFO) pem_blocks;
 
 static pem_blocks *blocks_read(struct pem_text text)
@@ -121,19 +123,60 @@ int crl_compare(struct pem_text a, struct pem_text b)
 	return order;
 }
 
-size_t crl_dropped(struct pem_text before, struct pem_text after)
+static void describe_entry(X509_CRL *list, const X509_REVOKED *entry, const pem_blocks *certs,
+			   char ret[NAMES_TEXT_BYTES])
+{
+	BIGNUM *number = ASN1_INTEGER_to_BN(X509_REVOKED_get0_serialNumber(entry), NULL);
+	char *hex = number != NULL ? BN_bn2hex(number) : NULL;
+
+	snprintf(ret, NAMES_TEXT_BYTES, "serial %s", hex != NULL ? hex : "unknown");
+	OPENSSL_free(hex);
+	BN_free(number);
+	for (int i = 0; i < sk_X509_INFO_num(certs); i++) {
+		X509 *cert = sk_X509_INFO_value(certs, i)->x509;
+
+		if (cert != NULL &&
+		    ASN1_INTEGER_cmp(X509_get0_serialNumber(cert),
+				     X509_REVOKED_get0_serialNumber(entry)) == 0 &&
+		    X509_NAME_cmp(X509_get_issuer_name(cert), X509_CRL_get_issuer(list)) == 0)
+			names_text(cert, false, ret);
+	}
+}
+
+size_t crl_dropped(struct pem_text before, struct pem_text after, const struct crl_visitor *visitor)
 {
 	pem_blocks *first = blocks_read(before), *second = blocks_read(after);
+	pem_blocks *certs = visitor != NULL ? blocks_read(visitor->certs) : NULL;
 	X509_CRL *earlier = only_list(first), *later = only_list(second);
 	STACK_OF(X509_REVOKED) *entries = earlier != NULL ? X509_CRL_get_REVOKED(earlier) : NULL;
-	X509_REVOKED *entry;
+	char name[NAMES_TEXT_BYTES];
 	size_t count = 0;
 
-	for (int i = 0; i < sk_X509_REVOKED_num(entries); i++)
-		count += later == NULL ||
-			 X509_CRL_get0_by_serial(later, &entry,
-						 X509_REVOKED_get0_serialNumber(
-							 sk_X509_REVOKED_value(entries, i))) != 1;
+	for (int i = 0; i < sk_X509_REVOKED_num(entries); i++) {
+		X509_REVOKED *entry = sk_X509_REVOKED_value(entries, i), *kept;
+
+		if (later != NULL &&
+		    X509_CRL_get0_by_serial(later, &kept, X509_REVOKED_get0_serialNumber(entry)) ==
+			    1)
+			continue;
+		count++;
+		if (visitor == NULL)
+			continue;
+		describe_entry(earlier, entry, certs, name);
+		visitor->visit(visitor->arg, name);
+	}
 	blocks_free(first, second);
+	blocks_free(certs, NULL);
 	return count;
+}
+
+bool pem_has_certificate(struct pem_text text)
+{
+	pem_blocks *given = blocks_read(text);
+	bool found = false;
+
+	for (int i = 0; i < sk_X509_INFO_num(given); i++)
+		found |= sk_X509_INFO_value(given, i)->x509 != NULL;
+	blocks_free(given, NULL);
+	return found;
 }

@@ -23,7 +23,16 @@ size_t crl_count(struct pem_text crls);
 bool crl_has_foreign(struct pem_text crls, struct pem_text cas);
 /* Negative if `a` is older.  An unreadable list is the oldest. */
 int crl_compare(struct pem_text a, struct pem_text b);
-/* The number of serial numbers that are in `before` but not in `after`. */
-size_t crl_dropped(struct pem_text before, struct pem_text after);
+
+struct crl_visitor {
+	struct pem_text certs; /* that give names to serial numbers; may be empty */
+	void (*visit)(void *arg, const char *name);
+	void *arg;
+};
+
+/* The number of serial numbers that are in `before` but not in `after`.  `visitor` may be NULL. */
+size_t crl_dropped(struct pem_text before, struct pem_text after,
+		   const struct crl_visitor *visitor);
+bool pem_has_certificate(struct pem_text text);
 
 #endif

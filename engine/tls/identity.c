@@ -122,7 +122,12 @@ static int identity_load(struct identity *i, const struct identity_pem *pem, con
 		rc = load_cert(i, pem, f);
 	if (rc == 0)
 		rc = load_key(i, pem, f);
-	return rc < 0 ? rc : check_cert(i, name, now, f);
+	if (rc == 0)
+		rc = check_cert(i, name, now, f);
+	if (rc == 0 && pem->crl[IDENTITY_CRL_CLUSTER] != NULL)
+		(void)trust_add_lists(i->context, pem->crl[IDENTITY_CRL_CLUSTER],
+				      pem->crl_bytes[IDENTITY_CRL_CLUSTER]);
+	return rc;
 }
 
 static BIO *pem_bio(const struct identity_pem *pem, enum identity_part part)
@@ -214,6 +219,12 @@ static int check_purpose(struct identity *i, struct wall_ns now, int purpose)
 	}
 	X509_STORE_CTX_free(ctx);
 	return why;
+}
+
+bool identity_try_list(struct identity *i, const void *crl, uint32_t bytes, struct wall_ns now)
+{
+	return trust_add_lists(i->context, crl, bytes) &&
+	       check_purpose(i, now, X509_PURPOSE_SSL_SERVER) != X509_V_OK;
 }
 
 /* I1 */

@@ -22,7 +22,8 @@ enum identity_use {
 };
 enum identity_part { IDENTITY_CA, IDENTITY_CERT, IDENTITY_KEY, IDENTITY_PARTS };
 
-#define IDENTITY_CRLS 2u
+/* The cluster's lists apply only to peers, and are ignored if unreadable, so they never stop a start. */
+enum { IDENTITY_CRL_OWN, IDENTITY_CRL_CLUSTER, IDENTITY_CRLS };
 
 struct identity_pem {
 	const void *text[IDENTITY_PARTS]; /* borrowed until return */
@@ -47,6 +48,9 @@ MUST_CHECK int identity_open(const struct identity_pem *pem, enum identity_use u
 			     const char *name, struct wall_ns now, struct identity **ret_identity,
 			     struct identity_fault *ret_fault);
 void identity_close(struct identity **i); /* connections that use it go on */
+
+/* Adds a revocation list, and returns whether peers that have it would refuse our certificate. */
+bool identity_try_list(struct identity *i, const void *crl, uint32_t bytes, struct wall_ns now);
 
 struct wall_ns identity_expires(const struct identity *i); /* the earliest in its chain */
 enum identity_use identity_use(const struct identity *i);

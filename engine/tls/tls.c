@@ -75,6 +75,12 @@ void tls_renew(struct tls *t, struct identity **identity)
 	identity_close(&t->identity);
 	t->identity = *identity;
 	*identity = NULL;
+	LIST_FOR_EACH(n, &t->conns) {
+		struct tls_conn *c = container_of(n, struct tls_conn, link);
+
+		c->must_recheck = true;
+		op_wake(&c->op);
+	}
 }
 
 void tls_peers_set(struct tls *t, const struct tls_peer *peers, uint32_t count)

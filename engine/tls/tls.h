@@ -6,7 +6,7 @@
  *	links.net = tls_net(tls);		// an env for engine/repl or engine/quorum
  *	nbd_opts.sealer = tls_sealer(tls);	// STARTTLS
  *	tls_seal_client(tls, address, &conn);	// and at its other end
- *	tls_renew(tls, &identity);		// new connections use it, old ones go on
+ *	tls_renew(tls, &identity);		// new connections use it, old ones go on unless it revokes them
  *	tls_stop(tls, &done); ... tls_close(&tls);
  *
  * A connection is given as soon as the one below it is there: its handshake begins by itself and

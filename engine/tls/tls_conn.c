@@ -95,6 +95,7 @@ static int tls_conn_move(struct net_conn *conn, const struct net_home *to)
 	c->tls = container_of(to->encrypted, struct tls, net);
 	c->tls->busy_buffers += c->busy_buffers;
 	list_push_back(&c->tls->conns, &c->link);
+	c->must_recheck = true;
 	op_init(&c->op, c->tls->env->ready, conn_step);
 	op_wake(&c->op);
 	return 0;
@@ -215,6 +216,21 @@ static void conn_free(struct tls_conn *c)
 
 /* --- the step --- */
 
+/* Only a revocation ends an open connection: an expiry or a new CA must not interrupt replication. */
+static void conn_recheck(struct tls_conn *c)
+{
+	int verdict = trust_recheck(identity_context(c->tls->identity), c->ssl);
+	char names[NAMES_TEXT_BYTES];
+
+	c->must_recheck = verdict == X509_V_ERR_OUT_OF_MEM;
+	if (verdict != X509_V_ERR_CERT_REVOKED)
+		return;
+	names_text(SSL_get0_peer_certificate(c->ssl), false, names);
+	snprintf(c->fault, sizeof(c->fault), "its certificate (%s) was rejected: %s", names,
+		 X509_verify_cert_error_string(verdict));
+	conn_break(c, -ERR_PERMISSION, "");
+}
+
 static void conn_step(struct op *op)
 {
 	struct tls_conn *c = container_of(op, struct tls_conn, op);
@@ -225,6 +241,8 @@ static void conn_step(struct op *op)
 	c->wants_more = false;
 	if (c->state == TLS_SHAKING)
 		conn_shake(c);
+	if (c->must_recheck && (c->state == TLS_OPEN || c->state == TLS_OVER))
+		conn_recheck(c);
 	if (c->state == TLS_OPEN)
 		conn_read(c);
 	if (c->state == TLS_OPEN || c->state == TLS_OVER)

@@ -70,6 +70,7 @@ struct tls_conn {
 	bool is_server;
 	uint32_t peer;	/* of opts.peers, 1..; 0: not known */
 	bool is_clear;	/* dialed so */
+	bool must_recheck; /* the revocation lists may differ from those of its handshake */
 	bool has_begun; /* its first byte was looked at */
 
 	/* the owner's */

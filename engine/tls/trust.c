@@ -5,6 +5,10 @@
  * The CA file holds any number of root or intermediate certificates, and may hold revocation lists.
  * A certificate on a list is refused.  A CA without a list revokes nothing, and an outdated list
  * still applies: a missed CRL refresh must not take replication and the quorum down.
+ *
+ * We look up serial numbers ourselves.  OpenSSL's CRL check consults only one list of an issuer, and rejects
+ * every certificate if it dislikes that list: for its scope, an extension, the key usage of the CA, or
+ * because another CA of the same name has signed it.  Here a list can only refuse what it names.
  */
 #include "engine/tls/trust.h"
 
@@ -69,9 +73,17 @@ static int add_crls(SSL_CTX *context, const bundle *b)
 	for (int i = 0; i < sk_X509_INFO_num(b); i++)
 		if (sk_X509_INFO_value(b, i)->crl != NULL)
 			count += X509_STORE_add_crl(store, sk_X509_INFO_value(b, i)->crl);
-	if (count > 0)
-		X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
 	return count;
+}
+
+bool trust_add_lists(SSL_CTX *context, const void *text, uint32_t bytes)
+{
+	bundle *crls = bundle_read(text, bytes);
+	int count = add_crls(context, crls);
+
+	sk_X509_INFO_pop_free(crls, X509_INFO_free);
+	ERR_clear_error();
+	return count > 0;
 }
 
 const char *trust_load(SSL_CTX *context, const struct identity_pem *pem,
@@ -88,52 +100,54 @@ const char *trust_load(SSL_CTX *context, const struct identity_pem *pem,
 	else
 		add_crls(context, cas);
 	sk_X509_INFO_pop_free(cas, X509_INFO_free);
-	for (uint32_t i = 0; why == NULL && i < IDENTITY_CRLS; i++) {
-		bundle *crls =
-			pem->crl[i] != NULL ? bundle_read(pem->crl[i], pem->crl_bytes[i]) : NULL;
-
-		if (pem->crl[i] != NULL && add_crls(context, crls) == 0)
-			why = "cannot be used: the CRL file contains no valid revocation list in PEM format";
-		sk_X509_INFO_pop_free(crls, X509_INFO_free);
-	}
+	if (why == NULL && pem->crl[IDENTITY_CRL_OWN] != NULL &&
+	    !trust_add_lists(context, pem->crl[IDENTITY_CRL_OWN], pem->crl_bytes[IDENTITY_CRL_OWN]))
+		why = "cannot be used: the CRL file contains no valid revocation list in PEM format";
 	ERR_clear_error();
 	return why;
 }
 
-/* OpenSSL consults only one list of an issuer, but a site can have its own and the cluster's. */
-static bool is_on_any_list(X509_STORE_CTX *store)
+static bool is_on_any_list(X509_STORE_CTX *store, STACK_OF(X509) * chain, int depth)
 {
-	X509 *cert = X509_STORE_CTX_get_current_cert(store);
-	X509 *issuer = X509_STORE_CTX_get0_current_issuer(store);
-	STACK_OF(X509_CRL) *lists =
-		cert != NULL && issuer != NULL
-			? X509_STORE_CTX_get1_crls(store, X509_get_issuer_name(cert))
-			: NULL;
+	X509 *cert = sk_X509_value(chain, depth);
+	X509 *issuer = depth + 1 < sk_X509_num(chain) ? sk_X509_value(chain, depth + 1) : cert;
+	STACK_OF(X509_CRL) *lists = X509_STORE_CTX_get1_crls(store, X509_get_issuer_name(cert));
 	X509_REVOKED *entry;
 	bool listed = false;
 
+	ERR_set_mark(); /* a foreign signature is no error of the connection */
 	for (int i = 0; i < sk_X509_CRL_num(lists); i++)
 		listed |=
 			X509_CRL_get0_by_cert(sk_X509_CRL_value(lists, i), &entry, cert) == 1 &&
 			X509_CRL_verify(sk_X509_CRL_value(lists, i), X509_get0_pubkey(issuer)) == 1;
+	ERR_pop_to_mark();
 	sk_X509_CRL_pop_free(lists, X509_CRL_free);
 	return listed;
 }
 
 int trust_verify(int good, X509_STORE_CTX *store)
 {
-	int error = X509_STORE_CTX_get_error(store);
-
-	if (good == 1 && is_on_any_list(store)) {
-		X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED);
-		return 0;
-	}
-	if (good == 1 ||
-	    (error != X509_V_ERR_UNABLE_TO_GET_CRL && error != X509_V_ERR_CRL_HAS_EXPIRED &&
-	     error != X509_V_ERR_CRL_NOT_YET_VALID))
+	if (good != 1 || !is_on_any_list(store, X509_STORE_CTX_get0_chain(store),
+					 X509_STORE_CTX_get_error_depth(store)))
 		return good;
-	X509_STORE_CTX_set_error(store, X509_V_OK);
-	return 1;
+	X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED);
+	return 0;
+}
+
+int trust_recheck(SSL_CTX *context, const SSL *connection)
+{
+	STACK_OF(X509) *chain = SSL_get0_verified_chain(connection);
+	X509_STORE_CTX *store = X509_STORE_CTX_new();
+	int verdict = X509_V_ERR_OUT_OF_MEM;
+
+	if (store != NULL &&
+	    X509_STORE_CTX_init(store, SSL_CTX_get_cert_store(context), NULL, NULL) == 1)
+		verdict = X509_V_OK;
+	for (int depth = 0; verdict == X509_V_OK && depth < sk_X509_num(chain); depth++)
+		if (is_on_any_list(store, chain, depth))
+			verdict = X509_V_ERR_CERT_REVOKED;
+	X509_STORE_CTX_free(store);
+	return verdict;
 }
 
 /* OpenSSL checks only the role in this handshake.  A site has both, and NBD clients have one. */

@@ -7,10 +7,14 @@
 
 #include "engine/tls/identity.h"
 
-/* Load the CAs and revocation lists of `pem`.  NULL, or what is wrong with the CA file.
+/* Load the CAs and our own revocation lists.  NULL, or what is wrong with the CA file.
  * *ret_expires is when the last CA expires. */
 const char *trust_load(SSL_CTX *context, const struct identity_pem *pem,
 		       struct wall_ns *ret_expires);
+/* False if the text has no readable revocation list. */
+bool trust_add_lists(SSL_CTX *context, const void *text, uint32_t bytes);
+/* X509_V_OK, unless the lists of `context` revoke the chain that an open connection has accepted. */
+int trust_recheck(SSL_CTX *context, const SSL *connection);
 /* An OpenSSL verify callback that applies the revocation policy. */
 int trust_verify(int good, X509_STORE_CTX *store);
 /* Within a verify callback: 1 if the current certificate may belong to a site, or issue one. */

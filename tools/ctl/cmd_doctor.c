@@ -67,6 +67,21 @@ static bool check_config(struct doctor *d, const char *path)
 	return true;
 }
 
+static bool is_cause(const Adm__Problem *p, enum cause cause)
+{
+	return strcmp(p->cause, cause_info(cause)->name) == 0;
+}
+
+/* Other checks say more about these, but they see the files of this machine only. */
+static bool has_own_check(const struct doctor *d, const Adm__Problem *p)
+{
+	if (d->ctl->on != NULL)
+		return false;
+	if (is_cause(p, CAUSE_ACCESS_OPEN))
+		return d->site == NULL || strcmp(d->site, d->config.name) == 0;
+	return is_cause(p, CAUSE_CERTIFICATE_EXPIRED) || is_cause(p, CAUSE_CERTIFICATE_EXPIRING);
+}
+
 /* The first word of a site's cause names its check.  `group` may be NULL. */
 static void report_problem(struct doctor *d, const char *group, const Adm__Problem *p)
 {
@@ -75,8 +90,8 @@ static void report_problem(struct doctor *d, const char *group, const Adm__Probl
 	snprintf(check, sizeof(check), "%.*s", (int)strcspn(p->cause, "-"), p->cause);
 	if (group != NULL && strcmp(check, "protection") != 0)
 		snprintf(check, sizeof(check), "group");
-	if (strcmp(check, "access") == 0 || strcmp(check, "certificate") == 0)
-		return; /* the other checks say more about these */
+	if (has_own_check(d, p))
+		return;
 	doctor_report(d,
 		      p->severity >= ADM__PROBLEM__SEVERITY__ERROR ? DOCTOR_ERROR : DOCTOR_WARNING,
 		      check, "%s%s%s%s%s%s%s", group != NULL ? group : "",

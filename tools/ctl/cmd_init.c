@@ -19,6 +19,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
+#include "engine/config/config_access.h"
 #include "engine/tls/pki.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
@@ -414,6 +415,9 @@ static void show_next_steps(const struct init_plan *plan, const char *typed_dir)
 		} else if (m->role == INIT_CLIENT) {
 			printf("  Give %s/%s to the NBD client, for 'attach --tls-certs'.\n", dir,
 			       m->name);
+			if (plan->cluster_allow)
+				printf("  Once the sites run, admit it with 'twinshore allow add %s'.\n",
+				       m->name);
 		} else if (!plan->in_place) {
 			printf("  Copy %s/%s to %s and run its install.sh as root.\n", dir, m->name,
 			       m->address.host);
@@ -446,12 +450,17 @@ int cmd_init(struct ctl *ctl, int argc, char **argv)
 	static struct init_existing existing;
 	static struct init_plan plan;
 	const char *dir, *repeated, *add = NULL, *size = NULL;
-	const struct opt opts[] = {
-		{"--site", &repeated, NULL, false},	     {"--async", &repeated, NULL, false},
-		{"--witness", &repeated, NULL, false},	     {"--client", &repeated, NULL, false},
-		{"--zone", &repeated, NULL, false},	     {"--add", &add, NULL, false},
-		{"--store", &plan.store, NULL, false},	     {"--store-size", &size, NULL, false},
-		{"--in-place", NULL, &plan.in_place, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--site", &repeated, NULL, false},
+				   {"--async", &repeated, NULL, false},
+				   {"--witness", &repeated, NULL, false},
+				   {"--client", &repeated, NULL, false},
+				   {"--zone", &repeated, NULL, false},
+				   {"--add", &add, NULL, false},
+				   {"--store", &plan.store, NULL, false},
+				   {"--store-size", &size, NULL, false},
+				   {"--in-place", NULL, &plan.in_place, false},
+				   {"--cluster-allow", NULL, &plan.cluster_allow, false},
+				   {NULL, NULL, NULL, false}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &dir);
 
 	if (rc == 0)
@@ -462,6 +471,7 @@ int cmd_init(struct ctl *ctl, int argc, char **argv)
 		rc = init_add_read(ctl, &plan, &existing);
 	if (rc == 0 && add != NULL && plan.store == NULL && size == NULL)
 		plan.in_place |= runs_in_place(&existing.config);
+	plan.cluster_allow |= existing.config.nbd_cluster_allow == CONFIG_CLUSTER_ALLOW_REQUIRED;
 	plan.remote_admin = ctl->cluster_given || existing.config.admin_listen[0] != '\0';
 	if (rc == 0 && plan.remote_admin)
 		rc = check_admin_ports(ctl, &plan);

@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `settings list`, `pki publish`, `webhook set` and `webhook remove`.
+ * `settings list`, `webhook set` and `webhook remove`.
  *
  * The commands send the content of the caller's files, and the daemon validates it.  Backup targets and
- * default policies, the other settings of the cluster, belong to tools/protect.
+ * default policies belong to tools/protect.
  */
-#include <limits.h>
-#include <sys/stat.h>
-
 #include "tools/ctl/columns.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/json.h"
@@ -20,7 +17,7 @@ static void print_json(const Adm__Settings *r)
 	json_document(&j, stdout);
 	json_array(&j, "settings");
 	for (size_t i = 0; i < r->n_settings; i++) {
-		if (r->settings[i]->n_fields == 0)
+		if (r->settings[i]->n_fields == 0 || setting_is_withdrawn(r->settings[i]))
 			continue;
 		json_object(&j, NULL);
 		json_text(&j, "name", r->settings[i]->name);
@@ -44,7 +41,7 @@ static void print_text(const Adm__Settings *r)
 
 	fputs("SETTING\tCHANGED\n", out);
 	for (size_t i = 0; i < r->n_settings; i++)
-		if (r->settings[i]->n_fields != 0)
+		if (r->settings[i]->n_fields != 0 && !setting_is_withdrawn(r->settings[i]))
 			fprintf(out, "%s\t%.19sZ\n", r->settings[i]->name,
 				TIME_TEXT(r->settings[i]->version * MS_NS));
 	fputs("\nSITE\tSTATE\n", out);
@@ -70,23 +67,6 @@ static int store(const struct ctl *ctl, const struct setting_draft *d)
 	int rc = setting_store(ctl, d);
 
 	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
-}
-
-int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
-{
-	struct setting_draft d = {SETTING_CRL};
-	const struct opt opts[] = {{"--force", NULL, &d.force}, {NULL}};
-	char path[PATH_MAX];
-	const char *given;
-	struct stat st;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &given);
-
-	if (rc != 0)
-		return rc;
-	snprintf(path, sizeof(path), "%s%s", given,
-		 stat(given, &st) == 0 && S_ISDIR(st.st_mode) ? "/ca-crl.pem" : "");
-	setting_add_file(&d, "crl", path);
-	return store(ctl, &d);
 }
 
 int cmd_webhook_set(struct ctl *ctl, int argc, char **argv)

@@ -33,6 +33,7 @@ struct init_plan {
 	const char *store;
 	uint64_t store_bytes; /* 0 for a block device */
 	bool in_place;
+	bool cluster_allow;	       /* the sites require the cluster's allow list */
 	const char *crl;	       /* with --add: the revocation list of the CA, or NULL */
 	bool remote_admin;	       /* the sites get admin_listen */
 	const struct config *existing; /* with --add: that of a site in `dir`; otherwise NULL */

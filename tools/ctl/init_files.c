@@ -68,6 +68,21 @@ static void print_quoted(FILE *out, const char *prefix, const char *text)
 	fputs("'\n", out);
 }
 
+static void print_allow(FILE *out, const struct init_plan *plan)
+{
+	if (plan->cluster_allow) {
+		fputs("  cluster_allow: required  # see 'twinshore allow'\n", out);
+		return;
+	}
+	if (plan->existing == NULL || plan->existing->nbd_allow_count != 0)
+		fputs("  allow:  # for groups without their own allow list\n", out);
+	for (uint32_t i = 0; i < plan->count; i++)
+		if (plan->machines[i].role == INIT_CLIENT)
+			fprintf(out, "    - %s\n", plan->machines[i].name);
+	for (uint32_t i = 0; plan->existing != NULL && i < plan->existing->nbd_allow_count; i++)
+		print_quoted(out, "    - ", plan->existing->nbd_allow[i]);
+}
+
 static void print_site(FILE *out, const struct init_plan *plan, const struct init_machine *m,
 		       const struct layout *dirs)
 {
@@ -85,13 +100,7 @@ static void print_site(FILE *out, const struct init_plan *plan, const struct ini
 	fprintf(out, "nbd:\n  listen:\n    - 'unix:%s/nbd.sock'\n", dirs->run);
 	print_listener(out, "    - ", m, PORT_NBD);
 	fputs("  tls: required\n  client_certs: required\n", out);
-	if (plan->existing == NULL || plan->existing->nbd_allow_count != 0)
-		fputs("  allow:  # for groups without their own allow list\n", out);
-	for (uint32_t i = 0; i < plan->count; i++)
-		if (plan->machines[i].role == INIT_CLIENT)
-			fprintf(out, "    - %s\n", plan->machines[i].name);
-	for (uint32_t i = 0; plan->existing != NULL && i < plan->existing->nbd_allow_count; i++)
-		print_quoted(out, "    - ", plan->existing->nbd_allow[i]);
+	print_allow(out, plan);
 	if (plan->existing == NULL &&
 	    plan->role_count[INIT_SITE] + plan->role_count[INIT_ASYNC] == 1)
 		return;

@@ -88,18 +88,29 @@ static int send_change(struct client *c, const struct setting_draft *d)
 	return rc != 0 ? rc : client_expect(c, ADM__RESPONSE__BODY_DONE, &response);
 }
 
+/* A site of 0.5.0 stores these changes without applying them.  It does not tell of its allow list. */
+static bool needs_newer_site(const struct setting_draft *d)
+{
+	return strcmp(d->kind, SETTING_ALLOW) == 0 ||
+	       (strcmp(d->kind, SETTING_CRL) == 0 && d->count == 0);
+}
+
 /* Returns whether waiting may help. */
-static bool name_laggards(const Adm__Settings *reply, struct name_list *ret)
+static bool name_laggards(const Adm__Settings *reply, const struct setting_draft *d,
+			  struct name_list *ret)
 {
 	bool under_way = false;
 
 	*ret = (struct name_list){0};
 	for (size_t i = 0; i < reply->n_sites; i++) {
 		const Adm__SettingsSite *site = reply->sites[i];
+		bool current = strcmp(site->state, "current") == 0;
+		bool ignores = current && needs_newer_site(d) && site->allow_source[0] == '\0';
 		char text[2 * SITE_NAME_BYTES_MAX];
 
-		snprintf(text, sizeof(text), "%s (%s)", site->name, site->state);
-		if (strcmp(site->state, "current") != 0)
+		snprintf(text, sizeof(text), "%s (%s)", site->name,
+			 ignores ? "older-version" : site->state);
+		if (!current || ignores)
 			name_list_add(ret, text);
 		under_way |=
 			strcmp(site->state, "differs") == 0 || strcmp(site->state, "unknown") == 0;
@@ -107,7 +118,7 @@ static bool name_laggards(const Adm__Settings *reply, struct name_list *ret)
 	return under_way;
 }
 
-static int await_sites(struct client *c)
+static int await_sites(struct client *c, const struct setting_draft *d)
 {
 	uint64_t deadline_ms = ctl_now_ms() + c->ctl->timeout_ms;
 	struct name_list laggards;
@@ -122,7 +133,7 @@ static int await_sites(struct client *c)
 				"the change is stored; 'twinshore settings list' shows which sites have it");
 			return rc;
 		}
-	} while (name_laggards(r->settings, &laggards) && ctl_now_ms() < deadline_ms &&
+	} while (name_laggards(r->settings, d, &laggards) && ctl_now_ms() < deadline_ms &&
 		 poll(NULL, 0, POLL_MS) <= 0);
 	if (laggards.count == 0)
 		return 0;
@@ -134,13 +145,18 @@ static int await_sites(struct client *c)
 
 int setting_store(const struct ctl *ctl, const struct setting_draft *d)
 {
+	return setting_store_all(ctl, d, 1);
+}
+
+int setting_store_all(const struct ctl *ctl, const struct setting_draft *drafts, size_t count)
+{
 	struct client c;
 	int rc = client_open(&c, ctl);
 
+	for (size_t i = 0; rc == 0 && i < count; i++)
+		rc = send_change(&c, &drafts[i]);
 	if (rc == 0)
-		rc = send_change(&c, d);
-	if (rc == 0)
-		rc = await_sites(&c);
+		rc = await_sites(&c, drafts);
 	client_close(&c);
 	return rc;
 }

@@ -22,6 +22,8 @@ void setting_add_text(struct setting_draft *d, const char *field, const char *te
 void setting_add_file(struct setting_draft *d, const char *field, const char *path);
 /* Stores the setting, and fails unless every site has applied it. */
 int setting_store(const struct ctl *ctl, const struct setting_draft *d);
+/* The same for several of one kind.  Those before a refused one stay stored. */
+int setting_store_all(const struct ctl *ctl, const struct setting_draft *drafts, size_t count);
 /* The settings whose names begin so, without secrets.  They live as long as other responses. */
 int setting_list(const struct ctl *ctl, const char *prefix, bool with_sites, Adm__Settings **ret);
 

@@ -46,6 +46,7 @@ def changes(s):
         "site": "west", "store": s.path("other"), "admin": s.path("admin2"), "admin_group": "daemon",
         "admin_mode": "0600",
         "nbd.listen": [f"unix:{s.path('nbd2')}"], "nbd.socket_group": "daemon", "nbd.socket_mode": "0600",
+        "nbd.cluster_allow": "required",
         "nbd.allow": ["uid:0"], "nbd.advertise": "localhost", "admin_advertise": "localhost",
         "metrics.links": [{"name": "west", "url": "http://west/"}],
         "insecure": True, "metrics.listen": port[5], "webhook.url": f"http://{port[6]}/", "io": "libaio",

@@ -131,3 +131,11 @@ def test_doctor_names_each_problem():
         finds(copy, "error", "config", "did you mean 'site'")
         c.kill("witness")
         finds(config, "error", "network", "cannot reach witness")
+
+
+def test_an_added_site_requires_the_allow_list_of_its_cluster(tmp_path):
+    for options in "--cluster-allow --site a=h1 --site b=h2 --witness h3", "--add c=h4":
+        assert twinshore("init", str(tmp_path), *options.split())[0] == 0
+    for site in "abc":
+        config = (tmp_path / site / "twinshored.yaml").read_text()
+        assert "cluster_allow: required" in config and " allow:" not in config

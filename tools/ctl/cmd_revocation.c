@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `pki publish` and `pki withdraw`.
+ *
+ * A withdrawal, or a forced list that omits entries, admits certificates again, so both commands say which.
+ * A list has only serial numbers.  The certificates in the directory of the CA supply the names.
+ */
+#include <glob.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "engine/config/certs.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/name_list.h"
+#include "tools/ctl/setting_change.h"
+
+static void path_in(const char *given, const char *file, char ret[PATH_MAX])
+{
+	struct stat st;
+
+	snprintf(ret, PATH_MAX, "%s%s", given,
+		 stat(given, &st) == 0 && S_ISDIR(st.st_mode) ? file : "");
+}
+
+static struct pem_text list_of(const Adm__Setting *s)
+{
+	ProtobufCBinaryData value = setting_field(s, "crl");
+
+	return (struct pem_text){value.data, value.len};
+}
+
+/* The caller frees the data. */
+static struct pem_text read_certificates(const char *directory)
+{
+	char pattern[PATH_MAX], *data = NULL;
+	size_t bytes = 0;
+	FILE *out = open_memstream(&data, &bytes);
+	glob_t found = {0};
+
+	if (out == NULL)
+		return (struct pem_text){0};
+	snprintf(pattern, sizeof(pattern), "%s/*.{pem,previous}", directory);
+	(void)glob(pattern, GLOB_BRACE, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		struct pem_text text = certs_read_text(found.gl_pathv[i]);
+
+		if (pem_has_certificate(text))
+			fprintf(out, "%.*s\n", (int)text.bytes, (char *)text.data);
+		free(text.data);
+	}
+	globfree(&found);
+	fclose(out);
+	return (struct pem_text){data, bytes};
+}
+
+static void add_name(void *names, const char *name)
+{
+	name_list_add(names, name);
+}
+
+/* `after` is NULL for a withdrawal. */
+static void add_readmitted(const Adm__Setting *before, const Adm__Setting *after,
+			   const char *directory, struct name_list *names)
+{
+	const struct crl_visitor visitor = {read_certificates(directory), add_name, names};
+
+	if (!setting_is_withdrawn(before))
+		crl_dropped(list_of(before), list_of(after), &visitor);
+	free(visitor.certs.data);
+}
+
+/* Stores the change, and names who is readmitted even if some site lacks it. */
+static int store(const struct ctl *ctl, const struct setting_draft *d, const Adm__Settings *before,
+		 const char *directory)
+{
+	struct name_list names = {0};
+	struct ctl quiet = *ctl;
+	Adm__Settings *after;
+	int rc = setting_store(ctl, d);
+
+	quiet.quiet = true;
+	if (d->force && setting_list(&quiet, SETTING_CRL, false, &after) == 0) {
+		for (size_t i = 0; i < before->n_settings; i++) {
+			const Adm__Setting *now = setting_find(after, before->settings[i]->name);
+
+			if (now != NULL)
+				add_readmitted(before->settings[i],
+					       setting_is_withdrawn(now) ? NULL : now, directory,
+					       &names);
+		}
+	}
+	if (names.count != 0)
+		ctl_note("readmitted %zu certificate(s): %s", names.count, names.text);
+	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
+}
+
+int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
+{
+	struct setting_draft d = {SETTING_CRL};
+	const struct opt opts[] = {{"--force", NULL, &d.force}, {NULL}};
+	Adm__Settings *before;
+	char path[PATH_MAX];
+	const char *given;
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &given);
+
+	if (rc != 0 || (rc = setting_list(ctl, SETTING_CRL, false, &before)) != 0)
+		return rc;
+	path_in(given, "/ca-crl.pem", path);
+	setting_add_file(&d, "crl", path);
+	return store(ctl, &d, before, given);
+}
+
+/* The list of that name, or the only one that the CA in this directory or file has signed; or NULL. */
+static const Adm__Setting *select_list(const Adm__Settings *lists, const char *given)
+{
+	const Adm__Setting *found = setting_find(lists, given);
+	char path[PATH_MAX], issuer[CRL_ISSUER_BYTES];
+	struct pem_text ca;
+	size_t matches = 0;
+
+	if (found != NULL)
+		return found;
+	path_in(given, "/ca.pem", path);
+	ca = certs_read_text(path);
+	for (size_t i = 0; i < lists->n_settings; i++) {
+		if (crl_check(list_of(lists->settings[i]), ca, issuer) == NULL) {
+			found = lists->settings[i];
+			matches++;
+		}
+	}
+	free(ca.data);
+	return matches == 1 ? found : NULL;
+}
+
+int cmd_pki_withdraw(struct ctl *ctl, int argc, char **argv)
+{
+	struct setting_draft d = {SETTING_CRL};
+	const struct opt opts[] = {{"--force", NULL, &d.force}, {NULL}};
+	struct name_list names = {0};
+	const Adm__Setting *list;
+	Adm__Settings *before;
+	const char *given;
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &given);
+
+	if (rc != 0 || (rc = setting_list(ctl, SETTING_CRL, false, &before)) != 0)
+		return rc;
+	list = select_list(before, given);
+	if (list == NULL)
+		return ctl_fail(
+			ctl, CTL_NOT_FOUND, "not_found",
+			"Name the list as 'twinshore settings list' shows it.",
+			"cannot withdraw a list: %s is not the CA of exactly one published list",
+			given);
+	d.name = list->name + strlen(SETTING_CRL);
+	if (d.force)
+		return store(ctl, &d, before, given);
+	add_readmitted(list, NULL, given, &names);
+	return ctl_fail(ctl, CTL_REFUSED, "refused", "Add --force to confirm.",
+			"cannot withdraw %s without consent: that readmits %zu certificate(s): %s",
+			list->name, names.count, names.count != 0 ? names.text : "none");
+}
