@@ -64,6 +64,19 @@ void *memory_alloc_sparse(size_t count, size_t entry_bytes)
 	return base;
 }
 
+void memory_clear_sparse(void *base, size_t bytes)
+{
+	size_t page = getauxval(AT_PAGESZ), head = -(uintptr_t)base % page;
+	size_t whole = bytes > head ? (bytes - head) / page * page : 0;
+
+	if (whole == 0 || madvise((char *)base + head, whole, MADV_DONTNEED) != 0) {
+		memset(base, 0, bytes); /* locked memory cannot be released */
+		return;
+	}
+	memset(base, 0, head);
+	memset((char *)base + head + whole, 0, bytes - head - whole);
+}
+
 void memory_copy_cold(void *to, const void *from, size_t bytes)
 {
 #ifdef __SSE2__

@@ -16,6 +16,8 @@ void *memory_alloc_huge(size_t bytes);
  * Returns NULL if there is none.  For large tables that are mostly unused.
  */
 void *memory_alloc_sparse(size_t count, size_t entry_bytes);
+/* Zero a range of the heap, if possible without touching its pages. */
+void memory_clear_sparse(void *base, size_t bytes);
 
 /* Copy whole blocks to an aligned place that will not be read soon, past the processor's caches. */
 void memory_copy_cold(void *to, const void *from, size_t bytes);

@@ -26,7 +26,7 @@ store_sources = files(
   'replica/replica_read.c', 'replica/replica_root.c', 'replica/runs.c', 'replica/shelve.c', 'replica/stage.c',
   'replica/donors.c', 'replica/import_share.c',
   'checkpoint/checkpoint.c', 'checkpoint/label_table.c', 'checkpoint/root_codec.c', 'checkpoint/snapshot_table.c',
-  'checkpoint/root_cache.c', 'checkpoint/snapshot_load.c', 'checkpoint/table_capture.c',
+  'checkpoint/root_cache.c', 'checkpoint/snapshot_load.c', 'checkpoint/table_assign.c', 'checkpoint/table_capture.c',
   'scrub/scrub.c', 'scrub/twins.c',
   'destage/fold.c', 'destage/fold_batch.c', 'destage/fold_batch_io.c', 'destage/merge.c', 'destage/past.c',
   'core/format.c', 'core/grow.c', 'core/open.c', 'core/stall.c', 'core/store.c',

@@ -45,6 +45,7 @@ struct store_opts {
 	uint32_t
 		disk_stall_ms; /* a journal write or flush that takes longer fails the store; 0: never */
 	bool sweep_always;     /* for tests: destage even the smallest volumes in slices */
+	bool short_steps;      /* for tests: yield in passes over even the smallest tables */
 	uint32_t discard_delay_ms; /* discard what has been free this long, unless on a file; 0: never */
 	bool keep_staging; /* unfinished copies survive an opening for writing */
 	bool read_only;	       /* inspect and check: writes nothing, recovers in memory */
@@ -115,8 +116,8 @@ void store_abandon(struct store **store);
 /* True after any failed write or flush: nothing more is promised (STYLE 16). */
 bool store_is_failed(const struct store *s);
 
-/* Writable space: below an eighth and below a sixteenth of the store fold becomes eager and people are
- * warned.  Who refuses writes decides with admission.h. */
+/* Writable space: below an eighth and below a sixteenth of the store people are warned, and trims are
+ * destaged early.  Who refuses writes decides with admission.h. */
 enum store_room { STORE_ROOM_OK, STORE_ROOM_LOW, STORE_ROOM_LITTLE };
 enum store_room store_room(const struct store *s);
 /* Destaging, a checkpoint or an import has completed a disk request within the last `ns`. */

@@ -21,7 +21,7 @@
  *              K9  Each page has a second copy half a segment away, where that place is free (space_pages.c).  These
  *                  are written when all pages of the checkpoint, or of the stealing, have their places: no page
  *                  is taken where one is on its way.  The flush covers them.
- * States.      IDLE -> GATE -> PAGES -> TWINS -> TABLES -> INDEX -> ROOT -> DRAIN -> FLUSH -> SUPER -> IDLE;
+ * States.      IDLE -> GATE -> PAGES -> ASSIGN -> TWINS -> TABLES -> INDEX -> ROOT -> DRAIN -> FLUSH -> SUPER -> SETTLE -> IDLE;
  *              stealing: IDLE -> STEAL -> IDLE.
  * Ownership.   Roots are malloced and kept between runs (background work, not the data path).
  * Failure.     Any error fails the store: pages were moved already, so there is no way back.
@@ -42,7 +42,7 @@
 #include "engine/store/checkpoint/root_cache.h"
 #include "engine/store/checkpoint/root_codec.h"
 #include "engine/store/snapshot/snapshot_state.h"
-#include "engine/store/space/space_blocks.h"
+#include "engine/store/checkpoint/table_assign.h"
 #include "engine/store/common/stall.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/space/table.h"
@@ -60,6 +60,7 @@ enum checkpoint_phase {
 	CHECKPOINT_STEAL,
 	CHECKPOINT_GATE,
 	CHECKPOINT_PAGES,
+	CHECKPOINT_ASSIGN,
 	CHECKPOINT_TWINS,
 	CHECKPOINT_TABLES,
 	CHECKPOINT_INDEX,
@@ -67,6 +68,7 @@ enum checkpoint_phase {
 	CHECKPOINT_DRAIN,
 	CHECKPOINT_FLUSH,
 	CHECKPOINT_SUPER,
+	CHECKPOINT_SETTLE,
 };
 
 struct checkpoint {
@@ -88,6 +90,7 @@ struct checkpoint {
 
 	uint32_t level; /* of pages or index pages being written */
 	uint32_t table, at;
+	struct table_assign assign;
 	struct root_cache cache;
 	struct snapshot_capture snaps; /* only when they changed */
 	struct table_capture labels;   /* the same */
@@ -258,7 +261,7 @@ static void move(struct checkpoint *cp, enum checkpoint_phase to)
 {
 	assert(to == cp->phase + 1 || to == CHECKPOINT_IDLE);
 	cp->phase = to;
-	cp->progress->captured = to >= CHECKPOINT_TWINS;
+	cp->progress->captured = to >= CHECKPOINT_ASSIGN;
 }
 
 /* Dirty pages of all levels: 0 when they are on their way, or on the disk where K6 asks for it. */
@@ -279,6 +282,43 @@ static int step_levels(struct checkpoint *cp)
 	return 1; /* wait: pages; a resize may make more */
 }
 
+static int breathe(struct checkpoint *cp)
+{
+	breath_take(cp->s->env, &cp->breath, &cp->op, BIT_BREATH);
+	return 1; /* wait: our next turn */
+}
+
+static int step_gate(struct checkpoint *cp)
+{
+	if (cp->s->imports > 0)
+		return 1; /* wait: imports end (store_imports_idle wakes us) */
+	if (space_convert_surplus(cp->s->space))
+		return breathe(cp);
+	cp->level = cp->table = cp->at = 0;
+	move(cp, CHECKPOINT_PAGES);
+	return 0;
+}
+
+static int step_assign(struct checkpoint *cp)
+{
+	int rc = table_assign_step(&cp->assign, cp->tables, cp->s->space);
+
+	if (rc > 0)
+		return breathe(cp);
+	checkpoint_count_tables(cp);
+	move(cp, CHECKPOINT_TWINS);
+	return rc;
+}
+
+/* K4 */
+static int step_settle(struct checkpoint *cp)
+{
+	if (space_durable(cp->s->space))
+		return breathe(cp);
+	finish(cp, 0);
+	return 1;
+}
+
 /* One phase: 0: go on with the next step; 1: wait; or an error. */
 static int phase_step(struct checkpoint *cp)
 {
@@ -290,12 +330,7 @@ static int phase_step(struct checkpoint *cp)
 	case CHECKPOINT_STEAL:
 		return step_steal(cp);
 	case CHECKPOINT_GATE:
-		if (cp->s->imports > 0)
-			return 1; /* wait: imports end (store_imports_idle wakes us) */
-		cp->level = cp->table = cp->at = 0;
-		space_convert_surplus(cp->s->space);
-		move(cp, CHECKPOINT_PAGES);
-		return 0;
+		return step_gate(cp);
 	case CHECKPOINT_PAGES:
 		rc = step_levels(cp);
 		if (rc != 0)
@@ -303,8 +338,10 @@ static int phase_step(struct checkpoint *cp)
 		rc = capture_roots(cp);
 		if (rc == 0)
 			rc = assign_tables(cp);
-		move(cp, CHECKPOINT_TWINS);
+		move(cp, CHECKPOINT_ASSIGN);
 		return rc;
+	case CHECKPOINT_ASSIGN:
+		return step_assign(cp);
 	case CHECKPOINT_TWINS:
 		rc = step_twins(cp);
 		if (rc == 0)
@@ -344,10 +381,10 @@ static int phase_step(struct checkpoint *cp)
 	case CHECKPOINT_SUPER:
 		if ((cp->op.waits & BIT_SUPER) != 0)
 			return 1; /* wait: superblocks */
-		if (cp->super.rc < 0)
-			return cp->super.rc;
-		finish(cp, 0);
-		return 1;
+		move(cp, CHECKPOINT_SETTLE);
+		return cp->super.rc < 0 ? cp->super.rc : 0;
+	case CHECKPOINT_SETTLE:
+		return step_settle(cp);
 	}
 	UNREACHABLE("checkpoint phase");
 }
@@ -357,7 +394,7 @@ static void checkpoint_step(struct op *op)
 	struct checkpoint *cp = container_of(op, struct checkpoint, op);
 	int rc;
 
-	if (cp->phase == CHECKPOINT_IDLE)
+	if (cp->phase == CHECKPOINT_IDLE || (op->waits & BIT_BREATH) != 0)
 		return;
 	if (cp->s->failed) {
 		if (op->waits == 0)
@@ -384,7 +421,6 @@ static void finish(struct checkpoint *cp, int rc)
 		s->labels.enabled =
 			(supers_content(s->supers)->incompat & STORE_INCOMPAT_LABELS) != 0;
 		s->xxh3.enabled = (supers_content(s->supers)->incompat & STORE_INCOMPAT_XXH3) != 0;
-		space_durable(s->space); /* K4 */
 		s->cache->seq = cp->progress->seq + 1;
 		counter_add(s->env->counters, CTR_CHECKPOINTS, 1);
 		root_cache_durable(&cp->cache, s);
@@ -521,48 +557,6 @@ static int assign_groups(struct checkpoint *cp)
 	return rc;
 }
 
-/* New pages are written even if empty.  Rewriting the last page updates a shortened index. */
-static int assign_dirty(struct checkpoint *cp, uint32_t table, uint32_t pages,
-			bool (*is_dirty)(const struct space *sp, uint32_t page), bool *changed)
-{
-	struct space *sp = cp->s->space;
-	struct table *t = &cp->tables[table];
-	bool resized = t->count[0] != pages;
-	int rc = table_resize(t, sp, pages);
-
-	*changed |= resized;
-	for (uint32_t i = 0; i < pages && rc == 0; i++) {
-		if (t->pages[0][i].fresh ||
-		    !(is_dirty(sp, i) || t->pages[0][i].ref.address == DISK_NONE ||
-		      (resized && i + 1 == pages)))
-			continue;
-		rc = table_freshen(t, sp, i);
-		*changed = true;
-	}
-	return rc;
-}
-
-/* Taking and giving pages changes the allocation tables themselves, so repeat until none changes. */
-static int assign_allocation_tables(struct checkpoint *cp)
-{
-	struct space *sp = cp->s->space;
-	uint32_t refs = 0; /* it shrinks only in the first round, so that the rounds end */
-	int rc = 0;
-
-	for (bool changed = true; rc == 0 && changed;) {
-		changed = false;
-		refs = (uint32_t)max_u64(refs, space_refs_pages(sp));
-		rc = assign_dirty(cp, TABLE_REFS, refs, space_refs_dirty, &changed);
-		if (rc == 0)
-			rc = assign_dirty(cp, TABLE_BITMAPS, space_bitmaps_pages(sp),
-					  space_bitmaps_dirty, &changed);
-		if (rc == 0)
-			rc = assign_dirty(cp, TABLE_SEGMENTS, space_segments_pages(sp),
-					  space_segments_dirty, &changed);
-	}
-	return rc < 0 ? rc : space_blocks_error(sp);
-}
-
 void checkpoint_count_tables(struct checkpoint *cp)
 {
 	uint64_t pages = 1;
@@ -573,7 +567,7 @@ void checkpoint_count_tables(struct checkpoint *cp)
 	space_set_table_pages(cp->s->space, pages);
 }
 
-/* Fresh addresses for every page that changed. */
+/* Fresh addresses for every page that changed, except in the allocation tables. */
 static int assign_tables(struct checkpoint *cp)
 {
 	struct space *sp = cp->s->space;
@@ -591,9 +585,7 @@ static int assign_tables(struct checkpoint *cp)
 		rc = space_page_take(sp, &cp->root_address);
 	if (rc == 0 && old_root != DISK_NONE)
 		space_page_give(sp, old_root);
-	if (rc == 0)
-		rc = assign_allocation_tables(cp);
-	checkpoint_count_tables(cp);
+	cp->assign = (struct table_assign){0};
 	return rc;
 }
 

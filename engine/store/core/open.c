@@ -7,7 +7,7 @@
  *              O2  The journal of a staging replica is not followed: its segments turn out free.  Its trees
  *                  become ghosts, or with keep_staging the start of the next attempt.
  *              O3  The incarnation is raised, by a random step, and durable before the store is ready.
- * States.      SUPER -> ROOT -> TABLE (each) -> RECOVER (each replica) -> INCARNATION -> done.
+ * States.      SUPER -> ROOT -> TABLE (each) -> VERIFY -> RECOVER (each replica) -> SETTLE -> INCARNATION -> done.
  * Ownership.   The opening owns the store until done.
  * Failure.     Whatever does not check out is logged with its place and ends the opening.
  */
@@ -23,6 +23,7 @@
 #include "engine/store/destage/past.h"
 #include "engine/store/checkpoint/root_codec.h"
 #include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/common/breath.h"
 #include "engine/store/common/stall.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/space/table.h"
@@ -35,7 +36,15 @@
 
 #define INCARNATION_STEP_MAX (1u << 24)
 
-enum open_phase { OPEN_SUPER, OPEN_ROOT, OPEN_TABLE, OPEN_RECOVER, OPEN_INCARNATION };
+enum open_phase {
+	OPEN_SUPER,
+	OPEN_ROOT,
+	OPEN_TABLE,
+	OPEN_VERIFY,
+	OPEN_RECOVER,
+	OPEN_SETTLE,
+	OPEN_INCARNATION,
+};
 
 struct store_opening {
 	struct op op;
@@ -44,6 +53,7 @@ struct store_opening {
 	struct completion *done;
 	enum open_phase phase;
 	struct completion part;
+	struct timer breath;
 	struct disk_req req;
 	struct disk_root *root; /* aligned */
 	bool root_twin;		/* its second copy is being read */
@@ -108,6 +118,27 @@ void store_opening_abandon(struct store *s)
 	free(o);
 }
 
+static int breathe(struct store_opening *o)
+{
+	breath_take(o->s->env, &o->breath, &o->op, 1);
+	return 1; /* wait: our next turn */
+}
+
+static int verify_step(struct store_opening *o)
+{
+	int rc = space_decoded(o->s->space);
+
+	if (rc > 0)
+		return breathe(o);
+	if (rc < 0)
+		log_error(o->s->env->log, "store",
+			  "the segment table, page bitmaps and reference counts of %s are "
+			  "inconsistent",
+			  o->s->disk->name);
+	o->phase = OPEN_RECOVER;
+	return rc < 0 ? rc : replicas_make(o);
+}
+
 /* 0: go on; 1: wait; 2: done; or an error. */
 static int phase_step(struct store_opening *o)
 {
@@ -136,19 +167,21 @@ static int phase_step(struct store_opening *o)
 		}
 		checkpoint_count_tables(o->s->checkpoint);
 		space_set_overflow_pages(o->s->space, o->root->overflow_pages);
-		rc = replicas_make(o);
-		o->phase = OPEN_RECOVER;
-		return rc;
+		o->phase = OPEN_VERIFY;
+		return 0;
+	case OPEN_VERIFY:
+		return verify_step(o);
 	case OPEN_RECOVER:
 		if (o->recovering != NULL && rc < 0)
 			return rc;
 		rc = recover_next(o);
 		if (rc != 0)
 			return rc;
-		rc = replicas_recovered(o);
-		if (rc < 0)
-			return rc;
-		space_recovery_end(o->s->space); /* O1 */
+		o->phase = OPEN_SETTLE;
+		return replicas_recovered(o);
+	case OPEN_SETTLE:
+		if (space_recovery_end(o->s->space)) /* O1 */
+			return breathe(o);
 		if (o->s->opts.leaks != NULL &&
 		    (rc = leaks_drop(o->s->opts.leaks, o->s->space)) < 0)
 			return rc;
@@ -320,15 +353,8 @@ static int ghost_make(struct store_opening *o, const struct volume_root *v)
 
 static int replicas_make(struct store_opening *o)
 {
-	int rc = space_decoded(o->s->space);
+	int rc = label_pages_note(&o->labels, o->s);
 
-	if (rc < 0)
-		log_error(o->s->env->log, "store",
-			  "the segment table, page bitmaps and reference counts of %s are "
-			  "inconsistent",
-			  o->s->disk->name);
-	if (rc == 0)
-		rc = label_pages_note(&o->labels, o->s);
 	for (uint32_t i = 0; i < o->roots.ghost_count && rc == 0; i++)
 		rc = ghost_make(o, &o->roots.ghosts[i]);
 	for (uint32_t i = 0; i < o->roots.count && rc == 0; i++) {

@@ -144,6 +144,7 @@ int store_create_parts(struct store *s)
 	space_set_share(s->space, s->opts.journal_percent != 0 ? s->opts.journal_percent
 							       : super->journal_percent);
 	space_cap_share(s->space, s->opts.journal_bytes_max);
+	space_set_step(s->space, s->opts.short_steps ? 1 : SPACE_STEP_UNITS);
 	budget_divide(s, super_disk_bytes(super));
 	s->index_max = (uint32_t)(s->budget.index_bytes / INDEX_ENTRY_BYTES);
 	co.page_suspect = store_page_suspect;

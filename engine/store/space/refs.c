@@ -270,20 +270,38 @@ bool refs_dropped(const struct refs *t, uint32_t segment, uint32_t unit)
 	return s != NULL && (s->dropped[k / 64] >> k % 64 & 1) != 0;
 }
 
-void refs_durable(struct refs *t)
+bool refs_read(const struct refs *t, uint32_t segment, uint32_t first, uint16_t ret[REFS_PER_SLOT])
 {
-	if (!t->dropped)
-		return;
-	t->dropped = false;
-	for (uint32_t i = 0; i < t->slot_count; i++) {
+	const struct refs_slot *s = slot_find(t, segment, first);
+
+	if (s != NULL)
+		run_array_read(&s->counts, ret);
+	return s != NULL;
+}
+
+bool refs_durable(struct refs *t, uint32_t *cursor, uint32_t slots)
+{
+	if (*cursor == 0 && !t->dropped)
+		return false;
+	if (*cursor == 0)
+		t->dropped = false;
+	for (; *cursor < t->slot_count; ++*cursor) {
+		uint32_t i = *cursor;
+
+		if (slots-- == 0)
+			return true;
 		if (t->slots[i].segment == NOT_ANY)
 			continue;
 		memset(t->slots[i].dropped, 0, sizeof(t->slots[i].dropped));
 		if (t->slots[i].used == 0)
 			slot_free(t, i); /* R1; on disk it is not in use already */
 	}
-	while (t->slot_count > 0 && t->slots[t->slot_count - 1].segment == NOT_ANY)
+	while (t->slot_count > 0 && t->slots[t->slot_count - 1].segment == NOT_ANY) {
+		if (slots-- == 0)
+			return true;
 		t->slot_count--;
+	}
+	return false;
 }
 
 uint32_t refs_of_segment(const struct refs *t, uint32_t segment, uint32_t units)

@@ -44,8 +44,11 @@ bool refs_dropped(const struct refs *t, uint32_t segment, uint32_t unit);
 uint32_t refs_wide_extra(const struct refs *t, uint32_t segment, uint32_t unit);
 MUST_CHECK int refs_wide_add(struct refs *t, uint32_t segment, uint32_t unit);
 MUST_CHECK int refs_wide_set(struct refs *t, uint32_t segment, uint32_t unit, uint32_t value);
-/* The checkpoint that counts every drop so far is durable. */
-void refs_durable(struct refs *t);
+/* The checkpoint that counts every drop so far is durable.  Visits `slots` slots from *cursor, which
+ * begins at 0, and returns true if more remain.  No refs_drop may come between the calls. */
+bool refs_durable(struct refs *t, uint32_t *cursor, uint32_t slots);
+/* The values of the slot that begins with unit `first`; false: all are zero, and ret is not set. */
+bool refs_read(const struct refs *t, uint32_t segment, uint32_t first, uint16_t ret[REFS_PER_SLOT]);
 /* Units of this segment with a count. */
 uint32_t refs_of_segment(const struct refs *t, uint32_t segment, uint32_t units);
 

@@ -64,8 +64,7 @@ int space_open(uint64_t bytes, uint64_t segment_bytes, struct space **ret_space)
 	refs_init(&sp->refs);
 	sp->free_count = sp->segment_count;
 	sp->seq = 1;
-	for (uint32_t i = 0; i < sp->segment_count; i++)
-		sp->segments[i].slot = SLOT_NONE;
+	sp->step_units = SPACE_STEP_UNITS;
 	for (uint32_t copy = 0; copy < SUPER_COPIES; copy++) {
 		uint64_t at = super_region_off(bytes, copy) / segment_bytes;
 
@@ -123,6 +122,16 @@ void space_cap_share(struct space *sp, uint64_t bytes)
 {
 	sp->share_bytes_max = bytes;
 	space_set_share(sp, sp->share_percent);
+}
+
+void space_set_step(struct space *sp, uint32_t units)
+{
+	sp->step_units = units;
+}
+
+uint32_t space_step_looks(const struct space *sp)
+{
+	return sp->step_units * SPACE_LOOKS_PER_UNIT;
 }
 
 void space_set_replicas(struct space *sp, uint32_t count)
@@ -222,6 +231,8 @@ int space_chunk_find(struct space *sp, bool for_journal, uint32_t *ret_segment, 
 		return -ERR_AGAIN;
 	if (!for_journal && space_empty_chunks(sp) == 0)
 		return -ERR_FULL;
+	if (sp->chunks_busy == (uint64_t)sp->home_count * sp->chunks_per_segment)
+		i = sp->segment_count; /* no data segment has an empty chunk */
 	for (; i < sp->segment_count && bit < 0; i++)
 		if (sp->segments[i].kind == SEGMENT_HOME)
 			bit = bit_find_clear(sp->segments[i].chunks_busy, sp->chunks_per_segment);
@@ -358,16 +369,29 @@ void space_recovery_begin(struct space *sp)
 	sp->recovering = true;
 }
 
-void space_recovery_end(struct space *sp)
+/* The work of settling a segment, in looks. */
+static uint32_t settle_cost(const struct segment *g)
 {
-	for (uint32_t i = 0; i < sp->segment_count; i++) {
-		sp->blocks.gaps += space_gaps_settle(sp, i);
-		if (sp->segments[i].kind != SEGMENT_JOURNAL || sp->segments[i].claimed)
+	return SPACE_LOOKS_PER_UNIT * (1u + g->planes / 2);
+}
+
+bool space_recovery_end(struct space *sp)
+{
+	for (uint32_t work = 0; sp->pass.segment < sp->segment_count; sp->pass.segment++) {
+		const struct segment *g = &sp->segments[sp->pass.segment];
+
+		if (work >= space_step_looks(sp))
+			return true;
+		work += g->planes > 0 ? settle_cost(g) : 1;
+		sp->blocks.gaps += space_gaps_settle(sp, sp->pass.segment);
+		if (g->kind != SEGMENT_JOURNAL || g->claimed)
 			continue;
 		sp->journal_count--;
-		segment_make_free(sp, i);
+		segment_make_free(sp, sp->pass.segment);
 	}
+	sp->pass = (struct space_pass){0};
 	sp->recovering = false;
+	return false;
 }
 
 int space_segments_decode(struct space *sp, uint32_t page, const struct disk_segments *d)
@@ -467,6 +491,8 @@ int space_decoded(struct space *sp)
 {
 	uint32_t meta = 0;
 
+	if (sp->pass.refs_slot > 0)
+		return space_refs_decoded(sp);
 	for (uint32_t s = 0; s < sp->slot_count; s++) {
 		const struct segment *g;
 
@@ -608,26 +634,45 @@ static bool segment_durable(struct space *sp, uint32_t i)
 	return false;
 }
 
-void space_durable(struct space *sp)
+/* A journal that releases something between two steps marks its page again. */
+static bool segments_durable(struct space *sp)
+{
+	for (uint32_t work = 0; sp->pass.segment < sp->segment_count; work++) {
+		uint32_t i = sp->pass.segment;
+		uint8_t *marked = &sp->segments_freed[i / SEGMENTS_PER_PAGE];
+
+		if (work >= space_step_looks(sp))
+			return true;
+		if (i % SEGMENTS_PER_PAGE == 0 && *marked == 0) {
+			sp->pass.segment += SEGMENTS_PER_PAGE;
+			continue;
+		}
+		if (i % SEGMENTS_PER_PAGE == 0)
+			*marked = 0;
+		work += sp->segments[i].freed ? settle_cost(&sp->segments[i]) : 0;
+		if (segment_durable(sp, i))
+			*marked = 1;
+		sp->pass.segment++;
+	}
+	return false;
+}
+
+bool space_durable(struct space *sp)
 {
 	assert(sp->captured);
-	sp->captured = false;
 	sp->overflow_freed = 0;
 	if (sp->fresh_count > 0)
 		space_grown(sp);
-	for (uint32_t page = 0; page < space_segments_pages(sp); page++) {
-		uint32_t end = (page + 1) * SEGMENTS_PER_PAGE;
-
-		if (sp->segments_freed[page] == 0)
-			continue;
-		sp->segments_freed[page] = 0;
-		end = end < sp->segment_count ? end : sp->segment_count;
-		for (uint32_t i = page * SEGMENTS_PER_PAGE; i < end; i++)
-			if (segment_durable(sp, i))
-				sp->segments_freed[page] = 1;
-	}
+	/* References first: a chunk that is taken again must not count as dropped. */
+	if (!sp->pass.refs_done && refs_durable(&sp->refs, &sp->pass.refs_slot, space_step_looks(sp) / 4))
+		return true;
+	sp->pass.refs_done = true;
+	if (segments_durable(sp))
+		return true;
+	sp->pass = (struct space_pass){0};
+	sp->captured = false;
 	sp->seq++;
-	refs_durable(&sp->refs);
+	return false;
 }
 
 /* --- looking --- */

@@ -360,19 +360,42 @@ int space_blocks_error(const struct space *sp)
 	return sp->refs.lost_drop ? -ERR_NOMEM : sp->blocks.error;
 }
 
+/* Recompute the vacant blocks of a segment from its planes.  Returns the number of its gaps. */
+static uint32_t vacant_rebuild(struct space *sp, uint32_t segment)
+{
+	struct segment *g = &sp->segments[segment];
+	uint16_t masks[REFS_PER_SLOT] = {0}, plane[REFS_PER_SLOT];
+	uint32_t gaps = 0, vacant = 0;
+
+	for (uint32_t k = 0; k < g->planes; k++)
+		if (refs_read(&sp->refs, segment, plane_unit(k, 0), plane))
+			for (uint32_t i = 0; i < REFS_PER_SLOT; i++)
+				masks[i] |= plane[i];
+	for (uint32_t i = 0; i < REFS_PER_SLOT; i++) {
+		if (masks[i] == 0)
+			continue; /* not split */
+		masks[i] = bit_get(g->chunks, i) ? (uint16_t)~masks[i] : 0;
+		gaps += mask_count(masks[i]);
+		if (bit_get(g->chunks_named, i))
+			masks[i] = 0;
+		vacant += mask_count(masks[i]);
+	}
+	if ((vacant > 0 ? gaps_make(sp, segment) : g->gaps) == NULL)
+		return gaps;
+	if (vacant > 0 && run_array_write(&g->gaps->vacant, masks, &sp->blocks.heap_bytes) < 0)
+		sp->blocks.error = -ERR_NOMEM;
+	sp->blocks.vacant = sp->blocks.vacant - g->gaps->vacant_count + vacant;
+	g->gaps->vacant_count = vacant;
+	if (vacant > 0 && segment < sp->blocks.vacant_from)
+		sp->blocks.vacant_from = segment;
+	return gaps;
+}
+
 uint32_t space_gaps_settle(struct space *sp, uint32_t segment)
 {
 	struct segment *g = &sp->segments[segment];
-	uint32_t gaps = 0;
+	uint32_t gaps = g->planes > 0 ? vacant_rebuild(sp, segment) : 0;
 
-	for (uint32_t i = 0; i < sp->chunks_per_segment && g->planes > 0; i++) {
-		struct counts c =
-			counts_load(sp, space_segment_off(sp, segment) + (uint64_t)i * CHUNK_BYTES);
-		uint16_t unused = c.split ? (uint16_t)~c.held : 0;
-
-		gaps += mask_count(unused);
-		vacant_set(sp, &c, bit_get(g->chunks_named, i) ? 0 : unused);
-	}
 	if (g->gaps != NULL && g->gaps->vacant_count == 0)
 		space_gaps_free(sp, segment);
 	if (g->gaps != NULL)

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/memory.h"
 
 static int segments_resize(struct space *sp, uint64_t count)
 {
@@ -38,9 +39,7 @@ int space_grow(struct space *sp, uint64_t bytes)
 		return rc;
 	sp->segment_count = (uint32_t)count;
 	sp->grown_bytes = bytes;
-	memset(&sp->segments[old], 0, (count - old) * sizeof(*sp->segments));
-	for (uint32_t i = old; i < sp->segment_count; i++)
-		sp->segments[i].slot = SLOT_NONE;
+	memory_clear_sparse(&sp->segments[old], (count - old) * sizeof(*sp->segments));
 	memset(&sp->segments_freed[old_pages], 0, space_segments_pages(sp) - old_pages);
 	memset(&sp->segments_dirty[old_pages], 1, space_segments_pages(sp) - old_pages);
 	sp->segments_dirty[old / SEGMENTS_PER_PAGE] = 1;

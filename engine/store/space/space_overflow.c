@@ -16,6 +16,7 @@
 
 #define SHORT_PART 32U /* of the store: with less than this, data takes metadata's surplus */
 #define SHORT_SEGMENTS 2U
+#define CONVERT_UNITS 32U /* the work for one segment */
 
 int space_overflow_take(struct space *sp, uint64_t *ret_page)
 {
@@ -117,11 +118,14 @@ static void meta_segment_convert(struct space *sp, uint32_t segment)
 	segment_touch(sp, segment);
 }
 
-void space_convert_surplus(struct space *sp)
+bool space_convert_surplus(struct space *sp)
 {
 	assert(!sp->captured);
-	if (!should_convert(sp, 1))
-		return;
-	while (should_convert(sp, 2))
+	if (!sp->pass.converting && !should_convert(sp, 1))
+		return false;
+	for (uint32_t work = 0; work < sp->step_units && should_convert(sp, 2);
+	     work += CONVERT_UNITS)
 		meta_segment_convert(sp, emptiest_meta_segment(sp));
+	sp->pass.converting = should_convert(sp, 2);
+	return sp->pass.converting;
 }

@@ -105,16 +105,25 @@ int space_refs_decode(struct space *sp, uint32_t page, const struct disk_refs *d
 	return refs_decode(&sp->refs, page, d, sp->segment_count);
 }
 
+static bool unit_is_used(const struct space *sp, const struct segment *g, uint32_t unit)
+{
+	if (g->kind == SEGMENT_META)
+		return bit_get(sp->slots[g->slot].used, unit);
+	return g->kind == SEGMENT_HOME && bit_get(g->chunks, unit);
+}
+
 /* Only what is in use is counted.  Segments and bitmaps are known to fit together. */
 int space_refs_decoded(struct space *sp)
 {
 	uint32_t segment, first;
 	uint16_t counts[REFS_PER_SLOT];
 
-	for (uint32_t i = 0; i < refs_pages(&sp->refs) * REFS_SLOTS_PER_PAGE; i++) {
+	for (uint32_t n = 0; sp->pass.refs_slot < sp->refs.slot_count; n++) {
 		uint64_t unit;
 
-		if (!refs_slot_at(&sp->refs, i, &segment, &first, counts))
+		if (n == sp->step_units)
+			return 1;
+		if (!refs_slot_at(&sp->refs, sp->pass.refs_slot++, &segment, &first, counts))
 			continue;
 		unit = sp->segments[segment].kind == SEGMENT_HOME ? CHUNK_BYTES : PAGE_BYTES;
 		if (unit == CHUNK_BYTES) { /* slots after the first are bit planes */
@@ -126,9 +135,10 @@ int space_refs_decoded(struct space *sp)
 		for (uint32_t k = 0; k < REFS_PER_SLOT; k++)
 			if (counts[k] != 0 &&
 			    ((first + k) * unit >= sp->segment_bytes ||
-			     !in_use(sp, segment * sp->segment_bytes + (first + k) * unit)))
+			     !unit_is_used(sp, &sp->segments[segment], first + k)))
 				return -ERR_CORRUPT;
 	}
+	sp->pass = (struct space_pass){0};
 	return 0;
 }
 

@@ -22,7 +22,7 @@ struct segment {
 	bool given;   /* JOURNAL: free when checkpoint give_seq is durable */
 	bool claimed; /* JOURNAL, recovery: some journal marked it */
 	bool freed;   /* HOME, META: something was given since the last capture */
-	bool late;    /* HOME: a name was let go between capture and durable */
+	bool late;    /* HOME: a name was let go between the capture and its settling */
 	uint8_t planes; /* HOME: no chunk has more bit planes (space_blocks.c) */
 	struct segment_gaps *gaps;
 	uint32_t used;
@@ -44,6 +44,12 @@ struct space_blocks {
 	uint32_t vacant_from;  /* no segment below has a vacant block */
 	uint64_t heap_bytes;   /* of the gaps of all segments */
 	int error;
+};
+
+/* The position of the pass over the tables that is under way; zero between passes. */
+struct space_pass {
+	uint32_t refs_slot, segment;
+	bool refs_done, converting;
 };
 
 struct space {
@@ -73,6 +79,9 @@ struct space {
 	bool captured, recovering;
 
 	struct refs refs; /* references beyond the first of chunks and pages */
+
+	struct space_pass pass;
+	uint32_t step_units; /* space_set_step */
 
 	struct space_blocks blocks;
 	uint64_t pages_promised, committed_bytes, share_bytes_max;
@@ -109,7 +118,7 @@ MUST_CHECK int space_chunk_find(struct space *sp, bool for_journal, uint32_t *re
 /* Something in a HOME segment becomes reusable with the next checkpoint that is captured. */
 static inline void segment_note_freed(struct space *sp, uint32_t segment)
 {
-	if (sp->captured)
+	if (sp->captured && segment >= sp->pass.segment)
 		sp->segments[segment].late = true;
 	else
 		sp->segments[segment].freed = true;

@@ -24,18 +24,29 @@ void space_set_share(struct space *sp, uint32_t journal_percent);
 void space_set_replicas(struct space *sp, uint32_t count);
 void space_cap_share(struct space *sp, uint64_t bytes); /* 0: no cap */
 
+/*
+ * Passes over the tables take steps of about a millisecond.  Their functions return true, or 1, to be
+ * called again after a turn of the loop.  A unit is the work of decoding one segment or slot.
+ */
+#define SPACE_STEP_UNITS 256u
+#define SPACE_LOOKS_PER_UNIT 64u /* at entries that need no work */
+void space_set_step(struct space *sp, uint32_t units);
+uint32_t space_step_looks(const struct space *sp);
+
 /* --- loading --- */
 void space_recovery_begin(struct space *sp);
-void space_recovery_end(struct space *sp); /* JOURNAL segments that nobody marked become free */
+/* JOURNAL segments that nobody marked become free.  In steps. */
+MUST_CHECK bool space_recovery_end(struct space *sp);
 MUST_CHECK int space_segments_decode(struct space *sp, uint32_t page,
 				     const struct disk_segments *d);
 MUST_CHECK int space_bitmaps_decode(struct space *sp, uint32_t page, const struct disk_bitmaps *d);
 MUST_CHECK int space_refs_decode(struct space *sp, uint32_t page, const struct disk_refs *d);
-MUST_CHECK int space_decoded(struct space *sp); /* the tables fit together: 0, -ERR_CORRUPT */
+MUST_CHECK int space_decoded(struct space *sp); /* the tables fit together, in steps: 0, 1, -ERR_CORRUPT */
 MUST_CHECK int space_refs_decoded(struct space *sp); /* part of it */
 
 /* --- checkpoint --- */
-void space_convert_surplus(struct space *sp); /* before its first page; see space_overflow.c */
+/* Before its first page, in steps; see space_overflow.c. */
+MUST_CHECK bool space_convert_surplus(struct space *sp);
 bool space_has_wide_counts(const struct space *sp);
 uint64_t space_overflow_pages(const struct space *sp);
 void space_set_overflow_pages(struct space *sp, uint64_t pages); /* as the root records them */
@@ -53,7 +64,8 @@ void space_refs_encode(struct space *sp, uint32_t page, struct disk_refs *ret);
 /* Encoding is over: what is given from now on belongs to the checkpoint after it.  No chunk or page
  * may be given until it is durable. */
 void space_captured(struct space *sp);
-void space_durable(struct space *sp); /* what was given before the capture can be taken again */
+/* What was given before the capture can be taken again.  The space stays captured until the last step. */
+MUST_CHECK bool space_durable(struct space *sp);
 
 /* --- looking --- */
 enum segment_kind space_segment_kind(const struct space *sp, uint32_t segment);

@@ -49,7 +49,8 @@ void write_out(struct bench *b)
 	ck_assert_int_eq(page_writer_rc(&b->w), 0);
 	cache_written(b->c);
 	space_captured(b->sp);
-	space_durable(b->sp);
+	while (space_durable(b->sp))
+		;
 	b->c->seq++;
 }
 

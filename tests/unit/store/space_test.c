@@ -29,7 +29,8 @@ static int chunk_share(struct space *sp, uint64_t chunk)
 static void checkpoint(struct space *sp)
 {
 	space_captured(sp);
-	space_durable(sp);
+	while (space_durable(sp))
+		;
 }
 
 START_TEST(superblock_segments_are_never_taken)
@@ -131,7 +132,8 @@ START_TEST(given_chunk_is_taken_again_only_after_a_durable_checkpoint)
 	space_captured(sp);
 	ck_assert_int_eq(space_chunk_take(sp, &c), 0);
 	ck_assert_uint_ne(c, a);
-	space_durable(sp);
+	while (space_durable(sp))
+		;
 	ck_assert_int_eq(space_chunk_take(sp, &c), 0);
 	ck_assert_uint_eq(c, a);
 	space_close(&sp);
@@ -146,7 +148,8 @@ START_TEST(journal_segment_given_during_a_capture_waits_for_the_next_checkpoint)
 	ck_assert_int_eq(space_segment_take(sp, SEGMENT_JOURNAL, true, &a), 0);
 	space_captured(sp);
 	space_segment_give(sp, a);
-	space_durable(sp);
+	while (space_durable(sp))
+		;
 	ck_assert_int_eq(space_segment_take(sp, SEGMENT_JOURNAL, true, &b), 0);
 	ck_assert_uint_ne(b, a);
 	checkpoint(sp);
@@ -207,7 +210,8 @@ START_TEST(tables_written_and_read_back_say_the_same)
 	}
 	ck_assert_int_eq(space_decoded(back), 0);
 	ck_assert_int_eq(space_segment_take(back, SEGMENT_JOURNAL, true, &journal), -ERR_AGAIN);
-	space_recovery_end(back);
+	while (space_recovery_end(back))
+		;
 	for (int i = 0; i < 100; i++) {
 		ck_assert_int_eq(space_chunk_is_used(back, chunks[i]), i % 3 != 0);
 		ck_assert_int_eq(space_page_is_used(back, pages[i]), i % 3 != 0);
@@ -232,7 +236,8 @@ START_TEST(marked_journal_segments_stay_and_others_are_refused)
 			 -ERR_CORRUPT);
 	ck_assert_int_eq(space_segment_mark_journal(sp, 0), -ERR_CORRUPT);
 	ck_assert_int_eq(space_segment_mark_journal(sp, 1000000), -ERR_CORRUPT);
-	space_recovery_end(sp);
+	while (space_recovery_end(sp))
+		;
 	ck_assert_int_eq(space_segment_kind(sp, 9), SEGMENT_JOURNAL);
 	while (space_segment_take(sp, SEGMENT_JOURNAL, true, &s) == 0)
 		ck_assert_uint_ne(s, 9);
@@ -302,7 +307,8 @@ START_TEST(dropped_reference_keeps_a_chunk_from_being_exclusive_until_it_is_dura
 	ck_assert(space_chunk_is_exclusive(sp, b));
 	space_captured(sp);
 	ck_assert(!space_chunk_is_exclusive(sp, a));
-	space_durable(sp);
+	while (space_durable(sp))
+		;
 	ck_assert(space_chunk_is_exclusive(sp, a));
 	space_close(&sp);
 }
@@ -465,7 +471,8 @@ static void next_checkpoint(struct space *sp)
 {
 	encode_all(sp);
 	space_captured(sp);
-	space_durable(sp);
+	while (space_durable(sp))
+		;
 }
 
 START_TEST(a_named_chunk_is_nobody_elses_and_in_no_checkpoint)
@@ -508,7 +515,8 @@ START_TEST(a_name_let_go_is_reused_after_a_checkpoint_that_begins_later)
 	encode_all(sp);
 	space_captured(sp);
 	space_chunk_unname(sp, b); /* too late for this one */
-	space_durable(sp);
+	while (space_durable(sp))
+		;
 	ck_assert_int_eq(space_chunk_take(sp, &again), 0);
 	ck_assert_uint_ne(again, b);
 	ck_assert_int_eq(space_chunk_take(sp, &again), 0);
@@ -558,7 +566,8 @@ START_TEST(recovery_names_what_is_free_to_be_named)
 	ck_assert_int_eq(space_chunk_name_again(sp, 5ull << 24), 0);
 	ck_assert_int_eq(space_chunk_name_again(sp, 5ull << 24), -ERR_CORRUPT); /* twice */
 	ck_assert_int_eq(space_segment_mark_journal(sp, 5), -ERR_CORRUPT);
-	space_recovery_end(sp);
+	while (space_recovery_end(sp))
+		;
 	ck_assert_int_eq(space_chunk_take(sp, &c), 0);
 	ck_assert_uint_eq(c, (5ull << 24) + CHUNK_BYTES);
 	space_close(&sp);
