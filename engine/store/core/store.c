@@ -67,6 +67,7 @@ static void on_replica_removed(struct store *s, struct replica_entry *e)
 {
 	ledger_settle(e->r, (struct lsn){UINT64_MAX});
 	sweep_forget(e->r);
+	index_budget_forget(e->r);
 	fold_replica_gone(s->fold, e);
 }
 

@@ -369,8 +369,7 @@ static bool entry_may_run(const struct fold *f, const struct replica_entry *e)
 		return false;
 	if (e->retry.v != 0 && clock_now(f->s->env->clock).v < e->retry.v)
 		return false;
-	return e->wait_count > 0 || replica_fold_wanted(e->r) || ledger_is_urgent(f->s) ||
-	       store_room(f->s) != STORE_ROOM_OK;
+	return e->wait_count > 0 || replica_fold_wanted(e->r) || ledger_is_urgent(f->s);
 }
 
 /* The next replica after `last` in uuid order that wants a window; NULL: none. */
@@ -461,6 +460,7 @@ static int idle_step(struct fold *f)
 		return 1;
 	/* A window, and what is written while it runs, then fit the journal without throttling. */
 	write_cache_set_target(f->s->write_cache, space_journal_share_bytes(f->s->space) / 5 * 2);
+	index_budget_enforce(f->s);
 	store_watch_destaging(f->s);
 	crowding_update(f->s);
 	turns_run(f);

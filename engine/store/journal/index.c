@@ -12,6 +12,8 @@
  *              X4  cursor, between two steps of a window, is the first entry of a record that was not looked at,
  *                  or what came after it when it left its place.
  *              X5  leaves[h] is the number of entries in leaves that hash to h.
+ *              X6  The table grows by linear hashing, a few buckets with each insertion.  A key whose bucket is
+ *                  not below bucket_count yet is still in the bucket without the mask's highest bit.
  * Limits.      entries_max, fixed at open but for index_grow.  One array of 40-byte entries, one of
  *              4-byte buckets; nothing else is allocated.
  */
@@ -30,6 +32,7 @@
 #define OFF_CHECKSUM_SHIFT 59
 #define STEP_ENTRIES 256u /* taken, sorted or dropped at once */
 #define STEP_VISITS 2048u  /* of entries in other slices */
+#define SPLITS_PER_PUT 4u
 #define LEAF_SLOTS_SHIFT 12
 #define RECORD_OF(lsn) ((lsn) & ~(uint64_t)(BLOCK_BYTES - 1))
 
@@ -51,7 +54,8 @@ _Static_assert(sizeof(struct entry) == 40, "forty bytes for each dirty block");
 struct index {
 	struct entry *entries;
 	uint32_t *buckets; /* entry + 1; 0: none, so that untouched memory stays untouched */
-	uint32_t entries_max, bucket_mask;
+	uint32_t entries_max, entries_allocated;
+	uint32_t bucket_count, bucket_mask; /* X6 */
 	uint32_t count, used; /* used: entries ever taken from the array's end */
 	uint32_t free, oldest, newest;
 	uint32_t cursor; /* X4 */
@@ -78,7 +82,8 @@ static uint32_t bucket_of(const struct index *x, uint64_t key)
 	h ^= h >> 32;
 	h *= 0xd6e8feb86659fd93ull;
 	/* Adjacent blocks get adjacent buckets, which saves large writes most cache misses. */
-	return (uint32_t)((h >> 32) + key % CHUNK_BLOCKS) & x->bucket_mask;
+	h = ((h >> 32) + key % CHUNK_BLOCKS) & x->bucket_mask;
+	return (uint32_t)(h < x->bucket_count ? h : h & x->bucket_mask >> 1);
 }
 
 static uint32_t leaf_slot(uint32_t volume, uint64_t leaf_no)
@@ -100,17 +105,33 @@ bool index_may_have(const struct index *x, uint32_t volume, uint64_t leaf_no)
 	return x->leaves[leaf_slot(volume, leaf_no)] != 0;
 }
 
-static int buckets_make(uint32_t entries_max, uint32_t **ret, uint32_t *ret_mask)
+static uint32_t buckets_for(uint32_t entries_max)
 {
-	uint64_t n = 64;
+	uint32_t n = 64;
 
-	while (n < entries_max)
+	while (n < entries_max && n < 1u << 31)
 		n *= 2;
-	*ret = memory_alloc_sparse(n, sizeof(**ret));
-	if (*ret == NULL)
-		return -ERR_NOMEM;
-	*ret_mask = (uint32_t)(n - 1);
-	return 0;
+	return n;
+}
+
+/* Add a bucket, and move its entries there in their order.  X1, X6 */
+static void bucket_split(struct index *x)
+{
+	uint32_t added = x->bucket_count++, *to = &x->buckets[added];
+
+	x->bucket_mask |= added;
+	for (uint32_t *from = &x->buckets[added & x->bucket_mask >> 1]; *from != 0;) {
+		struct entry *e = &x->entries[*from - 1];
+
+		if (bucket_of(x, e->key) != added) {
+			from = &e->next;
+			continue;
+		}
+		*to = *from;
+		*from = e->next;
+		to = &e->next;
+	}
+	*to = 0;
 }
 
 int index_open(uint32_t entries_max, struct index **ret_index)
@@ -120,12 +141,14 @@ int index_open(uint32_t entries_max, struct index **ret_index)
 	if (x == NULL)
 		return -ERR_NOMEM;
 	x->entries = memory_alloc_sparse(entries_max, sizeof(*x->entries));
-	if (x->entries == NULL || buckets_make(entries_max, &x->buckets, &x->bucket_mask) < 0) {
-		free(x->entries);
-		free(x);
+	x->bucket_count = buckets_for(entries_max);
+	x->bucket_mask = x->bucket_count - 1;
+	x->buckets = memory_alloc_sparse(x->bucket_count, sizeof(*x->buckets));
+	if (x->entries == NULL || x->buckets == NULL) {
+		index_close(&x);
 		return -ERR_NOMEM;
 	}
-	x->entries_max = entries_max;
+	x->entries_max = x->entries_allocated = entries_max;
 	x->free = x->oldest = x->newest = x->cursor = NIL;
 	*ret_index = x;
 	return 0;
@@ -147,8 +170,8 @@ void index_release_memory(struct index *x)
 {
 	if (x->count > 0 || x->used == 0)
 		return;
-	memory_release(x->entries, (size_t)x->used * sizeof(*x->entries));
-	memory_release(x->buckets, ((size_t)x->bucket_mask + 1) * sizeof(*x->buckets));
+	memory_release(x->entries, (size_t)x->entries_allocated * sizeof(*x->entries));
+	memory_release(x->buckets, (size_t)x->bucket_count * sizeof(*x->buckets));
 	memory_release(x->leaves, sizeof(x->leaves));
 	x->used = 0;
 	x->free = NIL;
@@ -156,28 +179,18 @@ void index_release_memory(struct index *x)
 
 int index_grow(struct index *x, uint32_t entries_max)
 {
-	struct entry *entries;
-	uint32_t *buckets, mask;
-
 	assert(entries_max >= x->entries_max);
-	if (buckets_make(entries_max, &buckets, &mask) < 0)
-		return -ERR_NOMEM;
-	entries = realloc(x->entries, (size_t)entries_max * sizeof(*entries));
-	if (entries == NULL) {
-		free(buckets);
-		return -ERR_NOMEM;
-	}
-	free(x->buckets);
-	x->entries = entries;
-	x->buckets = buckets;
-	x->bucket_mask = mask;
-	x->entries_max = entries_max;
-	for (uint32_t i = x->oldest; i != NIL; i = entries[i].newer) { /* X1: older ones first */
-		uint32_t b = bucket_of(x, entries[i].key);
+	if (entries_max > x->entries_allocated) {
+		struct entry *entries = realloc(x->entries, entries_max * sizeof(*entries));
+		uint32_t *buckets = realloc(x->buckets, buckets_for(entries_max) * sizeof(*buckets));
 
-		entries[i].next = buckets[b];
-		buckets[b] = i + 1;
+		x->entries = entries != NULL ? entries : x->entries;
+		x->buckets = buckets != NULL ? buckets : x->buckets;
+		if (entries == NULL || buckets == NULL)
+			return -ERR_NOMEM;
+		x->entries_allocated = entries_max;
 	}
+	x->entries_max = entries_max;
 	return 0;
 }
 
@@ -186,6 +199,10 @@ void index_reduce(struct index *x, uint32_t entries_max)
 	assert(x->count == 0 && entries_max <= x->entries_max);
 	index_release_memory(x);
 	x->entries_max = entries_max;
+	if (buckets_for(entries_max) < x->bucket_count) {
+		x->bucket_count = buckets_for(entries_max);
+		x->bucket_mask = x->bucket_count - 1;
+	}
 }
 
 void index_barrier(struct index *x, struct lsn lsn)
@@ -295,6 +312,9 @@ static int put(struct index *x, uint64_t key, uint64_t off_kind, uint32_t crc, u
 	x->entries[i].crc = crc;
 	x->entries[i].lsn = lsn;
 	age_push(x, i);
+	for (uint32_t n = 0; n < SPLITS_PER_PUT; n++)
+		if (x->bucket_count < x->entries_max && x->bucket_count < 1u << 31)
+			bucket_split(x);
 	return 0;
 }
 

@@ -63,9 +63,8 @@ int replica_make(struct store *s, const struct replica_spec *spec, struct replic
 	r->fold_cap.v = r->stable.v = UINT64_MAX;
 	for (uint32_t i = 0; i < REPLICA_PINS; i++)
 		r->pins[i].v = UINT64_MAX;
-	if (index_open(store_index_max(s), &r->index) < 0)
+	if (index_open(INDEX_BASE_ENTRIES, &r->index) < 0)
 		goto err_after_calloc;
-	sweep_init(r);
 	rc = replica_jobs_open(r);
 	if (rc < 0)
 		goto err_after_index;

@@ -57,6 +57,7 @@ static int index_make_room(struct replica *r, uint64_t need, bool may_grow)
 {
 	uint64_t want = (uint64_t)index_count(r->index) + need;
 
+	index_budget_borrow(r, want);
 	if (want <= index_max(r->index))
 		return 0;
 	if (!may_grow && index_count(r->index) > 0) {
@@ -74,6 +75,7 @@ static int apply_write(struct replica *r, const struct journal_uncommitted *u, b
 	struct extents_clip in;
 	int rc;
 
+	idle_note_write(r);
 	clip(r, u, &in);
 	rc = index_make_room(r, extents_need(u, &in), may_grow);
 	if (rc == 0)

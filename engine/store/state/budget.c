@@ -73,6 +73,7 @@ void budget_enforce(struct store *s)
 	uint64_t owed = sub_or_zero(excess / PAGE_BYTES, b->released_pages);
 	uint64_t least, maps, writes, spare, from_writes;
 
+	index_budget_enforce(s);
 	if (owed == 0)
 		return;
 	least = max_u64(s->opts.memory_bytes / CACHE_MIN_PART, CACHE_MIN_BYTES) / PAGE_BYTES;

@@ -11,6 +11,8 @@
 #include "engine/store/journal/journal.h"
 #include "engine/store/stage_progress.h"
 #include "engine/store/state/donor_state.h"
+#include "engine/store/state/idle.h"
+#include "engine/store/state/index_budget.h"
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/state/read_pool.h"
@@ -151,6 +153,8 @@ struct replica {
 
 	struct journal *journal;
 	struct index *index;
+	uint32_t index_loan; /* entries; index_budget.c */
+	struct replica_idle idle;
 	struct write_cache_user cached;
 	struct rvolume volumes[VOLUMES_MAX];
 	uint32_t volume_count; /* one more than the highest used slot */

@@ -34,7 +34,7 @@ void replica_set_entry(struct replica *r, struct replica_entry *e)
 
 void replica_release_memory(struct replica *r)
 {
-	index_release_memory(r->index);
+	index_budget_repay(r);
 	journal_release_memory(r->journal);
 }
 
@@ -121,9 +121,6 @@ uint32_t replica_delay_us(const struct replica *r)
 
 bool replica_fold_wanted(const struct replica *r)
 {
-	uint64_t idle_ms =
-		store_opts(r->s)->fold_idle_ms != 0 ? store_opts(r->s)->fold_idle_ms : 200;
-
 	if (r->fold.v >= replica_commit_lsn(r).v || r->failed || r->deleted)
 		return false;
 	if (!list_empty(&r->snaps.marks))
@@ -135,7 +132,7 @@ bool replica_fold_wanted(const struct replica *r)
 	if (!r->sweep.active && !space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
 	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)
 		return true;
-	return clock_now(r->env->clock).v >= r->commit_time.v + idle_ms * MS_NS;
+	return idle_destage_is_due(r);
 }
 
 void replica_hold(struct replica *r)

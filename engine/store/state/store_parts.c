@@ -15,7 +15,6 @@
 #include "engine/store/state/beside.h"
 #include "engine/store/state/store_state.h"
 
-#define INDEX_ENTRIES_MIN 4096u
 #define RECORDS_MAX 512u
 
 void store_fail(struct store *s, int rc, const char *what)
@@ -122,14 +121,6 @@ const struct store_opts *store_opts(const struct store *s)
 const struct uuid *store_uuid(const struct store *s)
 {
 	return &s->uuid;
-}
-
-uint32_t store_index_max(const struct store *s)
-{
-	uint32_t shares = s->entry_count + 1 < 2 ? 2 : s->entry_count + 1;
-	uint32_t n = s->index_max / shares;
-
-	return n < INDEX_ENTRIES_MIN ? INDEX_ENTRIES_MIN : n;
 }
 
 uint32_t store_records_max(const struct store *s)

@@ -19,8 +19,7 @@ struct space *store_space(struct store *s);
 const struct store_opts *store_opts(const struct store *s);
 const struct uuid *store_uuid(const struct store *s);
 
-/* Bound of index entries for one replica (memory_bytes shared out) and of records in flight. */
-uint32_t store_index_max(const struct store *s);
+/* Bound of records in flight. */
 uint32_t store_records_max(const struct store *s);
 /* Shared by all replicas of the store. */
 struct record_pool *store_record_pool(struct store *s);

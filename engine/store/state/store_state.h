@@ -9,6 +9,7 @@
 #include "engine/store/state/crowding.h"
 #include "engine/store/state/destage_watch.h"
 #include "engine/store/state/dormant.h"
+#include "engine/store/state/index_budget.h"
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/map/map_cache.h"
@@ -137,6 +138,7 @@ struct store {
 	char fail_text[256];
 	struct completion *failure_watch;
 	uint32_t index_max;
+	struct index_loans index_loans;
 	uint64_t recovery_read_bytes;
 
 	/* Imports change maps only while no checkpoint is being captured. */

@@ -15,9 +15,6 @@
  *
  * The slices are not recorded on disk.  A checkpoint has the LSN of the oldest slice, and recovery
  * destages everything after it again, as it does after a crash in the middle of a window.
- *
- * Most blocks of a sweep are read back from the journal, so the index borrows up to half of the
- * write cache's memory.  It returns that when it is empty.
  */
 #include "engine/store/state/sweep.h"
 
@@ -38,7 +35,6 @@
 #define INTERVAL_NS (8 * SEC_NS) /* between windows at most, which bounds a light load's backlog */
 /* A snapshot drains a longer backlog in slices too, because only the end of a window frees space. */
 #define DRAIN_ENTRIES 4096U
-#define ENTRY_BYTES 48U /* of an index, with its bucket */
 
 static void set_active(struct replica *r, bool active)
 {
@@ -52,49 +48,9 @@ static void set_active(struct replica *r, bool active)
 		r->s->sweeps.active--;
 }
 
-static void set_loan(struct replica *r, uint32_t entries)
-{
-	struct store_sweeps *sweeps = &r->s->sweeps;
-
-	sweeps->loaned_entries = sweeps->loaned_entries - r->sweep.loaned_entries + entries;
-	r->sweep.loaned_entries = entries;
-	write_cache_lend(r->s->write_cache, sweeps->loaned_entries * ENTRY_BYTES);
-}
-
-/* Double the index if it is filling up, as far as this replica's part of the loan allows. */
-static void index_borrow(struct replica *r)
-{
-	const struct store_sweeps *sweeps = &r->s->sweeps;
-	uint64_t pool = write_cache_lendable_bytes(r->s->write_cache) / ENTRY_BYTES;
-	uint64_t more = min_u64(sub_or_zero(pool, sweeps->loaned_entries),
-				sub_or_zero(pool / sweeps->active, r->sweep.loaned_entries));
-	uint32_t limit = index_max(r->index);
-
-	more = min_u64(more, limit);
-	if (index_count(r->index) < limit / 4 || more < limit / 16)
-		return;
-	(void)!index_grow(r->index, limit + (uint32_t)more); /* or revolutions stay shorter */
-}
-
-/* Recovery enlarges an index too, and that counts as a loan. */
-static void loan_update(struct replica *r)
-{
-	if (index_count(r->index) == 0)
-		index_reduce(r->index, r->sweep.base_entries);
-	else if (r->sweep.active)
-		index_borrow(r);
-	set_loan(r, index_max(r->index) - r->sweep.base_entries);
-}
-
-void sweep_init(struct replica *r)
-{
-	r->sweep.base_entries = index_max(r->index);
-}
-
 void sweep_forget(struct replica *r)
 {
 	set_active(r, false);
-	set_loan(r, 0);
 }
 
 /* Snapshots and rollbacks advance the replica without a window. */
@@ -232,6 +188,5 @@ struct lsn sweep_window_done(struct replica *r, const struct index_window *w)
 	set_active(r, should_sweep(r, w));
 	if (sweep->active)
 		sweep->due = next_due(r);
-	loan_update(r);
 	return destaged;
 }

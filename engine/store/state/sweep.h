@@ -18,19 +18,14 @@ struct replica_sweep {
 	uint32_t windows;	 /* since it became active */
 	struct mono_ns ended;	 /* the last window */
 	struct lsn due;		 /* the commit LSN at which the next one starts */
-	uint32_t base_entries;	 /* the limit of the index without a loan */
-	uint32_t loaned_entries; /* as counted in store_sweeps */
 	struct sweep_slice slices[INDEX_SLICES];
 };
 
 struct store_sweeps {
 	uint32_t active; /* replicas */
 	bool running;	 /* the window of a sweep is being destaged */
-	uint64_t loaned_entries;
 };
 
-/* Call once the replica has its index. */
-void sweep_init(struct replica *r);
 /* The replica leaves its store. */
 void sweep_forget(struct replica *r);
 uint32_t sweep_slice_shift(const struct store *s);
