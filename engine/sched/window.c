@@ -38,6 +38,7 @@ static const struct path_parameters {
 	[SCHED_PEER] = {2000 * US_NS, 3, EXTRA_BYTES, 1024 * KIB},
 	[SCHED_DISK_WRITE] = {1000 * US_NS, 3, 512 * KIB, 8192 * KIB},
 	[SCHED_DISK_READ] = {300 * US_NS, 1, 512 * KIB, 8192 * KIB},
+	[SCHED_DISK_BACKGROUND] = {300 * US_NS, 2, 64 * KIB, 256 * KIB},
 };
 
 void sched_window_init(struct sched_window *w, enum sched_path path)
@@ -74,7 +75,8 @@ uint64_t sched_window_limit_bytes(const struct sched_window *w, bool contended)
 {
 	uint64_t bytes = bytes_within(w, sched_window_target_ns(w, contended)) + EXTRA_BYTES;
 
-	bytes = max_u64(bytes, min_u64(bytes_within(w, PIPELINE_NS), PIPELINE_BYTES));
+	if (w->path != SCHED_DISK_BACKGROUND) /* whose requests are small */
+		bytes = max_u64(bytes, min_u64(bytes_within(w, PIPELINE_NS), PIPELINE_BYTES));
 	return min_u64(max_u64(bytes, parameters[w->path].min_bytes), LIMIT_BYTES_MAX);
 }
 

@@ -12,7 +12,7 @@
 /* With no more than this in flight, a request's latency is the path's own. */
 #define SCHED_UNLOADED_BYTES (96u << 10)
 
-enum sched_path { SCHED_PEER, SCHED_DISK_WRITE, SCHED_DISK_READ };
+enum sched_path { SCHED_PEER, SCHED_DISK_WRITE, SCHED_DISK_READ, SCHED_DISK_BACKGROUND };
 
 struct sched_window {
 	enum sched_path path;

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 store_sources = files(
+  'common/disk_depth.c', 'common/wait_set.c', 'map/map_readahead.c',
   'space/leaks.c', 'space/page_writer.c', 'space/refs.c', 'space/space.c', 'space/space_blocks.c',
   'space/space_budget.c', 'space/space_grow.c', 'space/space_names.c', 'space/space_pages.c', 'space/space_refs.c',
   'space/run_array.c', 'space/space_overflow.c', 'space/table.c',
@@ -36,8 +37,8 @@ store_sources = files(
   'fsck/inspect.c', 'fsck/inspect_print.c', 'fsck/inspect_walk.c',
 )
 if store_sources.length() > 0
-  store_lib = static_library('ts_store', store_sources, include_directories: root_inc, dependencies: [base_dep, proto_dep])
-  store_dep = declare_dependency(link_with: store_lib, include_directories: root_inc, dependencies: [base_dep, proto_dep])
+  store_lib = static_library('ts_store', store_sources, include_directories: root_inc, dependencies: [base_dep, proto_dep, sched_dep])
+  store_dep = declare_dependency(link_with: store_lib, include_directories: root_inc, dependencies: [base_dep, proto_dep, sched_dep])
 else
-  store_dep = declare_dependency(include_directories: root_inc, dependencies: [base_dep, proto_dep])
+  store_dep = declare_dependency(include_directories: root_inc, dependencies: [base_dep, proto_dep, sched_dep])
 endif

@@ -588,6 +588,7 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	s->group.b[0] = 0x67;
 	s->opts = (struct store_opts){.memory_bytes = 4u << 20, .mutant = o->mutant};
 	s->opts.sweep_always = seed % 3 == 1;
+	s->opts.short_steps = seed % 2 == 1;
 	prng_init(&s->prng, seed, 50);
 	s->disk->faults.discard_zeroes = prng_below(&s->prng, 2) == 0;
 	if (s->disk->faults.discard_zeroes && seed % 3 != 0 && stop_at == 0)

@@ -125,8 +125,7 @@ int checkpoint_open(struct store *s, struct checkpoint **ret_checkpoint)
 	op_init(&cp->op, s->env->ready, checkpoint_step);
 	rc = page_writer_init(&cp->writer, beside_own(s->beside), &cp->op, 0);
 	if (rc == 0)
-		rc = page_writer_init(&cp->twins, beside_own(s->beside), &cp->op,
-				      PAGE_WRITER_SLOTS);
+		rc = page_writer_init(&cp->twins, beside_own(s->beside), &cp->op, 1);
 	if (rc < 0) {
 		page_writer_fini(&cp->writer);
 		free(cp);

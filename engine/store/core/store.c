@@ -150,6 +150,8 @@ int store_create_parts(struct store *s)
 	s->index_max = (uint32_t)(s->budget.index_bytes / INDEX_ENTRY_BYTES);
 	co.page_suspect = store_page_suspect;
 	co.page_lost = repair_page_lost;
+	disk_depth_init(&s->depth, s->env->clock);
+	co.depth = &s->depth;
 	co.space = s->space;
 	co.store = s->uuid;
 	co.disk_bytes = super_disk_bytes(super);

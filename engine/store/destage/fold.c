@@ -45,6 +45,7 @@
 #include "engine/store/destage/fold_batch.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/map/map_edit.h"
+#include "engine/store/map/map_readahead.h"
 #include "engine/store/destage/merge.h"
 #include "engine/store/destage/past.h"
 #include "engine/store/repair/rewrite.h"
@@ -63,7 +64,8 @@
 #define RETRY_READ_NS (2 * SEC_NS) /* before a block that the disk cannot read is given up */
 #define RETRY_BAD_NS (30 * SEC_NS) /* a lost map page does not mend itself */
 #define POLL_MS 100u
-#define DISCARD_LEAVES 32u
+#define DISCARD_LEAVES 256u /* in one turn */
+#define DISCARD_STEP_LEAVES 16u
 #define GHOST_TURNS 8u
 #define PAST_TURNS 8u /* between two windows */
 
@@ -74,6 +76,7 @@
 #define BIT_REWRITE (1u << 4)
 #define BIT_PAST (1u << 5)
 #define BIT_BREATH (1u << 6)
+#define BIT_AHEAD (1u << 7)
 
 enum fold_phase {
 	FOLD_IDLE,
@@ -81,6 +84,7 @@ enum fold_phase {
 	FOLD_BATCH,
 	FOLD_FORGET,
 	FOLD_DISCARD,
+	FOLD_DISCARDED, /* until what was read ahead has arrived */
 	FOLD_REWRITE,
 	FOLD_PAST,
 	FOLD_STEAL,	 /* then back to `after` */
@@ -96,6 +100,8 @@ struct fold {
 	struct completion batch_done, checkpoint_done, rewrite_done, past_done;
 	uint32_t past_turns, ghost_turns; /* since the last window */
 	struct leaf_load load;
+	struct map_readahead ahead;
+	int discard_rc;	     /* how the turn ended */
 	bool loading;	     /* load was started and not looked at */
 	struct ghost *ghost; /* FOLD_DISCARD: being given back */
 	struct mono_ns ghost_retry; /* no ghost gets a turn before this */
@@ -124,6 +130,7 @@ static int window_step(struct fold *f);
 static int batch_step(struct fold *f);
 static int forget_step(struct fold *f);
 static int discard_step(struct fold *f);
+static int discarded_step(struct fold *f);
 static void window_end(struct fold *f, int rc);
 static void waits_check(struct fold *f);
 static void timer_set(struct fold *f);
@@ -148,6 +155,7 @@ int fold_open(struct store *s, struct fold **ret_fold)
 	f->queue = &s->fold_queue;
 	f->queue->worker = &f->op;
 	op_init(&f->op, s->env->ready, fold_step);
+	wait_set_init(&f->ahead.flying, &f->op, BIT_AHEAD);
 	list_init(&f->queue->turns);
 	f->window.items_max = s->index_max < WINDOW_ITEMS_MAX ? s->index_max : WINDOW_ITEMS_MAX;
 	if (f->window.items_max < WINDOW_ITEMS_MIN)
@@ -255,6 +263,9 @@ static void fold_step(struct op *op)
 			break;
 		case FOLD_DISCARD:
 			rc = discard_step(f);
+			break;
+		case FOLD_DISCARDED:
+			rc = discarded_step(f);
 			break;
 		case FOLD_REWRITE:
 			if ((op->waits & BIT_REWRITE) != 0)
@@ -750,19 +761,37 @@ static bool ghost_end(struct fold *f, struct ghost *g)
 	return true;
 }
 
+static int discard_end(struct fold *f, int rc)
+{
+	f->discard_rc = rc;
+	f->discarded = 0;
+	f->loading = false;
+	phase_set(f, FOLD_DISCARDED);
+	return breathe(f);
+}
+
+/* A page is given up only while no other load can change which pages of its path are cached. */
+static int discard_load_alone(struct fold *f)
+{
+	if ((f->op.waits & BIT_AHEAD) != 0)
+		return 1; /* wait: what was read ahead */
+	wait_set_discard(&f->ahead.flying);
+	completion_arm(&f->load.done, &f->op, BIT_LOAD);
+	map_leaf_load(f->ghost->map, &f->load);
+	return 1; /* wait: the page */
+}
+
 static int discard_step(struct fold *f)
 {
 	struct ghost *g = f->ghost;
 	int rc = 0;
 
-	if ((f->op.waits & BIT_LOAD) != 0)
-		return 1; /* wait: a page of the tree */
-	if (f->loading && f->load.done.rc == -ERR_NOMEM) { /* readers have pinned the whole cache */
-		f->loading = false;
-		f->ghost_retry.v = clock_now(f->s->env->clock).v + RETRY_NS;
-		phase_set(f, FOLD_IDLE);
-		return 0;
-	}
+	if ((f->op.waits & (BIT_LOAD | BIT_BREATH)) != 0)
+		return 1; /* wait: a page of the tree, our next turn */
+	if (f->loading && f->load.done.rc == -ERR_NOMEM) /* readers have pinned the whole cache */
+		return discard_end(f, -ERR_NOMEM);
+	if (f->loading && f->load.done.rc < 0 && f->ahead.flying.count > 0)
+		return discard_load_alone(f);
 	if (f->loading && f->load.done.rc < 0) {
 		log_warn(f->s->env->log, "store",
 			 "cannot read a map page of deleted data; run 'twinshore store check "
@@ -772,19 +801,33 @@ static int discard_step(struct fold *f)
 	}
 	f->loading = false;
 	f->load.leaf_no = g->next;
-	for (; f->discarded < DISCARD_LEAVES && rc == 0 && !too_dirty(f); f->discarded += rc == 0)
+	for (uint32_t n = 0; n < DISCARD_STEP_LEAVES && rc == 0 && !too_dirty(f); n++) {
 		rc = map_discard_next(g->map, &f->load);
-	g->next = f->load.leaf_no;
-	if (rc == -ERR_AGAIN) {
-		f->loading = true;
-		completion_arm(&f->load.done, &f->op, BIT_LOAD);
-		map_leaf_load(g->map, &f->load);
-		return 1; /* wait: a page of the tree */
+		f->discarded += rc == 0;
 	}
-	f->discarded = 0;
+	g->next = f->load.leaf_no;
+	if (rc == -ERR_NOT_FOUND)
+		return discard_end(f, rc);
+	if (f->discarded >= DISCARD_LEAVES || too_dirty(f))
+		return discard_end(f, 0);
+	if (rc == 0)
+		return breathe(f);
+	f->loading = true;
+	completion_arm(&f->load.done, &f->op, BIT_LOAD);
+	map_leaf_load(g->map, &f->load);
+	map_readahead_unshared(&f->ahead, g->map, g->next);
+	return 1; /* wait: a page of the tree */
+}
+
+static int discarded_step(struct fold *f)
+{
+	int rc = f->discard_rc;
+
+	if ((f->op.waits & (BIT_AHEAD | BIT_BREATH)) != 0)
+		return 1; /* wait: pages, our next turn */
 	merge_suggest(&f->s->fold_queue, true);
 	phase_set(f, FOLD_IDLE);
-	if (rc == -ERR_NOT_FOUND && !ghost_end(f, g)) /* it still has a reader */
+	if (rc == -ERR_NOMEM || (rc == -ERR_NOT_FOUND && !ghost_end(f, f->ghost))) /* readers */
 		f->ghost_retry.v = clock_now(f->s->env->clock).v + RETRY_NS;
 	if (rc == 0 && too_dirty(f))
 		start_steal(f);

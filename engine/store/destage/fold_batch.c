@@ -65,6 +65,8 @@ int fold_batch_open(struct store *s, struct fold_batch **ret_batch)
 		return -ERR_NOMEM;
 	b->s = s;
 	op_init(&b->op, s->env->ready, batch_step);
+	wait_set_init(&b->loading, &b->op, BIT_LOADS);
+	wait_set_init(&b->flying, &b->op, BIT_REQS);
 	b->data = memory_alloc_huge(BATCH_BLOCKS * BLOCK_BYTES);
 	b->scratch = aligned_alloc(BLOCK_BYTES, BLOCK_BYTES);
 	if (b->data == NULL || b->scratch == NULL) {
@@ -136,7 +138,7 @@ void fold_batch_run(struct fold_batch *b, struct completion *done)
 	assert(b->phase == BATCH_IDLE && b->done == NULL);
 	b->done = done;
 	b->rc = 0;
-	memset(b->load_used, 0, sizeof(b->load_used));
+	wait_set_discard(&b->loading); /* of a batch that failed */
 	b->leaf_count = b->leaves_ready = b->block_count = b->entry_count = 0;
 	b->verified = b->slots = b->retries = 0;
 	b->mend.done.rc = 0;
@@ -184,7 +186,7 @@ static int write_step(struct fold_batch *b)
 	b->rc = b->rc == 0 ? rc : b->rc;
 	if (b->rc == 0)
 		batch_submit(b, DISK_WRITE);
-	if ((b->op.waits & BITS_REQ) != 0)
+	if ((b->op.waits & BIT_REQS) != 0)
 		return 1;
 	return b->rc;
 }
@@ -429,7 +431,6 @@ static bool gather_leaf(struct fold_batch *b)
 static int leaf_step(struct fold_batch *b, uint32_t i)
 {
 	struct batch_leaf *l = &b->leaves[i];
-	uint32_t slot = 0;
 	int rc;
 
 	if (l->leaf == NULL) {
@@ -442,14 +443,12 @@ static int leaf_step(struct fold_batch *b, uint32_t i)
 		if (rc == 0 && l->leaf == NULL)
 			return 1; /* a hole stays a hole */
 		if (rc < 0) {
-			while (slot < LOADS && b->load_used[slot])
-				slot++;
-			if (slot == LOADS)
-				return 0;
-			l->loading = b->load_used[slot] = true;
+			uint32_t slot = wait_set_free_slot(&b->loading);
+
+			l->loading = b->loads[slot].background = true;
 			b->load_leaf[slot] = (uint16_t)i;
 			b->loads[slot].leaf_no = l->leaf_no;
-			completion_arm(&b->loads[slot].done, &b->op, BIT_LOAD(slot));
+			wait_set_arm(&b->loading, slot, &b->loads[slot].done);
 			map_leaf_load(l->map, &b->loads[slot]);
 			return 0;
 		}
@@ -475,13 +474,10 @@ static int retry_soon(struct fold_batch *b)
 
 static int leaves_step(struct fold_batch *b)
 {
-	for (uint32_t i = 0; i < LOADS; i++) {
+	for (uint32_t i; wait_set_collect(&b->loading, &i);) {
 		struct batch_leaf *l = &b->leaves[b->load_leaf[i]];
 		int rc = b->loads[i].done.rc;
 
-		if ((b->op.waits & BIT_LOAD(i)) != 0 || !b->load_used[i])
-			continue;
-		b->load_used[i] = false;
 		l->loading = false;
 		if (rc == -ERR_NOMEM)
 			rc = retry_soon(b);

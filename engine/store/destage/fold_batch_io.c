@@ -5,7 +5,7 @@
  *              in as few requests as they fit.
  * Invariants.  FI1 A request has blocks that lie side by side; a read may read along what lies in small gaps
  *                  between them, into a scratch.
- * Limits.      REQS requests in flight, BESIDE_REQ_BYTES and DISK_IOV_MAX pieces each.
+ * Limits.      REQS requests in flight, BESIDE_REQ_BYTES and REQ_IOVS pieces each.
  */
 #include "engine/base/err.h"
 #include "engine/store/state/beside.h"
@@ -81,7 +81,7 @@ static void request_fill(struct fold_batch *b, struct disk_req *q, struct iovec 
 		uint32_t i = b->order[b->next];
 		uint64_t at = place_of(b, i, home), end = q->off + q->bytes;
 
-		if (q->iov_count + GAP_BLOCKS + 1 > DISK_IOV_MAX || q->bytes >= BESIDE_REQ_BYTES)
+		if (q->iov_count + GAP_BLOCKS + 1 > REQ_IOVS || q->bytes >= BESIDE_REQ_BYTES)
 			break;
 		if (at != end && (home || at - end > GAP_BLOCKS * BLOCK_BYTES || at < end))
 			break;
@@ -94,13 +94,12 @@ static void request_fill(struct fold_batch *b, struct disk_req *q, struct iovec 
 
 void batch_submit(struct fold_batch *b, enum disk_kind kind)
 {
-	for (uint32_t i = 0; i < REQS && b->next < b->order_count; i++) {
+	while (b->flying.count < REQS && b->next < b->order_count) {
+		uint32_t i = wait_set_free_slot(&b->flying);
 		struct disk_req *q = &b->reqs[i];
 
-		if ((b->op.waits & BIT_REQ(i)) != 0)
-			continue;
 		request_fill(b, q, b->iov[i], kind);
-		completion_arm(&q->done, &b->op, BIT_REQ(i));
+		wait_set_arm(&b->flying, i, &q->done);
 		disk_submit(beside_own(b->s->beside), q);
 	}
 }
@@ -109,12 +108,8 @@ int batch_reqs_rc(struct fold_batch *b)
 {
 	int rc = 0;
 
-	for (uint32_t i = 0; i < REQS; i++) {
-		if ((b->op.waits & BIT_REQ(i)) != 0)
-			continue;
-		if (b->reqs[i].done.rc < 0 && rc == 0)
+	for (uint32_t i; wait_set_collect(&b->flying, &i);)
+		if (b->reqs[i].done.rc < 0)
 			rc = -ERR_IO;
-		b->reqs[i].done.rc = 0;
-	}
 	return rc;
 }

@@ -7,6 +7,7 @@
 
 #include "engine/port/clock.h"
 #include "engine/port/disk.h"
+#include "engine/store/common/wait_set.h"
 #include "engine/store/destage/fold_batch.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/map/map_edit.h"
@@ -15,17 +16,17 @@
 
 #define BATCH_BLOCKS 1024u
 #define BATCH_LEAVES 128u
-#define LOADS 12u
-#define REQS 16u
+#define LOADS WAIT_SET_SLOTS
+#define REQS WAIT_SET_SLOTS
+#define REQ_IOVS 40u
 
-#define BIT_LOAD(i) (1u << (i))
-#define BIT_REQ(i) (1u << (LOADS + (i)))
-#define BIT_TIMER (1u << 30)
-#define BIT_BREATH (1u << 28)
-#define BIT_MEND (1u << 29)
-#define BITS_REQ (((1u << REQS) - 1) << LOADS)
+#define BIT_LOADS (1u << 0)
+#define BIT_REQS (1u << 1)
+#define BIT_TIMER (1u << 2)
+#define BIT_BREATH (1u << 3)
+#define BIT_MEND (1u << 4)
 
-_Static_assert(LOADS + REQS <= 28, "bits of one op");
+_Static_assert(LOADS >= BATCH_LEAVES, "all leaves load at once");
 _Static_assert(BATCH_BLOCKS >= LEAF_BLOCKS, "one leaf fits a batch");
 _Static_assert(BATCH_BLOCKS <= UINT16_MAX, "order[]");
 
@@ -94,9 +95,9 @@ struct fold_batch {
 
 	struct leaf_load loads[LOADS];
 	uint16_t load_leaf[LOADS];
-	bool load_used[LOADS];
+	struct wait_set loading, flying; /* of loads and reqs */
 	struct disk_req reqs[REQS];
-	struct iovec iov[REQS][DISK_IOV_MAX];
+	struct iovec iov[REQS][REQ_IOVS];
 	struct timer timer;
 	uint32_t retries; /* for lack of cache slots */
 	struct mend mend;

@@ -533,7 +533,7 @@ int map_discard_next(struct map *m, struct leaf_load *load)
 	    !map_covers(m, load->leaf_no))
 		return -ERR_NOT_FOUND;
 	load->level = m->depth;
-	if (p == NULL)
+	if (p == NULL || p->loading)
 		return -ERR_AGAIN;
 	while (p->level > 0) {
 		uint32_t shift = (p->level - 1u) * MAP_FAN_SHIFT;
@@ -542,7 +542,7 @@ int map_discard_next(struct map *m, struct leaf_load *load)
 			cache_find(m->cache, m, p->level - 1u, load->leaf_no >> shift);
 
 		load->level = p->level - 1u;
-		if (child == NULL && !discard_entry(m, p, i))
+		if (child == NULL ? !discard_entry(m, p, i) : child->loading)
 			return -ERR_AGAIN;
 		if (child == NULL) {
 			load->leaf_no = ((load->leaf_no >> shift) + 1) << shift;

@@ -42,6 +42,7 @@ struct leaf_load {
 	struct completion done; /* 0, -ERR_IO, -ERR_CORRUPT, -ERR_NOMEM (all pinned: retry later) */
 	uint64_t leaf_no;
 	uint32_t level;	       /* of the page on the way to the leaf that is wanted; 0: the leaf */
+	bool background;       /* no client waits: the reads obey disk_depth.h */
 	struct list_link link; /* private */
 	void *private[8];
 };

@@ -29,6 +29,10 @@
 
 #define PAGES_MIN 256u
 #define UNLOCK_WAITERS_STEP 32u
+#define SLOTS_PER_LOAD 16u
+#define BACKGROUND_LOADS_MIN 12u
+
+_Static_assert(CACHE_LOADS_MAX - 1 <= UINT8_MAX, "cpage.load");
 
 struct cache_load {
 	struct op op;
@@ -41,10 +45,14 @@ struct cache_load {
 	struct list waiters; /* leaf_load.link */
 	bool paired;	     /* the block before the leaf is read with it, as its address page */
 	struct iovec iov[2];
+	struct list_link link; /* map_cache.free_loads */
+	bool background;
+	struct sched_charge charge;
 };
 
 static void load_step(struct op *op);
-static bool load_slot_is_free(const struct map_cache *c);
+static bool load_may_begin(const struct map_cache *c, bool background);
+static void load_queue_run(struct map_cache *c, struct list *queue, bool background);
 static void cpage_settle(struct cpage *p);
 static void cpage_unlist(struct cpage *p);
 static uint32_t hash_of(const struct map_cache *c, const struct map *m, uint32_t level,
@@ -79,11 +87,14 @@ int map_cache_open(const struct map_cache_opts *opts, struct map_cache **ret_cac
 	list_init(&c->lru);
 	list_init(&c->writing);
 	list_init(&c->load_queue);
+	list_init(&c->background_queue);
+	list_init(&c->free_loads);
 	for (uint32_t i = 0; i <= MAP_DEPTH_MAX; i++)
 		list_init(&c->dirty[i]);
 	for (uint32_t i = 0; i < CACHE_LOADS_MAX; i++) {
 		op_init(&c->loads[i].op, opts->env->ready, load_step);
 		c->loads[i].cache = c;
+		list_push_back(&c->free_loads, &c->loads[i].link);
 		list_init(&c->loads[i].waiters);
 	}
 	for (uint32_t i = 0; i < c->page_count; i++) {
@@ -311,25 +322,43 @@ static void load_begin(struct cache_load *slot, bool paired)
 	disk_submit(slot->cache->opts.disk, &slot->req);
 }
 
+static struct cache_load *load_take(struct map_cache *c, bool background)
+{
+	struct cache_load *slot =
+		container_of(list_pop_front(&c->free_loads), struct cache_load, link);
+
+	c->load_count++;
+	c->background_count += background;
+	slot->background = background;
+	if (background)
+		slot->charge = disk_depth_begin(c->opts.depth, PAGE_BYTES);
+	return slot;
+}
+
+static void load_give(struct map_cache *c, struct cache_load *slot)
+{
+	c->load_count--;
+	c->background_count -= slot->background;
+	if (slot->background)
+		disk_depth_end(c->opts.depth, &slot->charge);
+	slot->page = NULL;
+	list_push_front(&c->free_loads, &slot->link);
+}
+
 void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32_t level,
 		uint64_t index, const struct disk_ref *ref, struct leaf_load *load)
 {
 	struct cpage *p = cache_find(c, m, level, index);
-	struct cache_load *slot = NULL;
+	struct cache_load *slot;
 
-	for (uint32_t i = 0; i < CACHE_LOADS_MAX && slot == NULL; i++) {
-		struct cache_load *at = &c->loads[i];
-
-		if (p != NULL ? at->page == p : at->page == NULL)
-			slot = at;
-	}
 	if (p != NULL) {
-		assert(p->loading && slot != NULL); /* C5 */
-		list_push_back(&slot->waiters, &load->link);
+		assert(p->loading && c->loads[p->load].page == p); /* C5 */
+		list_push_back(&c->loads[p->load].waiters, &load->link);
 		return;
 	}
-	if (slot == NULL) {
-		list_push_back(&c->load_queue, &load->link);
+	if (!load_may_begin(c, load->background)) {
+		list_push_back(load->background ? &c->background_queue : &c->load_queue,
+			       &load->link);
 		return;
 	}
 	p = cache_create(c, m, parent, level, index);
@@ -338,6 +367,8 @@ void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32
 		completion_fire(&load->done, -ERR_NOMEM);
 		return;
 	}
+	slot = load_take(c, load->background);
+	p->load = (uint8_t)(slot - c->loads);
 	p->loading = true;
 	p->address = ref->address;
 	slot->page = slot->into = p;
@@ -447,7 +478,7 @@ static void load_step(struct op *op)
 		rc = load_addresses(slot);
 	if (rc > 0)
 		return; /* wait: the address page */
-	slot->page = NULL;
+	load_give(c, slot);
 	list_init(&waiters); /* who continues may take this very slot for the next level */
 	while ((link = list_pop_front(&slot->waiters)) != NULL)
 		list_push_back(&waiters, link);
@@ -468,16 +499,31 @@ static void load_step(struct op *op)
 		cpage_unpin(p);
 	}
 	/* A waiter may have taken a slot again; the queue gets what is left. */
-	while (load_slot_is_free(c) && (link = list_pop_front(&c->load_queue)) != NULL)
-		map_load_continue(container_of(link, struct leaf_load, link));
+	if (c->background_count < BACKGROUND_LOADS_MIN) /* readers must not starve destaging */
+		load_queue_run(c, &c->background_queue, true);
+	load_queue_run(c, &c->load_queue, false);
+	load_queue_run(c, &c->background_queue, true);
 }
 
-static bool load_slot_is_free(const struct map_cache *c)
+static void load_queue_run(struct map_cache *c, struct list *queue, bool background)
 {
-	for (uint32_t i = 0; i < CACHE_LOADS_MAX; i++)
-		if (c->loads[i].page == NULL)
-			return true;
-	return false;
+	while (!list_empty(queue) && load_may_begin(c, background))
+		map_load_continue(container_of(list_pop_front(queue), struct leaf_load, link));
+}
+
+uint32_t cache_load_limit(const struct map_cache *c)
+{
+	return (uint32_t)min_u64(max_u64(c->usable_count / SLOTS_PER_LOAD, CACHE_LOADS_MIN),
+				 CACHE_LOADS_MAX);
+}
+
+static bool load_may_begin(const struct map_cache *c, bool background)
+{
+	if (c->load_count >= cache_load_limit(c))
+		return false;
+	return !background ||
+	       (c->background_count < cache_load_limit(c) / 4 * 3 &&
+		disk_depth_admits(c->opts.depth, c->background_count, BACKGROUND_LOADS_MIN));
 }
 
 /* --- locks --- */

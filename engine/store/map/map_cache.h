@@ -8,13 +8,15 @@
 
 #include "engine/port/disk.h"
 #include "engine/port/env.h"
+#include "engine/store/common/disk_depth.h"
 #include "engine/store/map/map_root.h"
 #include "engine/store/map/map.h"
 #include "engine/store/space/page_writer.h"
 #include "engine/store/space/space.h"
 #include "proto/store_leaf.h"
 
-#define CACHE_LOADS_MAX 32u
+#define CACHE_LOADS_MIN 32u
+#define CACHE_LOADS_MAX 256u
 
 struct map_cache;
 
@@ -24,6 +26,7 @@ struct map_cache_opts {
 	uint32_t mutant; /* enum store_mutant */
 	struct env *env;
 	struct disk *disk;
+	struct disk_depth *depth; /* needed only for background loads */
 	struct space *space;
 	struct uuid store;
 	uint64_t disk_bytes; /* of the store's geometry */
@@ -49,6 +52,7 @@ struct cpage {
 	uint32_t pins;
 	uint8_t level; /* 0: leaf */
 	uint8_t on;    /* enum cpage_list */
+	uint8_t load;  /* while loading: its index in map_cache.loads */
 	bool dirty, loading, locked;
 	bool promised;	 /* space_page_promise */
 	bool needs_twin; /* an address page whose second copy is still to be written */
@@ -75,7 +79,9 @@ struct map_cache {
 	bool closing;	    /* all maps go; nothing is asserted about pins any more */
 	struct list free, lru, writing, dirty[MAP_DEPTH_MAX + 1];
 	struct cache_load *loads;
-	struct list load_queue; /* leaf_load.link: waiting for a load slot */
+	struct list free_loads;
+	uint32_t load_count, background_count;	  /* in flight */
+	struct list load_queue, background_queue; /* leaf_load.link: waiting for a load slot */
 	struct op **unlock_waiters;
 	uint32_t unlock_waiter_count, unlock_waiter_max;
 };
@@ -155,6 +161,8 @@ void cpage_set_dirty(struct cpage *p);
 void cache_read(struct map_cache *c, struct map *m, struct cpage *parent, uint32_t level,
 		uint64_t index, const struct disk_ref *ref, struct leaf_load *load);
 
+/* How many pages may be read at once.  Each pins slots, so a small cache allows fewer. */
+uint32_t cache_load_limit(const struct map_cache *c);
 /* Slots that cannot be evicted before a write-out. */
 uint32_t cache_dirty_slots(const struct map_cache *c);
 /* With more of those, nothing new should be changed until pages have been written out. */

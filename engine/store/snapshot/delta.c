@@ -35,7 +35,7 @@
 #define BIT_LOAD(i) (1u << (i))
 #define BIT_TIMER (1u << DELTA_LOADS)
 _Static_assert(DELTA_LOADS < 32, "a bit for each load and one for the timer");
-_Static_assert(DELTA_LOADS <= CACHE_LOADS_MAX, "reads ahead do not starve the cache");
+_Static_assert(DELTA_LOADS <= CACHE_LOADS_MIN, "reads ahead do not starve the cache");
 
 enum delta_side { SIDE_FROM, SIDE_TO, SIDES };
 enum delta_look { LOOK_ON, LOOK_WAIT, LOOK_FULL };

@@ -14,7 +14,7 @@
  *                  with batches of random writes.
  * Ownership.   Requests are their owner's until done, as on any disk.
  * Failure.     The disk's answer, passed on.
- * Limits.      SLOTS requests in flight; the queue is as long as its owners have requests.
+ * Limits.      SLOTS requests in flight, as far as disk_depth.c allows; the queue is as long as its owners have requests.
  */
 #include "engine/store/state/beside.h"
 
@@ -23,16 +23,20 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
+#include "engine/store/common/wait_set.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 
-#define SLOTS 24u
-#define BIT_TIMER (1u << SLOTS)
+#define SLOTS WAIT_SET_SLOTS
+#define DEPTH_MIN 16u
+#define BIT_TIMER 1u
+#define BIT_SLOTS 2u
 #define QUIET_NS (1 * MS_NS)
 
 struct slot {
 	struct disk_req req;
-	struct disk_req *owner; /* NULL: free */
+	struct disk_req *owner;
+	struct sched_charge charge;
 };
 
 struct beside {
@@ -41,7 +45,7 @@ struct beside {
 	struct disk own, front;
 	struct disk_req *first, *last; /* waiting; by disk_req.next */
 	struct slot slots[SLOTS];
-	uint32_t in_flight;
+	struct wait_set flying;
 	bool journals;	   /* are written: BE1 */
 	struct mono_ns at; /* of their last write */
 	uint32_t reqs;	   /* begun since */
@@ -67,6 +71,7 @@ int beside_open(struct store *s, struct beside **ret)
 		return -ERR_NOMEM;
 	b->s = s;
 	op_init(&b->op, s->env->ready, beside_step);
+	wait_set_init(&b->flying, &b->op, BIT_SLOTS);
 	b->own = b->front = *s->disk;
 	b->own.ops = &own_ops;
 	b->front.ops = &front_ops;
@@ -82,7 +87,7 @@ void beside_close(struct beside **bp)
 	if (b == NULL)
 		return;
 	if (!b->s->abandoned) {
-		assert(b->in_flight == 0 && b->first == NULL);
+		assert(b->flying.count == 0 && b->first == NULL);
 		if (timer_armed(&b->timer))
 			clock_timer_disarm(b->s->env->clock, &b->timer);
 		op_unqueue(&b->op);
@@ -148,11 +153,11 @@ static bool may_begin(struct beside *b, const struct disk_req *req)
 {
 	uint64_t times;
 
-	if (b->in_flight == SLOTS)
+	if (b->flying.count == SLOTS || !disk_depth_admits(&b->s->depth, b->flying.count, DEPTH_MIN))
 		return false;
 	if (!b->journals || SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_NOT_BESIDE))
 		return true;
-	if (b->in_flight < BESIDE_FLIGHT &&
+	if (b->flying.count < BESIDE_FLIGHT &&
 	    (b->reqs == 0 || (b->reqs < BESIDE_REQS && b->bytes + req->bytes <= BESIDE_BYTES)))
 		return true; /* BE1 */
 	if (b->reqs < b->blocks && b->bytes + req->bytes <= BESIDE_BYTES)
@@ -161,7 +166,7 @@ static bool may_begin(struct beside *b, const struct disk_req *req)
 	if (!b->journals)
 		return true;
 	times = haste(b);
-	return b->in_flight < BESIDE_FLIGHT * times && b->reqs < BESIDE_REQS * times &&
+	return b->flying.count < BESIDE_FLIGHT * times && b->reqs < BESIDE_REQS * times &&
 	       b->bytes + req->bytes <= BESIDE_BYTES * times;
 }
 
@@ -169,11 +174,8 @@ static bool may_begin(struct beside *b, const struct disk_req *req)
 
 static void begin(struct beside *b, struct disk_req *owner)
 {
-	uint32_t i = 0;
+	uint32_t i = wait_set_free_slot(&b->flying);
 
-	while (b->slots[i].owner != NULL)
-		i++;
-	assert(i < SLOTS);
 	b->slots[i].owner = owner;
 	b->slots[i].req = (struct disk_req){.kind = owner->kind,
 					    .flags = owner->flags,
@@ -181,10 +183,10 @@ static void begin(struct beside *b, struct disk_req *owner)
 					    .bytes = owner->bytes,
 					    .iov = owner->iov,
 					    .iov_count = owner->iov_count};
-	b->in_flight++;
+	b->slots[i].charge = disk_depth_begin(&b->s->depth, owner->bytes);
 	b->reqs++;
 	b->bytes += owner->bytes;
-	completion_arm(&b->slots[i].req.done, &b->op, 1u << i);
+	wait_set_arm(&b->flying, i, &b->slots[i].req.done);
 	disk_submit(b->s->disk, &b->slots[i].req);
 }
 
@@ -213,7 +215,8 @@ static void own_submit(struct disk *disk, struct disk_req *req)
 	else
 		b->last->next = req;
 	b->last = req;
-	go(b);
+	if (b->first == req)
+		go(b);
 }
 
 static void front_submit(struct disk *disk, struct disk_req *req)
@@ -236,15 +239,10 @@ static void beside_step(struct op *op)
 {
 	struct beside *b = container_of(op, struct beside, op);
 
-	for (uint32_t i = 0; i < SLOTS; i++) {
-		struct disk_req *owner = b->slots[i].owner;
-
-		if (owner == NULL || (op->waits & 1u << i) != 0)
-			continue;
-		b->slots[i].owner = NULL;
-		b->in_flight--;
+	for (uint32_t i; wait_set_collect(&b->flying, &i);) {
+		disk_depth_end(&b->s->depth, &b->slots[i].charge);
 		b->ended = clock_now(b->s->env->clock);
-		completion_fire(&owner->done, b->slots[i].req.done.rc);
+		completion_fire(&b->slots[i].owner->done, b->slots[i].req.done.rc);
 	}
 	go(b);
 	/* wait: the disk, a journal's next write, the timer */

@@ -19,7 +19,7 @@
 #define PAUSE_MS 200u
 #define DOUBLINGS_MAX 6u
 #define FORGET_DOUBLINGS 8u	    /* after a pause this long, we start again with the shortest */
-#define WORTHWHILE_BYTES (2u << 20) /* of journal */
+#define WORTHWHILE_BYTES (4u << 20) /* of journal */
 #define TRIM_INTERVAL_NS SEC_NS
 
 static uint64_t pause_ns(const struct replica *r, uint32_t doublings)

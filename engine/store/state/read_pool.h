@@ -6,7 +6,7 @@
 #include "engine/base/list.h"
 #include "engine/base/types.h"
 
-#define READ_JOBS 32u	    /* that one replica can hold */
+#define READ_JOBS 128u	    /* that one replica can hold */
 #define READ_POOL_JOBS 256u /* shared by all replicas */
 
 struct read_job;

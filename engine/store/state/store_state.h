@@ -84,6 +84,7 @@ struct store {
 	struct env *env;
 	struct disk *disk;
 	struct beside *beside; /* the same disk, for journals and for the store's own work */
+	struct disk_depth depth;
 	struct store_opts opts;
 	struct store_budget budget;
 	struct uuid uuid;

@@ -58,6 +58,7 @@ int rb_reopen(struct rb *b)
 	struct store_opts opts = {.memory_bytes = b->memory_bytes != 0 ? b->memory_bytes : 32 << 20,
 				  .mutant = b->mutant,
 				  .fold_idle_ms = 20,
+				  .short_steps = true,
 				  .disk_stall_ms = b->stall_ms};
 	struct fake_wait wait;
 	int rc;

@@ -172,13 +172,13 @@ START_TEST(the_index_borrows_from_the_write_cache_until_the_writes_end)
 	struct scatter *b = sweeping_store();
 	const struct replica *r = b->replicas[0];
 
-	ck_assert_uint_gt(index_max(r->index), r->sweep.base_entries);
-	ck_assert_uint_le((uint64_t)(index_max(r->index) - r->sweep.base_entries) * 48,
+	ck_assert_uint_gt(index_max(r->index), b->store->index_max / 2);
+	ck_assert_uint_le((uint64_t)(index_max(r->index) - b->store->index_max / 2) * 48,
 			  write_cache_lendable_bytes(b->store->write_cache));
 	scatter_rest(b);
 	ck_assert(!r->sweep.active);
-	ck_assert_uint_eq(index_max(r->index), r->sweep.base_entries);
-	ck_assert_uint_eq(b->store->sweeps.loaned_entries, 0);
+	ck_assert_uint_eq(index_max(r->index), INDEX_BASE_ENTRIES);
+	ck_assert_uint_eq(b->store->index_loans.entries, 0);
 	scatter_close(&b);
 }
 END_TEST

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The queue depth of background I/O.
+ *
+ * A cloud disk needs a hundred requests in flight to deliver its rate, but if it is capped at 3,000
+ * operations a second, those delay a client by 30 ms.  So destaging, checkpoints and deletions share a
+ * congestion window of engine/sched, which grows while the latency is within three times the lowest.
+ *
+ * Such disks run out of operations before bandwidth, so a request costs one block, and only a fraction
+ * of its further bytes.  Otherwise a few large writes would open the window for a flood of small ones.
+ */
+#include "engine/store/common/disk_depth.h"
+
+#include "engine/base/saturate.h"
+
+#define TRANSFER_PART 8u
+
+void disk_depth_init(struct disk_depth *d, struct clock *clock)
+{
+	*d = (struct disk_depth){.clock = clock};
+	sched_window_init(&d->window, SCHED_DISK_BACKGROUND);
+}
+
+bool disk_depth_admits(struct disk_depth *d, uint32_t own, uint32_t least)
+{
+	if (sched_window_is_probing(&d->window))
+		sched_window_expire_probe(&d->window, clock_now(d->clock));
+	if (sched_window_is_probing(&d->window))
+		return own == 0;
+	if (own < least || d->in_flight < sched_window_limit_bytes(&d->window, true))
+		return true;
+	sched_window_saturated(&d->window, clock_now(d->clock));
+	return false;
+}
+
+struct sched_charge disk_depth_begin(struct disk_depth *d, uint64_t bytes)
+{
+	uint64_t cost = BLOCK_BYTES + sub_or_zero(bytes, BLOCK_BYTES) / TRANSFER_PART;
+
+	d->in_flight += cost;
+	return (struct sched_charge){.sent = clock_now(d->clock),
+				     .delivered_before = d->delivered,
+				     .bytes = (uint32_t)cost,
+				     .in_flight_bytes = (uint32_t)d->in_flight};
+}
+
+void disk_depth_end(struct disk_depth *d, const struct sched_charge *charge)
+{
+	const struct sched_sample sample = {
+		.sent = charge->sent,
+		.now = clock_now(d->clock),
+		.bytes = charge->bytes,
+		.in_flight_bytes = charge->in_flight_bytes,
+		.delivered_bytes = d->delivered + charge->bytes - charge->delivered_before,
+	};
+
+	assert(d->in_flight >= charge->bytes);
+	d->in_flight -= charge->bytes;
+	d->delivered += charge->bytes;
+	sched_window_sample(&d->window, &sample, true);
+}

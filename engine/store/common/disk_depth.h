@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How many background requests a store keeps in flight; see disk_depth.c. */
+#ifndef TS_STORE_DISK_DEPTH_H
+#define TS_STORE_DISK_DEPTH_H
+
+#include "engine/port/clock.h"
+#include "engine/sched/budget.h"
+
+struct disk_depth {
+	struct clock *clock;
+	struct sched_window window;
+	uint64_t in_flight, delivered; /* sums of costs */
+};
+
+void disk_depth_init(struct disk_depth *d, struct clock *clock);
+/*
+ * May a user that has `own` requests in flight start another?  It gets `least` on any disk, except
+ * during a probe.  It always gets one, so it need only ask again when one of its own has ended.
+ */
+bool disk_depth_admits(struct disk_depth *d, uint32_t own, uint32_t least);
+struct sched_charge disk_depth_begin(struct disk_depth *d, uint64_t bytes);
+void disk_depth_end(struct disk_depth *d, const struct sched_charge *charge);
+
+#endif
