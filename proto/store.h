@@ -224,6 +224,15 @@ struct disk_table {
 };
 _Static_assert(sizeof(struct disk_table) == 24, "table");
 
+/* How far an unfinished scrub has come; all zero if there is none.  Older versions ignore it. */
+#define SCRUB_FLAG_ALL_GROUPS 1u
+struct disk_scrub {
+	uint8_t group[16];
+	uint32_t flags, volume;
+	uint64_t block;
+	uint64_t bytes, repaired, unrepairable;
+};
+
 struct disk_root {
 	struct disk_page page;
 	uint64_t seq;
@@ -233,7 +242,8 @@ struct disk_root {
 	struct disk_table snapshots, snapshot_volumes; /* zero before STORE_INCOMPAT_SNAPSHOTS */
 	struct disk_table labels;		       /* zero before STORE_INCOMPAT_LABELS */
 	uint64_t overflow_pages;		       /* that lie in data segments */
-	uint8_t zero[PAGE_BYTES - 64 - 24 - 8 * 24];
+	struct disk_scrub scrub;
+	uint8_t zero[PAGE_BYTES - 64 - 24 - 8 * 24 - 56];
 };
 _Static_assert(sizeof(struct disk_root) == PAGE_BYTES, "root");
 _Static_assert(offsetof(struct disk_root, snapshots) == 200, "root");

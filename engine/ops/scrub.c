@@ -8,6 +8,7 @@
  *              SB2 Clients come first: once a second the rate is decided anew (policy/pace.h) from the
  *                  slowest hundredth of their operations, beside what it was before the pass.
  *              SB3 A request is answered by the pass that does what it asks for, whoever began it.
+ *              SB4 A pass keeps a bookmark in the store, and continues from it after a restart.
  * States.      idle -> running [asked, or SCRUB_EVERY_NS since the last of all groups] -> idle.
  * Ownership.   store_scrub is the store's until done; the conductor is not stopped before.
  * Failure.     A group that went meanwhile is passed over; a failed store ends the pass.
@@ -20,6 +21,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
+#include "engine/base/saturate.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_store.h"
@@ -31,6 +33,7 @@
 #define HOUR_NS (3600 * SEC_NS)
 #define SCRUB_FIRST_NS (6 * HOUR_NS)
 #define SCRUB_EVERY_NS (14 * 24 * HOUR_NS)
+#define RESUME_NS (5 * SEC_NS) /* after the start, so that peers are there for repairs */
 #define BYTES_S_DEFAULT (64ull << 20)
 #define BYTES_S_FLOOR (1ull << 20)
 #define SLOW_PPM 990000u
@@ -38,6 +41,7 @@
 struct scrubs {
 	struct store_scrub scrub; /* of the group under way */
 	bool running, all;
+	bool bookmark_read; /* SB4 */
 	struct uuid only; /* unless all */
 	char group[NAME_BYTES_MAX + 1];
 	uint64_t pass; /* number of the one under way, or of the last */
@@ -61,6 +65,7 @@ struct scrubs {
 };
 
 static void pass_next(struct conductor *c);
+static void group_begin(struct conductor *c, const struct group *g, struct scrub_position from);
 static void pass_end(struct conductor *c, int rc);
 
 int scrubs_open(struct conductor *c)
@@ -92,6 +97,24 @@ static uint64_t bytes_s_max(const struct conductor *c)
 	return c->o.scrub_bytes_s != 0 ? c->o.scrub_bytes_s : BYTES_S_DEFAULT;
 }
 
+static void result_add(struct scrub_result *sum, const struct scrub_result *n)
+{
+	sum->bytes += n->bytes;
+	sum->bad += n->bad;
+	sum->repaired += n->repaired;
+	sum->unrepairable += n->unrepairable;
+}
+
+/* SB4 */
+static void bookmark_update(struct conductor *c)
+{
+	const struct scrubs *x = c->scrubs;
+	struct scrub_bookmark b = {x->scrub.group, x->all, x->scrub.reached, x->sum};
+
+	result_add(&b.result, &x->scrub.result_reached);
+	store_scrub_bookmark_set(c->store, &b);
+}
+
 static void pace_tick(struct conductor *c)
 {
 	struct scrubs *x = c->scrubs;
@@ -113,11 +136,12 @@ static void pace_tick(struct conductor *c)
 	if (f.recent_ns != 0 && (x->baseline_ns == 0 || f.recent_ns < x->baseline_ns))
 		x->baseline_ns = f.recent_ns;
 	store_scrub_pace(c->store, x->bytes_s);
+	bookmark_update(c);
 }
 
 /* --- a pass --- */
 
-/* An estimate: the live volumes and one snapshot.  Other snapshots add only their differences. */
+/* An estimate: the live volumes or the oldest snapshot.  The others add only their differences. */
 static uint64_t pass_bytes(struct conductor *c, const struct uuid *only)
 {
 	struct replica_volume *volumes = calloc(VOLUMES_MAX, sizeof(*volumes));
@@ -127,20 +151,20 @@ static uint64_t pass_bytes(struct conductor *c, const struct uuid *only)
 		const struct group *g = container_of(n, struct group, link);
 		const struct replica *r = replica_find(c->store, &g->uuid);
 		struct snapshot_info oldest;
+		uint64_t live = 0;
 
 		if (volumes == NULL || r == NULL || (only != NULL && !uuid_equal(only, &g->uuid)))
 			continue;
 		for (uint32_t i = replica_volumes(r, volumes, VOLUMES_MAX); i-- > 0;)
-			bytes += volumes[i].deleted ? 0 : volumes[i].used_bytes;
-		if (replica_snapshot_at(r, 0, &oldest))
-			bytes += oldest.used_bytes;
+			live += volumes[i].deleted ? 0 : volumes[i].used_bytes;
+		bytes += max_u64(live, replica_snapshot_at(r, 0, &oldest) ? oldest.used_bytes : 0);
 	}
 	free(volumes);
 	return bytes;
 }
 
 /* `only` NULL: all groups. */
-static void pass_begin(struct conductor *c, const struct uuid *only)
+static void pass_init(struct conductor *c, const struct uuid *only)
 {
 	struct scrubs *x = c->scrubs;
 
@@ -156,7 +180,35 @@ static void pass_begin(struct conductor *c, const struct uuid *only)
 	x->baseline_ns = hist_quantile_ns(&x->before, SLOW_PPM);
 	x->bytes_s = x->baseline_ns == 0 ? bytes_s_max(c) : bytes_s_max(c) / 2;
 	x->ticked = clock_now(c->env->clock);
+}
+
+static void pass_begin(struct conductor *c, const struct uuid *only)
+{
+	pass_init(c, only);
 	pass_next(c);
+}
+
+/* SB4.  If the bookmark's group is gone, its place in the order is unknown. */
+static void pass_resume(struct conductor *c)
+{
+	struct scrubs *x = c->scrubs;
+	struct scrub_bookmark b;
+	const struct group *g;
+
+	if (x->bookmark_read || c->stopping || c->store_failed)
+		return;
+	x->bookmark_read = true;
+	if (!store_scrub_bookmark(c->store, &b))
+		return;
+	pass_init(c, b.all_groups ? NULL : &b.group);
+	g = conductor_group(c, &b.group);
+	if (g == NULL || b.result.bytes == 0) {
+		pass_next(c);
+		return;
+	}
+	x->sum = b.result;
+	x->scrub.no_pages = true;
+	group_begin(c, g, b.position);
 }
 
 static struct group *pass_group(struct conductor *c)
@@ -177,13 +229,21 @@ static void pass_next(struct conductor *c)
 {
 	struct scrubs *x = c->scrubs;
 	struct group *g = pass_group(c);
-	int rc;
 
 	if (g == NULL) {
 		pass_end(c, 0);
 		return;
 	}
 	x->scrub.no_pages = x->group[0] != '\0'; /* not the first of this pass */
+	group_begin(c, g, (struct scrub_position){0});
+}
+
+static void group_begin(struct conductor *c, const struct group *g, struct scrub_position from)
+{
+	struct scrubs *x = c->scrubs;
+	int rc;
+
+	x->scrub.from = from;
 	memcpy(x->group, g->name, sizeof(x->group));
 	x->scrub.group = g->uuid;
 	completion_arm(&x->scrub.done, &c->op, W_SCRUB);
@@ -197,10 +257,7 @@ static void group_ended(struct conductor *c)
 	struct scrubs *x = c->scrubs;
 	const struct scrub_result *n = &x->scrub.result;
 
-	x->sum.bytes += n->bytes;
-	x->sum.bad += n->bad;
-	x->sum.repaired += n->repaired;
-	x->sum.unrepairable += n->unrepairable;
+	result_add(&x->sum, n);
 	if (n->bad > 0)
 		conductor_event(
 			c, EVENT_REPAIR, conductor_group(c, &x->scrub.group), "bad",
@@ -218,6 +275,8 @@ static void pass_end(struct conductor *c, int rc)
 	x->ended.pass = x->pass;
 	x->ended.rc = rc;
 	x->ended.sum = x->sum;
+	if (rc == 0)
+		store_scrub_bookmark_set(c->store, NULL);
 	if (rc == 0 && x->all) {
 		x->had_full = true;
 		x->last_full = clock_now(c->env->clock);
@@ -233,7 +292,9 @@ void scrubs_progress(struct conductor *c)
 	int rc = x->scrub.done.rc;
 
 	if (!x->running) {
-		if (!c->stopping && !c->store_failed &&
+		if (now >= c->boot.v + RESUME_NS)
+			pass_resume(c);
+		if (!x->running && !c->stopping && !c->store_failed &&
 		    now - x->last_full.v >= (x->had_full ? SCRUB_EVERY_NS : SCRUB_FIRST_NS))
 			pass_begin(c, NULL);
 		return;
@@ -258,6 +319,7 @@ void scrubs_progress(struct conductor *c)
 
 void scrubs_suggest(struct group *g)
 {
+	pass_resume(g->c);
 	if (!g->c->scrubs->running && !g->c->stopping && !g->c->store_failed)
 		pass_begin(g->c, &g->uuid);
 }
@@ -297,6 +359,7 @@ static int request_scrub(struct conductor_request *r)
 			return request_fail(r, -ERR_NOT_FOUND,
 					    "no group named %s has data at this site", r->group);
 	}
+	pass_resume(c);
 	if (x->running && !x->all && (all || !uuid_equal(&x->only, &g->uuid))) {
 		snprintf(r->text, sizeof(r->text), "a scrub of another group is in progress");
 		return -ERR_AGAIN; /* wait: one at a time */

@@ -133,6 +133,7 @@ struct replica_read {
 	uint32_t count;
 	uint64_t block;
 	uint8_t *data;
+	const uint64_t *only; /* in, may be NULL: a bit for each block; the others are not read */
 	bool no_repair;	    /* in: do not ask a peer for a bad block: this read is for a peer */
 	bool placeholders;  /* in: give a placeholder for an unreadable block instead of failing */
 	uint32_t unreadable; /* out: how many */

@@ -20,6 +20,12 @@ struct scrub_result {
 	uint64_t unrepairable; /* of them: nobody had them */
 };
 
+/* Everything of a group before this block of this volume slot has been read, in all snapshots too. */
+struct scrub_position {
+	uint32_t volume;
+	uint64_t block;
+};
+
 /* One pass over the pages of the store, and the live volumes and the snapshots of one group; borrowed until done.  The pass ends by writing the superblocks and floors anew.
  * done.rc: 0, whatever was found; -ERR_NOT_FOUND (no such replica, or it went meanwhile), -ERR_CLOSED
  * (stopped), -ERR_FAILED, -ERR_NOMEM, -ERR_READONLY.  `result` counts as it goes. */
@@ -27,12 +33,26 @@ struct store_scrub {
 	struct completion done;
 	struct uuid group;
 	bool no_pages; /* those of the store, common to all groups, were looked at a moment ago */
+	struct scrub_position from; /* zero: the beginning */
 	struct scrub_result result;
+	struct scrub_position reached; /* out, as it goes */
+	struct scrub_result result_reached;
 };
 /* 0: started; -ERR_BUSY: one is under way; -ERR_NOMEM.  At most bytes_s are read per second. */
 MUST_CHECK int store_scrub_start(struct store *s, struct store_scrub *q, uint64_t bytes_s);
 void store_scrub_pace(struct store *s, uint64_t bytes_s); /* from the next run of blocks on */
 void store_scrub_stop(struct store *s); /* done soon, -ERR_CLOSED; none: nothing */
+
+/* What a scrub needs to continue after a restart. */
+struct scrub_bookmark {
+	struct uuid group;
+	bool all_groups;
+	struct scrub_position position;
+	struct scrub_result result; /* of all groups, up to the position */
+};
+/* Durable when the store closes, and every 30 s while it is being set.  NULL removes it. */
+void store_scrub_bookmark_set(struct store *s, const struct scrub_bookmark *b);
+bool store_scrub_bookmark(const struct store *s, struct scrub_bookmark *ret); /* false: none */
 
 /* --- for store.c only --- */
 struct scrub;

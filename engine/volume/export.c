@@ -207,6 +207,7 @@ bool export_read(struct volume_io *io)
 	s->read.count = (uint32_t)(s->end - s->begin);
 	s->read.data = io->buf->data;
 	s->read.crcs = NULL;
+	s->read.only = NULL;
 	completion_arm(&s->read.done, &io->op, W_READ);
 	snapshot_read(e->snap, &s->read);
 	return false; /* wait: content */

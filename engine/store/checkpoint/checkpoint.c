@@ -681,6 +681,7 @@ static int step_root(struct checkpoint *cp)
 		table_root(&cp->tables[TABLE_SNAPSHOT_VOLUMES], cp->snaps.volume_slots);
 	root->labels = table_root(&cp->tables[TABLE_LABELS], 0);
 	root->overflow_pages = space_overflow_pages(cp->s->space);
+	root->scrub = cp->s->scrub_bookmark;
 	cp->root_crc = page_seal(root, &name, cp->progress->seq + 1, &cp->s->uuid);
 	page_writer_put(&cp->writer, cp->root_address, root);
 	page_writer_push(&cp->writer);

@@ -281,6 +281,7 @@ static int root_check(struct store_opening *o)
 	o->s->lost_page = (super->compat & STORE_COMPAT_LOST_PAGE) != 0 && o->s->opts.leaks == NULL;
 	o->s->labels.enabled = (super->incompat & STORE_INCOMPAT_LABELS) != 0;
 	o->s->xxh3.enabled = (super->incompat & STORE_INCOMPAT_XXH3) != 0;
+	o->s->scrub_bookmark = o->root->scrub;
 	checkpoint_set_durable(o->s->checkpoint, super->root_seq, super->root_address);
 	return snapshot_load_begin(&o->snaps, o->s, o->root);
 }

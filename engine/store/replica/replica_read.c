@@ -402,7 +402,8 @@ static void read_start(struct replica_read *rd, struct read_job *job)
 	job->load.done.rc = 0;
 	memset(rd->holes, 0, sizeof(rd->holes));
 	for (uint32_t i = 0; i < rd->count; i++)
-		job->places[i] = (struct read_place){.wanted = 1};
+		job->places[i] = (struct read_place){
+			.wanted = rd->only == NULL || (rd->only[i / 64] >> i % 64 & 1) != 0};
 }
 
 static void read_step(struct op *op)

@@ -53,6 +53,7 @@ struct snapshot {
 	struct snapshot_slots slots;
 	struct snapshot *hash_next;
 	struct map **maps;	     /* of each volume, while it is open */
+	bool scrub_failed; /* the running scrub could not read all of its maps */
 };
 
 enum mark_kind { MARK_SNAP, MARK_RESTORE, MARK_CLONE, MARK_ANCHOR, MARK_BRANCH, MARK_VOLUME };

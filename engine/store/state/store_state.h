@@ -108,6 +108,7 @@ struct store {
 	struct journal_pool journal_pool;
 	struct twins *twins;
 	struct scrub *scrub;
+	struct disk_scrub scrub_bookmark; /* stored by each checkpoint */
 	struct stall_watch *stall;
 	struct discard *discard;
 

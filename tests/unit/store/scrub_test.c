@@ -268,6 +268,70 @@ START_TEST(snapshots_that_were_read_can_go)
 }
 END_TEST
 
+static void snapshot_and_write(struct rb *b, uint32_t id)
+{
+	ck_assert_int_eq(sb_create(b, id), 0);
+	rb_work(b, 10);
+	rb_settle(b);
+	fake_run_for(b->f, 5 * SEC_NS);
+}
+
+START_TEST(each_stored_block_is_read_once_however_many_snapshots_share_it)
+{
+	struct rb *b = worked(40);
+	struct store_scrub q = {.no_pages = true};
+
+	for (uint32_t id = 1; id <= 4; id++)
+		snapshot_and_write(b, id);
+	ck_assert_int_eq(scrub(b, &q, _i == 0 ? FAST : 1), 0); /* in one stripe, or in many */
+	ck_assert_uint_eq(q.result.bytes, space_data_bytes(store_space(b->store)));
+	rb_close(&b);
+}
+END_TEST
+
+START_TEST(a_shared_block_is_repaired_by_a_peer_that_lacks_the_snapshot)
+{
+	struct rb *b = worked(41);
+	struct store_scrub q = {.no_pages = true};
+	struct peer p;
+
+	ck_assert_int_eq(sb_create(b, 1), 0);
+	rb_settle(b);
+	fake_run_for(b->f, 5 * SEC_NS);
+	peer_learn(&p, b);
+	ck_assert_uint_eq(rot_some(&p, 5), 5);
+	ck_assert_int_eq(scrub(b, &q, FAST), 0);
+	ck_assert_uint_eq(q.result.bad, 5);
+	ck_assert_uint_eq(q.result.repaired, 5);
+	p.away = true;
+	sb_check(b);
+	finish(&b, &p);
+}
+END_TEST
+
+static bool has_read(void *q)
+{
+	return ((struct store_scrub *)q)->result.bytes > 0;
+}
+
+START_TEST(blocks_of_a_snapshot_that_is_deleted_meanwhile_are_read_through_the_volume)
+{
+	struct rb *b = worked(42);
+	struct store_scrub q = {.group = b->group, .no_pages = true};
+	struct fake_wait wait;
+
+	snapshot_and_write(b, 1);
+	fake_arm_on(b->f->env, &wait, &q.done);
+	ck_assert_int_eq(store_scrub_start(b->store, &q, MIB), 0);
+	ck_assert(fake_run_until(b->f, SEC_NS, has_read, &q));
+	ck_assert_int_eq(sb_delete(b, 1), 0);
+	rb_settle(b);
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	ck_assert_uint_gt(q.result.bytes, space_data_bytes(store_space(b->store)));
+	rb_close(&b);
+}
+END_TEST
+
 START_TEST(it_goes_as_fast_as_it_is_told)
 {
 	struct rb *b = worked(34);
@@ -357,6 +421,10 @@ int main(void)
 	tcase_add_test(c, a_bad_block_that_nobody_has_is_counted_and_told);
 	tcase_add_test(c, blocks_that_only_a_snapshot_holds_are_found_and_repaired);
 	tcase_add_test(c, snapshots_that_were_read_can_go);
+	tcase_add_loop_test(c, each_stored_block_is_read_once_however_many_snapshots_share_it, 0, 2);
+	tcase_add_test(c, a_shared_block_is_repaired_by_a_peer_that_lacks_the_snapshot);
+	tcase_add_test(c,
+		       blocks_of_a_snapshot_that_is_deleted_meanwhile_are_read_through_the_volume);
 	tcase_add_test(c, it_goes_as_fast_as_it_is_told);
 	tcase_add_test(c, one_at_a_time_and_it_stops_when_told_or_when_the_store_closes);
 	tcase_add_test(c, writes_and_folds_beside_it_do_no_harm);

@@ -36,3 +36,7 @@ test('volume-dormant',
      executable('volume_dormant_test', 'dormant_test.c', 'volume_bench.c', '../store/check_bench.c',
                 dependencies: [volume_dep, testlib_dep, dep_check]),
      suite: 'unit', timeout: 240)
+test('volume-scrub-resume',
+     executable('volume_scrub_resume_test', 'scrub_resume_test.c', 'volume_bench.c',
+                dependencies: [volume_dep, testlib_dep, dep_check]),
+     suite: 'unit', timeout: 240)

@@ -40,6 +40,7 @@ void vb_start(struct vb *b)
 				    .sites = sites,
 				    .site_count = 1,
 				    .groups_max = 128,
+				    .scrub_bytes_s = b->scrub_bytes_s,
 				    .timers = {.ping_ms = 100,
 					       .drop_ms = 600,
 					       .lease_ms = 800,

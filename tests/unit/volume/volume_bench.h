@@ -20,6 +20,7 @@ struct vb {
 	struct conductor *c;
 	struct fake_wait stop;
 	bool keep_staging; /* at the next boot */
+	uint64_t scrub_bytes_s; /* the same; 0: the default */
 };
 
 struct vb *vb_open(uint64_t seed, uint64_t store_bytes); /* formatted, started */
