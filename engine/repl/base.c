@@ -6,7 +6,7 @@
  * Invariants.  B1  Volumes are walked in slot order, leaf by leaf, each allocated block once.
  *              B2  BASE_END goes out after the last BASE, with the commit LSN read after the last
  *                  block was read (E in S4).
- *              B3  sent - acked < BASE_WINDOW_BYTES, blocks being read included.
+ *              B3  sent - acked < source_copy_window_bytes, blocks being read included.
  * Ownership.   A slot holds one buf from its read until its frame is queued.
  * Failure.     A volume that was deleted or became smaller since s needs no more blocks: the
  *              records that did it are streamed.  Any other read error fails the source: a block
@@ -234,7 +234,8 @@ static void base_fill(struct base_copy *b)
 {
 	uint32_t first, count;
 
-	while (b->sent_bytes + b->reading_bytes - b->acked_bytes < BASE_WINDOW_BYTES) {
+	while (b->sent_bytes + b->reading_bytes - b->acked_bytes <
+	       source_copy_window_bytes(b->source)) {
 		struct base_slot *slot = NULL;
 
 		for (uint32_t i = BASE_SLOTS; i-- > 0;)

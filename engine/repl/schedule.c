@@ -230,6 +230,15 @@ bool source_copy_has_turn(struct repl_source *s)
 	return !q->copy_waits;
 }
 
+uint64_t source_copy_window_bytes(const struct repl_source *s)
+{
+	const struct repl_peer *p = s->member.peer;
+
+	if (p == NULL || (p->features & REPL_FEATURE_RECEIPTS) == 0)
+		return SCHED_COPY_BYTES_MIN; /* the budget does not see this copy */
+	return sched_window_copy_bytes(&p->schedule.budget.window);
+}
+
 static void copy_reserve(struct source_schedule *q, uint64_t bytes)
 {
 	if (q->copy.budget != NULL)

@@ -50,6 +50,7 @@ bool source_replay_may_read(struct repl_source *s);
 void source_replay_sent(struct repl_source *s, const struct record *rec);
 void source_replay_settle(struct repl_source *s);
 bool source_copy_has_turn(struct repl_source *s);
+uint64_t source_copy_window_bytes(const struct repl_source *s); /* sent and not yet stored */
 void source_copy_started(struct repl_source *s, uint64_t bytes);
 void source_copy_sent(struct repl_source *s, uint32_t payload_bytes);
 void source_copy_settle(struct repl_source *s, uint64_t unsent_bytes);

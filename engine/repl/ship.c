@@ -18,7 +18,7 @@
  * States.      of a slot: FREE -> FILLING -> READING -> READY (compressed by the offload port) -> FREE.
  * Ownership.   The source owns both snapshots from repl_source_open on, until its reads have ended.
  * Failure.     A read error fails the source: a bad block is repaired first.
- * Limits.      SHIP_SLOTS packs being made; SHIP_WINDOW sent and not taken in.
+ * Limits.      SHIP_SLOTS packs being made; source_copy_window_bytes sent and not taken in.
  */
 #include "engine/repl/ship.h"
 
@@ -35,7 +35,6 @@
 #define BIT_DELTA 1u
 #define BIT_TIMER 2u
 #define SHIP_SLOTS 4u
-#define SHIP_WINDOW 64u
 #define SLOT_BYTES (FRAME_PACK_BLOCKS_MAX * BLOCK_BYTES)
 #define BUF_RESERVE 2u
 #define RETRY_NS (5 * MS_NS)
@@ -407,7 +406,8 @@ static struct ship_slot *slot_filling(struct ship *h, uint32_t volume, uint64_t 
 			return slot;
 		slot_read(slot);
 	}
-	if (h->used == SHIP_SLOTS || h->packs_sent + h->used - h->packs_acked >= SHIP_WINDOW)
+	if (h->used == SHIP_SLOTS || h->packs_sent + h->used - h->packs_acked >=
+					     source_copy_window_bytes(h->source) / SLOT_BYTES)
 		return NULL;
 	slot = slot_at(h, h->used++);
 	slot->state = SLOT_FILLING;

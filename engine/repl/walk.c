@@ -66,6 +66,7 @@ int walk_open(struct repl_follower *f, struct walk **ret_walk)
 	if (w == NULL)
 		return -ERR_NOMEM;
 	w->f = f;
+	sched_budget_init(&w->fetches, SCHED_PEER, NULL);
 	w->env = f->env;
 	w->since = replica_stage_since(f->replica);
 	replica_stage_mark(f->replica, &w->mark);

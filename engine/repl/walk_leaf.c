@@ -8,16 +8,16 @@
  * States.      SUMS -> (HASH) -> FETCH (holes, room in the window) -> (COMING) -> FREE.
  * Failure.     What the source cannot answer fails the follower; a leaf that failed is never FREE, so that no
  *              mark counts it as done.
- * Limits.      WALK_WINDOW_BYTES asked for and not imported; WALK_HASHES leaves whose own blocks are read.
+ * Limits.      sched_window_copy_bytes asked for and not imported; WALK_HASHES leaves whose own blocks are read.
  */
 #include <string.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/repl/walk_state.h"
 
-#define WALK_WINDOW_BYTES (8u << 20)
 #define WALK_HASHES 4u /* leaves whose own blocks are being read */
 #define BUF_RESERVE 2u
 
@@ -251,7 +251,7 @@ static bool fetch_run(struct walk *w, struct walk_leaf *l)
 {
 	struct frame_compare_ask m = {
 		.kind = COMPARE_BLOCKS, .volume = l->volume, .index = l->leaf};
-	uint64_t bytes;
+	uint64_t bytes, window = sched_window_copy_bytes(&w->fetches.window);
 
 	if (w->f->measure) {
 		uint64_t blocks = bits_count(l->want);
@@ -271,33 +271,32 @@ static bool fetch_run(struct walk *w, struct walk_leaf *l)
 		l->phase = LEAF_FREE;
 		return true;
 	}
-	if (w->window_bytes > 0 && w->window_bytes + bytes > WALK_WINDOW_BYTES) {
-		w->lookahead = 0; /* more leaves would only hold destaging back for longer */
-		return false;	  /* wait: the window */
+	if (sched_in_flight_bytes(&w->fetches) + bytes > window) {
+		/* More leaves than refill the window would only hold destaging back for longer. */
+		w->lookahead = (uint32_t)min_u64(w->lookahead,
+						 2 * (window - SCHED_COPY_BYTES_MIN) / LEAF_BYTES);
+		return false; /* wait: the window */
 	}
 	if (older_leaf_waits(w, l))
 		return false;
 	memcpy(m.blocks, l->want, sizeof(m.blocks));
 	if (!walk_ask(w, &l->question, &m))
 		return false; /* wait: room */
-	w->window_bytes += bytes;
+	l->fetch = sched_charge(&w->fetches, SCHED_COPY, (uint32_t)bytes, clock_now(w->env->clock));
 	l->phase = LEAF_COMING;
 	return true;
 }
 
 static bool blocks_run(struct walk *w, struct walk_leaf *l)
 {
-	uint64_t bytes = (uint64_t)l->want_count * BLOCK_BYTES;
-
 	if (!l->question.told || l->imports > 0)
 		return false; /* wait: blocks, their imports */
-	assert(w->window_bytes >= bytes);
 	if (l->question.rc == 0 && l->got != l->want_count) {
 		follower_fail(w->f, -ERR_PROTOCOL, "requested blocks were not received");
 	} else if (l->question.rc < 0 && l->question.rc != -ERR_NOT_FOUND) {
 		follower_fail(w->f, -ERR_PROTOCOL, "the source cannot send blocks");
 	} else {
-		w->window_bytes -= bytes;
+		sched_complete(&w->fetches, &l->fetch, clock_now(w->env->clock));
 		l->phase = LEAF_FREE;
 	}
 	return true;

@@ -5,8 +5,8 @@
 
 #include "engine/repl/follower.h"
 
-#define WALK_LEAVES 32u
-#define WALK_LEAVES_MIN 6u /* enough to fill the window when everything differs */
+#define WALK_LEAVES 38u
+#define WALK_LEAVES_MIN 6u /* enough to fill the smallest window when everything differs */
 #define BIT_OWN 1u
 #define MAP_SHIFT 6u				 /* FRAME_COMPARE_CHILDREN is 2^6 */
 #define TOP_LEVEL (FRAME_COMPARE_LEVELS_MAX + 1) /* the source is never asked for this page */
@@ -39,6 +39,7 @@ struct walk_leaf {
 	uint32_t changed, crcs[LEAF_BLOCKS];
 	uint64_t want[MASK_WORDS], doubt[MASK_WORDS], holes[MASK_WORDS];
 	uint32_t want_count, got;
+	struct sched_charge fetch;
 	uint32_t imports; /* in flight */
 	/* own hash */
 	struct replica_read read;
@@ -70,7 +71,7 @@ struct walk {
 	struct replica_page own_page;
 	struct frame_compare_told told; /* of the page; scratch for others */
 	struct frame_compare_told page_told;
-	uint64_t window_bytes;
+	struct sched_budget fetches; /* blocks that were asked for and are not imported */
 	uint32_t hashing;
 	struct walk_question end;
 	struct mono_ns heard; /* the last answer, or the first question since */

@@ -80,6 +80,12 @@ uint64_t sched_window_limit_bytes(const struct sched_window *w, bool contended)
 	return min_u64(max_u64(bytes, parameters[w->path].min_bytes), LIMIT_BYTES_MAX);
 }
 
+uint64_t sched_window_copy_bytes(const struct sched_window *w)
+{
+	return min_u64(max_u64(bytes_within(w, 2 * w->base_ns), SCHED_COPY_BYTES_MIN),
+		       LIMIT_BYTES_MAX);
+}
+
 uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended)
 {
 	uint64_t limit = sched_window_is_probing(w) ? 0 : sched_window_limit_bytes(w, contended);

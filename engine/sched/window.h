@@ -43,6 +43,9 @@ void sched_window_init(struct sched_window *w, enum sched_path path);
 /* `contended`: a smaller user shares the path, so latency matters more than the last percent. */
 uint64_t sched_window_target_ns(const struct sched_window *w, bool contended);
 uint64_t sched_window_limit_bytes(const struct sched_window *w, bool contended);
+/* What a copy may have outstanding: 8 MiB, or more if a long, fast path needs it. */
+#define SCHED_COPY_BYTES_MIN (8u << 20)
+uint64_t sched_window_copy_bytes(const struct sched_window *w);
 /* The size into which large requests are split: a power of two, at most IO_BYTES_MAX. */
 uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended);
 void sched_window_sample(struct sched_window *w, const struct sched_sample *s, bool contended);

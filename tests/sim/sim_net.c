@@ -234,10 +234,11 @@ static void conn_progress_send(struct sim_conn *c)
 		c->send_iov++;
 	while (c->send_iov < r->iov_count) {
 		uint64_t used = c->pipe_bytes + conn_peer(c)->rx_bytes;
+		uint64_t window = link_of(c)->window_bytes ?: WINDOW_BYTES;
 
-		if (used >= WINDOW_BYTES)
+		if (used >= window)
 			return; /* wait: the peer reads */
-		send_chunk(c, WINDOW_BYTES - used < CHUNK_MAX ? WINDOW_BYTES - used : CHUNK_MAX);
+		send_chunk(c, window - used < CHUNK_MAX ? window - used : CHUNK_MAX);
 		while (c->send_iov < r->iov_count && r->iov[c->send_iov].iov_len == 0)
 			c->send_iov++;
 	}

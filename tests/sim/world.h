@@ -126,6 +126,7 @@ struct world_link {
 	bool cut;
 	uint64_t latency_ns, jitter_ns;
 	uint64_t bytes_per_sec; /* 0: no limit */
+	uint64_t window_bytes;	/* of each TCP connection; 0: 1 MiB */
 	uint32_t loss_ppm;	/* per chunk: delays it by a retransmission */
 	bool backs_off;		/* retransmissions are lost too, and their timeout doubles */
 	uint64_t busy_until;

@@ -153,7 +153,7 @@ void begin_epoch(struct duo *d, uint64_t number)
 static void make_volume(struct duo *d)
 {
 	struct record_volume body = {.op = RECORD_VOLUME_CREATE,
-				     .bytes = BLOCKS * 4096ull,
+				     .bytes = BLOCKS * 4096ull + d->setup.extra_bytes,
 				     .block_bytes = 4096,
 				     .name = "v"};
 	uint8_t bytes[RECORD_BODY_BYTES_MAX];
@@ -218,7 +218,8 @@ void write_value(struct duo *d, uint64_t block, uint32_t count, uint64_t value)
 	rec = fresh(d);
 	e.kind = value == 0 ? EXTENT_DISCARD : EXTENT_DATA;
 	for (uint32_t i = 0; i < count; i++) {
-		d->values[block + i] = value;
+		if (block + i < BLOCKS)
+			d->values[block + i] = value;
 		fill_block(d, b->data + i * 4096, value, i);
 		crcs[i] = crc32c(b->data + i * 4096, 4096);
 	}
@@ -264,13 +265,13 @@ void duo_open_with(struct duo *d, uint64_t seed, const struct duo_setup *setup)
 	d->setup = *setup;
 	d->writer = &d->a;
 	d->group.b[0] = 3;
-	d->f = fake_open(seed, DISK_BYTES);
+	d->f = fake_open(seed, DISK_BYTES + 5 * setup->extra_bytes);
 	env_b = fake_node_new(d->f, "b");
 	snprintf(d->f->node->name, sizeof(d->f->node->name), "a");
 	site_open(d, &d->a, d->f->env, d->f->sim_disk, 1);
 	site_open(d, &d->b, env_b,
 		  sim_disk_new(d->f->world->nodes[1], "disk",
-			       setup->b_disk_bytes != 0 ? setup->b_disk_bytes : DISK_BYTES),
+			       setup->b_disk_bytes != 0 ? setup->b_disk_bytes : DISK_BYTES + 5 * setup->extra_bytes),
 		  2);
 	ck_assert(fake_run_until(d->f, 20 * SEC_NS, is_up, d));
 	replica_create(d->a.store, &d->group, "g", fake_arm_env(d->a.env, &w));
