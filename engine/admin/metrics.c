@@ -392,6 +392,9 @@ static void site_write(const struct admin_server *s, struct text *t)
 		return;
 	cluster_write(s, t);
 	protect_write(s, t);
+	metric_head(t, METRIC_LONGEST_STEP);
+	text_add(t, "%s %.6f\n", metrics[METRIC_LONGEST_STEP].name,
+		 (double)r.counters.longest_step_ns / 1e9);
 	counters_write(t, &r.counters);
 }
 

@@ -99,6 +99,8 @@ static void count_activity(const struct admin_server *s, struct census *c)
 	c->counted[c->thread_count++] = s->env->counters;
 	for (uint32_t i = 0; i < CTR_COUNT; i++)
 		c->report->counters.v[i] += s->env->counters->v[i];
+	if (s->env->counters->longest_step_ns > c->report->counters.longest_step_ns)
+		c->report->counters.longest_step_ns = s->env->counters->longest_step_ns;
 }
 
 static void count_shard(const struct admin_server *shard, void *arg)

@@ -6,6 +6,7 @@
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/admin/store_moves.h"
+#include "engine/diagnosis/site.h"
 
 static Adm__Store *store_message(struct arena *a, const struct store_report *r, const char *path,
 				 const char *state)
@@ -102,6 +103,7 @@ bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusRep
 	struct site_report r;
 
 	admin_site_report(s, &r);
+	diagnose_event_loops(m->site, r.counters.longest_step_ns, d);
 	if (r.total.failed)
 		state = r.healthy_count != 0 ? "degraded" : "failed";
 	m->store = store_message(a, &r.total,

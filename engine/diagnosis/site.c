@@ -13,6 +13,7 @@
 #include "proto/standby.h"
 
 #define CERTIFICATE_WARNING_DAYS 30U
+#define LONG_STEP_NS (500 * MS_NS)
 #define QUORUM(state) ADM__QUORUM_STATE__CODE__##state
 #define TASK(state) ADM__TASK_STATE__CODE__##state
 
@@ -69,6 +70,14 @@ void diagnose_site(const Adm__StatusReply *status, struct wall_ns now, struct di
 	REPORT_IF(&x, expired, CAUSE_CERTIFICATE_EXPIRED);
 	REPORT_IF(&x, !expired && status->certificate_days < CERTIFICATE_WARNING_DAYS,
 		  CAUSE_CERTIFICATE_EXPIRING, .n = status->certificate_days);
+}
+
+void diagnose_event_loops(const char *site, uint64_t longest_step_ns, struct diagnosis *d)
+{
+	const struct context x = {{.self = site}, d};
+
+	REPORT_IF(&x, longest_step_ns >= LONG_STEP_NS, CAUSE_EVENT_LOOP_BLOCKED,
+		  .n = longest_step_ns / MS_NS);
 }
 
 void diagnose_tasks(const Adm__Group *group, struct diagnosis *d)

@@ -41,6 +41,7 @@
 #include "engine/uring/random.h"
 #include "engine/uring/req.h"
 #include "engine/uring/spin.h"
+#include "engine/uring/step_watch.h"
 
 #define RING_ENTRIES_DEFAULT 256u
 #define RING_ENTRIES_MAX 4096u
@@ -67,6 +68,7 @@ struct uring_loop {
 	struct uring_clock *clock;
 	bool coarse_clock, holds_clock; /* the latter only within uring_loop_run */
 	struct spin spin;
+	struct step_watch steps;
 	struct uring_net *net;
 	struct random_port random;
 	uint8_t *arena; /* registered range, or NULL */
@@ -565,6 +567,7 @@ static int turn(struct uring_loop *l, bool more, uint64_t wait_ns)
 	int rc;
 
 	uring_received(l); /* the steps have taken time */
+	l->counters.longest_step_ns = step_watch_end(&l->steps, clock_now(l->env.clock).v);
 	timer_ns = uring_clock_wait_ns(l->clock);
 	backlog_flush(l);
 	if (more || !list_empty(&l->backlog))
@@ -578,6 +581,7 @@ static int turn(struct uring_loop *l, bool more, uint64_t wait_ns)
 	reap(l);
 	uring_received(l);
 	set_due(l, 0);
+	l->steps.began_ns = uring_loop_due(l);
 	uring_clock_expire(l->clock);
 	return rc;
 }

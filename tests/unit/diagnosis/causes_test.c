@@ -283,7 +283,10 @@ static void produce_site_causes(void)
 
 	diagnosis_init(&result);
 	diagnose_site(&status, (struct wall_ns){1}, &result);
+	diagnose_event_loops(status.site, 100 * MS_NS, &result);
 	ck_assert_uint_eq(result.count, 7);
+	diagnose_event_loops(status.site, 1200 * MS_NS, &result);
+	expect(CAUSE_EVENT_LOOP_BLOCKED);
 	expect(CAUSE_QUORUM_LOST);
 	expect(CAUSE_QUORUM_NOTICE);
 	expect(CAUSE_QUORUM_MEMBER_DOWN);

@@ -11,6 +11,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
+#include "engine/base/counters.h"
 #include "engine/port/mailbox.h"
 #include "engine/port/offload.h"
 #include "engine/port/random.h"
@@ -18,6 +19,7 @@
 #include "engine/uring/mailbox.h"
 #include "engine/uring/notify.h"
 #include "engine/uring/signals.h"
+#include "engine/uring/step_watch.h"
 #include "engine/uring/thread.h"
 
 START_TEST(loop_timers_fire_at_or_after_their_deadline_in_order)
@@ -48,6 +50,36 @@ START_TEST(loop_timers_fire_at_or_after_their_deadline_in_order)
 	clock_timer_disarm(w.env->clock, &c); /* again: nothing */
 	ck_assert_uint_gt(clock_wall(w.env->clock).v, 1600000000ull * SEC_NS);
 	world_close(&w);
+}
+END_TEST
+
+static void compute_30_ms(struct op *op)
+{
+	for (clock_t end = clock() + CLOCKS_PER_SEC * 30 / 1000; clock() <= end;)
+		;
+}
+
+START_TEST(the_longest_step_counts_cpu_time_and_expires)
+{
+	struct step_watch watch = {0};
+	struct world w;
+	struct op op;
+
+	world_open(&w, masks[0]);
+	ck_assert_int_eq(uring_loop_turn(w.loop, 0), 0);
+	op_init(&op, w.env->ready, compute_30_ms);
+	op_wake(&op);
+	ck_assert_int_eq(uring_loop_turn(w.loop, 0), 0);
+	ck_assert_uint_ge(w.env->counters->longest_step_ns, 25 * MS_NS);
+	world_close(&w);
+
+	ck_assert_uint_eq(step_watch_end(&watch, SEC_NS), 0);
+	compute_30_ms(NULL);
+	ck_assert_uint_lt(step_watch_end(&watch, 100 * SEC_NS), 10 * SEC_NS); /* it was suspended */
+	watch.began_ns = SEC_NS + STEP_WATCH_PERIOD_NS;
+	ck_assert_uint_ge(step_watch_end(&watch, watch.began_ns), 25 * MS_NS);
+	watch.began_ns += STEP_WATCH_PERIOD_NS;
+	ck_assert_uint_eq(step_watch_end(&watch, watch.began_ns), 0);
 }
 END_TEST
 
@@ -376,6 +408,7 @@ END_TEST
 
 static void add(TCase *tc)
 {
+	tcase_add_test(tc, the_longest_step_counts_cpu_time_and_expires);
 	tcase_add_loop_test(tc, loop_timers_fire_at_or_after_their_deadline_in_order, 0, MASKS);
 	tcase_add_loop_test(tc, loop_run_returns_when_an_op_says_stop, 0, MASKS);
 	tcase_add_loop_test(tc, loop_turn_in_which_a_step_ran_does_not_wait, 0, MASKS);
