@@ -65,6 +65,8 @@ struct model {
 MODEL_ACTIONS(X)
 #undef X
 
+/* Fill the only volume of a stopped store with zeroes that take no space in its sparse file. */
+void model_fill_file(struct model *m, const char *path);
 /* Commit what is durable, and return the commit LSN. */
 struct lsn model_commit(struct model *m);
 /* Complete the specification and append the record.  Returns its end. */

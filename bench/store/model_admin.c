@@ -5,10 +5,13 @@
  * Each calls the store as the daemon would, and runs the loop until it is done.  The exception is
  * `fill`, which edits the map directly, because writing a TiB would take too long.
  */
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "bench/store/model.h"
+#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/store/map/map_edit.h"
@@ -19,6 +22,7 @@
 
 #define SPARE_MIB (128u << 10)
 #define JOURNAL_BYTES_MAX (32ull << 30) /* the daemon's default */
+#define USED_BYTES_MAX (256u << 20)	/* a new store has never written data beyond this */
 #define TRIM_MIB 1024u			/* in one record */
 
 enum id_kind { ID_STORE = 1, ID_GROUP, ID_VOLUME, ID_SNAPSHOT };
@@ -128,6 +132,10 @@ static void leaf_fill(struct model *m, struct map *map, uint64_t leaf_no)
 		struct disk_chunk *entry = &cpage_leaf(&leaf->page)->chunks[i];
 
 		MUST(space_chunk_take(m->store->space, &entry->chunk));
+		if (m->disk.fd >= 0 && entry->chunk < USED_BYTES_MAX &&
+		    fallocate(m->disk.fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+			      (off_t)entry->chunk, CHUNK_BYTES) < 0)
+			model_check(-ERR_IO, "zero a chunk");
 		entry->valid = WHOLE_CHUNK;
 		memcpy(entry->crcs, m->crcs, sizeof(entry->crcs));
 	}
@@ -142,13 +150,31 @@ void model_fill(struct model *m, uint64_t n)
 {
 	struct map *map = replica_map(m->replica, 0);
 
-	model_check(map->used_blocks != 0 ? -ERR_EXISTS : 0, "fill needs an empty volume");
+	model_check(map == NULL || map->used_blocks != 0 ? -ERR_EXISTS : 0,
+		    "fill needs an empty volume");
 	for (uint64_t i = 0; i < map->bytes / LEAF_BYTES; i++) {
 		leaf_fill(m, map, i);
 		if (store_pages_are_due(m->store))
 			checkpoint(m);
 	}
 	checkpoint(m);
+}
+
+void model_fill_file(struct model *m, const char *path)
+{
+	m->disk.fd = open(path, O_RDWR | O_CLOEXEC);
+	model_check(m->disk.fd < 0 ? -ERR_NOT_FOUND : 0, path);
+	m->disk.disk.bytes = (uint64_t)lseek(m->disk.fd, 0, SEEK_END);
+	open_store(m);
+	m->replica = replica_next(m->store, NULL);
+	model_check(m->replica == NULL ? -ERR_NOT_FOUND : 0, "the store's group");
+	for (uint32_t i = 0; i < MIB_BLOCKS; i++)
+		m->crcs[i] = crc32c_block_of_zeroes();
+	model_fill(m, 0);
+	store_close(&m->store, arm(m, &m->done));
+	await(m, &m->done, "close");
+	model_check(fsync(m->disk.fd) < 0 ? -ERR_IO : 0, path);
+	(void)posix_fadvise(m->disk.fd, 0, 0, POSIX_FADV_DONTNEED);
 }
 
 void model_trim(struct model *m, uint64_t n)

@@ -143,6 +143,13 @@ static enum io_class transfer(struct model_disk *d, const struct disk_req *q)
 	enum io_class class = IO_OTHER;
 	uint64_t off = q->off;
 
+	if (d->fd >= 0) {
+		ssize_t bytes = (q->kind == DISK_READ ? preadv : pwritev)(
+			d->fd, q->iov, (int)q->iov_count, (off_t)off);
+
+		model_check(bytes == (ssize_t)q->bytes ? 0 : -ERR_IO, "the store's file");
+		return class;
+	}
 	for (uint32_t i = 0; i < q->iov_count; i++) {
 		for (uint64_t at = 0; at < q->iov[i].iov_len; at += BLOCK_BYTES) {
 			uint64_t *words = (uint64_t *)q->iov[i].iov_base + at / sizeof(*words);
@@ -225,7 +232,8 @@ void model_disk_init(struct model_disk *d)
 	const struct buf_pool_sizes buffers = {
 		.count = {[BUF_4K] = 1024, [BUF_64K] = 64, [BUF_1M] = 16}};
 
-	*d = (struct model_disk){.now_ns = SEC_NS,
+	*d = (struct model_disk){.fd = -1,
+				 .now_ns = SEC_NS,
 				 .disk = {.ops = &disk_ops, .name = "model"},
 				 .clock = {&clock_ops},
 				 .random = {on_random},

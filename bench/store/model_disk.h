@@ -29,6 +29,7 @@ struct disk_counts {
 struct model_disk {
 	uint64_t latency_us, iops, mibps; /* iops 0: unlimited */
 	uint64_t segment_bytes;		  /* of the store */
+	int fd; /* of a real store that holds the content instead; -1: none */
 	uint64_t now_ns;
 	struct disk_counts counts;
 	struct env env;

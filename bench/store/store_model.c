@@ -33,6 +33,7 @@ static NORETURN void usage(const char *problem, const char *argument)
 {
 	fprintf(stderr, "store_model: %s%s\n", problem, argument);
 	fputs("usage: store_model { SETTING=N | ACTION[:N] | show:LABEL | [ ... ] }...\n"
+	      "       store_model --fill STOPPED_SCRATCH_STORE\n"
 	      "show prints and resets the counts. Brackets work on a copy of the state.\n",
 	      stderr);
 	for (const struct word *w = words; w < words + ARRAY_COUNT(words); w++) {
@@ -153,6 +154,10 @@ int main(int argc, char **argv)
 	op_init(&m.op, m.disk.env.ready, on_wake);
 	for (const struct word *w = words; w->action == NULL; w++)
 		set(&m, w, w->initial);
+	if (argc == 3 && strcmp(argv[1], "--fill") == 0) {
+		model_fill_file(&m, argv[2]);
+		return 0;
+	}
 	m.payload = buf_take(m.disk.env.bufs, IO_BYTES_MAX);
 	memset(m.payload->data, MODEL_DATA_BYTE, IO_BYTES_MAX);
 	for (uint32_t i = 0; i < MIB_BLOCKS; i++)

@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The costs of the store on a modelled disk of 1 ms. Counts and virtual times are the same in every run."""
+import json
+import subprocess
+
+import pytest
+
+# The map is many times larger than its cache, as for a TiB with the default memory.
+LARGE = "volume_mib=32768 memory_mib=64 make fill zero depth=128"
+
+
+@pytest.fixture
+def model(build):
+    def run(script):
+        output = subprocess.check_output([f"{build}/bench/store/store_model", *script.split()], text=True)
+        return [json.loads(line) for line in output.splitlines()]
+    return run
+
+
+def test_reads_writes_and_deletions_use_the_depth_of_the_disk(model):
+    reads, writes, deletion = model(f"{LARGE} read:10000 show:r [ write:130000 zero write:60000 show:w ] "
+                                    "snap write:10000 drain zero unsnap drain show:d")
+    assert reads["rate"] >= 50000 and reads["operations"] <= 2.1
+    assert writes["rate"] >= 25000 and writes["operations"] <= 2.5
+    assert deletion["seconds"] <= 1 and deletion["used_mib"] == 32768
+
+
+def test_destaging_keeps_the_queue_of_a_capped_disk_short(model):
+    database, = model(f"{LARGE} iops=3000 mibps=125 depth=1 rate=300 write:10000 zero write:20000 show:db")
+    assert database["checkpoints"] > 0 and database["slowest_ms"] <= 15
+
+
+@pytest.mark.parametrize("store_mib, rate", [(4096, 50), (16384, 4), (16384, 1)], ids=["nearly-full", "slow", "slower"])
+def test_a_write_does_not_cost_a_checkpoint(model, store_mib, rate):
+    writes, = model(f"volume_mib=3500 store_mib={store_mib} make fill zero depth=1 rate={rate} write:500 idle:3 show:w")
+    assert writes["written_kib"] <= 24
+    assert writes["data"] >= 0.99  # destaged soon after the last one
+
+
+def test_a_trim_frees_space_on_a_nearly_full_store_that_is_never_idle(model):
+    after, = model("volume_mib=3500 store_mib=4096 make fill depth=1 rate=50 trim:100 write:100 show:t")
+    assert after["used_mib"] <= 3401
+
+
+def test_idle_groups_do_not_slow_a_later_one(model):
+    first, late = (model(f"groups={n} make fill zero depth=16 blocks=256 write:1000 drain show:w")[0] for n in (1, 150))
+    assert late["rate"] >= 0.8 * first["rate"]
+
+
+def test_snapshots_add_little_to_a_scrub(model):
+    plain, shared = model(f"volume_mib=512 make fill zero scrub show:a {'snap write:6500 ' * 3} drain zero scrub show:b")
+    assert shared["operations"] <= 10 * plain["operations"]
+    assert shared["read_kib"] <= 1.15 * 1024 * shared["used_mib"]
+    assert shared["depth"] >= 2
+
+
+def test_all_space_comes_back_after_every_operation(model):
+    end, = model("make fill snap write:999 snap drain delta compare:64 usage [ clone ] rollback grow:4096 reopen "
+                 "trim:64 unsnap delete show:end")
+    assert end["used_mib"] == 0
