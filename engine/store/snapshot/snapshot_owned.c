@@ -5,7 +5,8 @@
  * Invariants.  SO1 A page is its own if it has one reference and so has every page above it; a block, if its
  *                  one reference is in such a leaf.  Only own pages are read, so the cost follows the answer.
  *              SO2 The snapshot is held: its own pages stay what they are.
- * States.      per volume: down and up one path of pages; then done.
+ *              SO3 Up to READS pages are read at once, those of the lowest level first.  So the pages that wait at
+ *                  one level are the children of at most READS pages.
  * Ownership.   The walk is malloced and freed when done.
  * Failure.     -ERR_CORRUPT, -ERR_IO: a page of it cannot be read.
  */
@@ -14,28 +15,41 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/port/env.h"
+#include "engine/store/common/wait_set.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/snapshot/snapshot_state.h"
 
-struct owned_frame {
-	uint8_t *page;
-	struct disk_inner_entry entry; /* what its parent says */
-	uint32_t level;
-	uint64_t index;
-	uint32_t next; /* entry to look at */
+#define READS 64u
+#define READS_MIN 4u
+
+struct owned_read {
+	struct disk_req req;
+	struct sched_charge charge;
+	struct page_name name;
+	bool addresses; /* the leaf has arrived, and its address page is being read */
 };
 
 struct owned_walk {
 	struct snapshot *snap;
-	uint32_t volume, depth; /* frames in use */
-	bool reading, reading_addresses;
-	struct disk_addresses *addresses;
-	struct owned_frame frames[MAP_DEPTH_MAX + 1];
-	struct disk_req req;
-	uint8_t *arena;
+	uint32_t volume; /* the next */
+	int rc;
+	struct wait_set flying;
+	struct owned_read reads[READS];
+	uint8_t *arena; /* two pages for each read */
+	uint32_t waiting_count[MAP_DEPTH_MAX + 1];
+	struct page_name (*waiting)[READS * MAP_FAN]; /* by level: SO3 */
 };
+
+static void walk_free(struct owned_walk *w)
+{
+	if (w == NULL)
+		return;
+	free(w->arena);
+	free(w->waiting);
+	free(w);
+}
 
 static void owned_step(struct op *op);
 
@@ -50,8 +64,8 @@ static void owned_end(struct snapshot_owned *q, int rc)
 	struct replica *r = q->r;
 
 	snapshot_unhold(w->snap);
-	free(w->arena);
-	free(w);
+	walk_free(w);
+	op_unqueue(&q->op);
 	q->private[0] = NULL;
 	completion_fire(&q->done, rc);
 	replica_release(r);
@@ -68,141 +82,144 @@ void replica_snapshot_owned(struct replica *r, struct snapshot_owned *q)
 		return;
 	}
 	w = calloc(1, sizeof(*w));
-	if (w != NULL)
-		w->arena = aligned_alloc(PAGE_BYTES, (MAP_DEPTH_MAX + 2) * PAGE_BYTES);
-	if (w == NULL || w->arena == NULL) {
-		free(w);
+	if (w != NULL) {
+		w->arena = aligned_alloc(PAGE_BYTES, 2 * READS * PAGE_BYTES);
+		w->waiting = malloc((MAP_DEPTH_MAX + 1) * sizeof(*w->waiting));
+	}
+	if (w == NULL || w->arena == NULL || w->waiting == NULL) {
+		walk_free(w);
 		completion_fire(&q->done, -ERR_NOMEM);
 		return;
 	}
-	for (uint32_t i = 0; i <= MAP_DEPTH_MAX; i++)
-		w->frames[i].page = w->arena + i * PAGE_BYTES;
-	w->addresses = (void *)(w->arena + (MAP_DEPTH_MAX + 1) * PAGE_BYTES);
 	w->snap = snap;
 	snapshot_hold(snap); /* SO2 */
 	replica_hold(r);
 	q->r = r;
 	q->private[0] = w;
 	op_init(&q->op, r->env->ready, owned_step);
+	wait_set_init(&w->flying, &q->op, 1);
 	op_wake(&q->op);
 }
 
-/* Go down to a page if it is its own.  SO1 */
-static bool owned_read(struct snapshot_owned *q, const struct disk_inner_entry *entry,
-		       uint32_t level, uint64_t index)
+/* Queue a page if it is its own.  SO1 */
+static void page_add(struct snapshot_owned *q, struct disk_ref ref, uint32_t level, uint64_t index)
 {
 	struct owned_walk *w = walk_of(q);
-	struct owned_frame *f;
 
-	if (entry->address == DISK_NONE || space_refs(store_space(q->r->s), entry->address) != 1)
-		return false;
-	assert(w->depth <= MAP_DEPTH_MAX);
-	f = &w->frames[w->depth++];
-	f->entry = *entry;
-	f->level = level;
-	f->index = index;
-	f->next = 0;
-	w->reading = true;
-	completion_arm(&w->req.done, &q->op, 1);
-	disk_io(store_disk(q->r->s), &w->req, DISK_READ, 0, entry->address, f->page, PAGE_BYTES);
-	return true;
+	if (ref.address == DISK_NONE || space_refs(q->r->s->space, ref.address) != 1)
+		return;
+	assert(level <= MAP_DEPTH_MAX && w->waiting_count[level] < READS * MAP_FAN); /* SO3 */
+	w->waiting[level][w->waiting_count[level]++] =
+		(struct page_name){.address = ref.address,
+				   .crc = ref.crc,
+				   .kind = level == 0 ? PAGE_LEAF : PAGE_INNER,
+				   .level = (uint16_t)level,
+				   .index = index};
 }
 
-/* Returns 0, 1 while the address page is being read, or an error. */
-static int leaf_count(struct snapshot_owned *q, const struct disk_leaf *leaf)
+static bool page_next(struct snapshot_owned *q, struct page_name *ret)
 {
 	struct owned_walk *w = walk_of(q);
+
+	for (;;) {
+		struct volume_root root;
+
+		for (uint32_t level = 0; level <= MAP_DEPTH_MAX; level++) {
+			if (w->waiting_count[level] > 0) {
+				*ret = w->waiting[level][--w->waiting_count[level]];
+				return true;
+			}
+		}
+		if (w->volume == w->snap->volume_count)
+			return false;
+		root = snapshot_root(w->snap, w->volume++);
+		page_add(q, (struct disk_ref){root.root, root.root_crc}, root.depth, 0);
+	}
+}
+
+static void *buffer_of(const struct owned_walk *w, uint32_t slot, bool addresses)
+{
+	return w->arena + (2 * slot + addresses) * PAGE_BYTES;
+}
+
+static void read_start(struct snapshot_owned *q, uint32_t slot, uint64_t address, bool addresses)
+{
+	struct owned_walk *w = walk_of(q);
+	struct owned_read *rd = &w->reads[slot];
+
+	rd->addresses = addresses;
+	rd->charge = disk_depth_begin(&q->r->s->depth, PAGE_BYTES);
+	wait_set_arm(&w->flying, slot, &rd->req.done);
+	disk_io(q->r->s->disk, &rd->req, DISK_READ, 0, address, buffer_of(w, slot, addresses),
+		PAGE_BYTES);
+}
+
+static int leaf_count(struct snapshot_owned *q, uint32_t slot)
+{
+	struct owned_walk *w = walk_of(q);
+	const struct disk_leaf *leaf = buffer_of(w, slot, false);
+	const struct disk_addresses *addresses = buffer_of(w, slot, true);
 	struct store *s = q->r->s;
 	struct chunk_part part;
 
-	if (leaf_has_packed(leaf) && !w->reading_addresses) {
-		w->reading = w->reading_addresses = true;
-		completion_arm(&w->req.done, &q->op, 1);
-		disk_io(s->disk, &w->req, DISK_READ, 0, leaf->addresses.address, w->addresses,
-			PAGE_BYTES);
-		return 1;
+	if (leaf_has_packed(leaf) && !w->reads[slot].addresses) {
+		read_start(q, slot, leaf->addresses.address, true);
+		return 0;
 	}
-	w->reading_addresses = false;
-	if (leaf_has_packed(leaf) &&
-	    addresses_check(w->addresses, leaf, s->cache->opts.disk_bytes) < 0)
+	if (leaf_has_packed(leaf) && addresses_check(addresses, leaf, s->cache->opts.disk_bytes) < 0)
 		return -ERR_CORRUPT;
 	if (leaf_has_packed(leaf))
 		q->bytes += space_page_bytes(s->space, leaf->addresses.address);
-	for (uint32_t at = 0; leaf_next_part(leaf, w->addresses, &at, &part);)
+	for (uint32_t at = 0; leaf_next_part(leaf, addresses, &at, &part);)
 		q->bytes += mask_count(space_part_unshared(s->space, part)) * BLOCK_BYTES;
-	w->depth--;
 	return 0;
 }
 
-/* The page of the topmost frame has come. */
-static int page_arrived(struct snapshot_owned *q)
+static int page_arrived(struct snapshot_owned *q, uint32_t slot)
 {
-	struct owned_walk *w = walk_of(q);
-	struct owned_frame *f = &w->frames[w->depth - 1];
-	struct page_name name = {.address = f->entry.address,
-				 .crc = f->entry.crc,
-				 .kind = f->level == 0 ? PAGE_LEAF : PAGE_INNER,
-				 .level = (uint16_t)f->level,
-				 .index = f->index};
+	const struct owned_read *rd = &walk_of(q)->reads[slot];
+	const void *page = buffer_of(walk_of(q), slot, false);
+	const struct disk_inner *inner = page;
 	uint64_t disk_bytes = q->r->s->cache->opts.disk_bytes;
-	int rc = w->req.done.rc;
+	int rc = rd->req.done.rc;
 
-	w->reading = false;
+	if (rc == 0 && rd->addresses)
+		return leaf_count(q, slot);
 	if (rc == 0)
-		rc = page_check(f->page, &name, store_uuid(q->r->s));
+		rc = page_check(page, &rd->name, store_uuid(q->r->s));
 	if (rc == 0)
-		rc = f->level == 0 ? leaf_check((const void *)f->page, disk_bytes)
-				   : inner_check((const void *)f->page, disk_bytes);
+		rc = rd->name.level == 0 ? leaf_check(page, disk_bytes)
+					 : inner_check(inner, disk_bytes);
 	if (rc < 0)
 		return rc;
-	q->bytes += space_page_bytes(store_space(q->r->s), name.address);
-	return f->level == 0 ? leaf_count(q, (const void *)f->page) : 0;
-}
-
-/* From the topmost inner page on: true: a page is being read. */
-static bool inner_step(struct snapshot_owned *q)
-{
-	struct owned_walk *w = walk_of(q);
-	struct owned_frame *f = &w->frames[w->depth - 1];
-	const struct disk_inner *inner = (const void *)f->page;
-
-	while (f->next < MAP_FAN) {
-		uint32_t i = f->next++;
-
-		if (owned_read(q, &inner->entries[i], f->level - 1, f->index * MAP_FAN + i))
-			return true;
-	}
-	w->depth--;
-	return false;
+	q->bytes += space_page_bytes(q->r->s->space, rd->name.address);
+	if (rd->name.level == 0)
+		return leaf_count(q, slot);
+	for (uint32_t i = 0; i < MAP_FAN; i++)
+		page_add(q, (struct disk_ref){inner->entries[i].address, inner->entries[i].crc},
+			 rd->name.level - 1u, rd->name.index * MAP_FAN + i);
+	return 0;
 }
 
 static void owned_step(struct op *op)
 {
 	struct snapshot_owned *q = container_of(op, struct snapshot_owned, op);
 	struct owned_walk *w = walk_of(q);
-	int rc = 0;
+	struct disk_depth *depth = &q->r->s->depth;
+	uint32_t slot;
 
-	if (op->waits != 0)
-		return; /* wait: a page */
-	if (w->reading)
-		rc = page_arrived(q);
-	if (rc > 0)
-		return; /* wait: an address page */
-	while (rc == 0) {
-		struct volume_root root;
-		struct disk_inner_entry entry;
-
-		if (w->depth > 0) {
-			if (inner_step(q))
-				return; /* wait: a page */
-			continue;
-		}
-		if (w->volume == w->snap->volume_count)
-			break;
-		root = snapshot_root(w->snap, w->volume++);
-		entry = (struct disk_inner_entry){.address = root.root, .crc = root.root_crc};
-		if (owned_read(q, &entry, root.depth, 0))
-			return; /* wait: a page */
+	while (wait_set_collect(&w->flying, &slot)) {
+		disk_depth_end(depth, &w->reads[slot].charge);
+		if (w->rc == 0)
+			w->rc = page_arrived(q, slot);
 	}
-	owned_end(q, rc);
+	while (w->rc == 0 && w->flying.count < READS &&
+	       disk_depth_admits(depth, w->flying.count, READS_MIN)) {
+		slot = wait_set_free_slot(&w->flying);
+		if (!page_next(q, &w->reads[slot].name))
+			break;
+		read_start(q, slot, w->reads[slot].name.address, false);
+	}
+	if (w->flying.count == 0)
+		owned_end(q, w->rc);
 }

@@ -18,10 +18,11 @@ def model(build):
 
 
 def test_reads_writes_and_deletions_use_the_depth_of_the_disk(model):
-    reads, writes, deletion = model(f"{LARGE} read:10000 show:r [ write:130000 zero write:60000 show:w ] "
-                                    "snap write:10000 drain zero unsnap drain show:d")
+    reads, writes, listing, deletion = model(f"{LARGE} read:10000 show:r [ write:130000 zero write:60000 show:w ] "
+                                             "snap write:10000 drain zero usage show:l unsnap drain show:d")
     assert reads["rate"] >= 50000 and reads["operations"] <= 2.1
     assert writes["rate"] >= 25000 and writes["operations"] <= 2.5
+    assert listing["seconds"] <= 0.5
     assert deletion["seconds"] <= 1 and deletion["used_mib"] == 32768
 
 

@@ -38,7 +38,7 @@ static void move_apart(struct duo *d)
 	ck_assert(fake_run_until(d->f, 20 * SEC_NS, is_up, d));
 }
 
-START_TEST(a_resync_reaches_400_mib_a_second)
+START_TEST(a_resync_opens_its_window_on_a_long_path)
 {
 	struct duo *d = &duo;
 	bool compares = _i == 1;
@@ -64,7 +64,8 @@ START_TEST(a_resync_reaches_400_mib_a_second)
 	mib_s = MEASURED_BYTES / MIB * SEC_NS / (time_when_sent(VOLUME_BYTES) - began_ns);
 	printf("%s: %llu MiB/s\n", compares ? "comparison" : "full copy",
 	       (unsigned long long)mib_s);
-	ck_assert_uint_ge(mib_s, 400);
+	/* A comparison is bounded by the 40 open questions of the protocol: two for each 2 MiB. */
+	ck_assert_uint_ge(mib_s, compares ? 350 : 400);
 	ck_assert_uint_eq(d->b.env->counters->v[CTR_REPL_COMPARES], compares);
 	wait_streaming(d);
 	check_equal(d);
@@ -80,7 +81,7 @@ int main(void)
 	int failed;
 
 	tcase_set_timeout(c, 120);
-	tcase_add_loop_test(c, a_resync_reaches_400_mib_a_second, 0, 2);
+	tcase_add_loop_test(c, a_resync_opens_its_window_on_a_long_path, 0, 2);
 	suite_add_tcase(suite, c);
 	srunner_run_all(runner, CK_NORMAL);
 	failed = srunner_ntests_failed(runner);

@@ -19,7 +19,7 @@ def main(layers, library):
     listing = subprocess.check_output(["nm", "--print-file-name", "--portability", "--extern-only", library], text=True)
     symbols = re.findall(r"(?:^|[/\[])([a-z]+)_(\w+\.c)\.o\]?: ([a-z]\w*) (\w)", listing, re.M)
     owners = {name: module for module, _, name, kind in symbols if kind in "TDRB"}
-    if set(owners.values()) != set(allowed) - {"common"}:
+    if set(owners.values()) != set(allowed):
         errors.append(f"the library has the modules {sorted(set(owners.values()))}, unlike LAYERS")
     errors += [f"{module}/{file} uses {name} of {owners[name]}" for module, file, name, _ in symbols
                if name in owners and owners[name] not in allowed.get(module, ())]

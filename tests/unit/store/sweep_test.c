@@ -195,6 +195,11 @@ START_TEST(a_sweep_ends_when_the_writes_become_local)
 }
 END_TEST
 
+static bool is_half_freed(void *bench)
+{
+	return space_data_bytes(((struct scatter *)bench)->store->space) < 1500 * BLOCK_BYTES;
+}
+
 START_TEST(a_huge_sparse_volume_is_freed_with_little_memory)
 {
 	struct scatter *b = scatter_open(256 * MIB, 8 * MIB);
@@ -205,7 +210,7 @@ START_TEST(a_huge_sparse_volume_is_freed_with_little_memory)
 	scatter_rest(b);
 	scatter_delete(b, 0);
 	if (_i == 1) {
-		fake_run_for(b->f, 300 * MS_NS);
+		ck_assert(fake_run_until(b->f, 10 * SEC_NS, is_half_freed, b));
 		ck_assert(store_gives_back(b->store));
 		scatter_crash_and_verify(b);
 	}
