@@ -645,6 +645,12 @@ static bool walk_step(struct verifies *x)
 		row_ask(x);
 		return true;
 	}
+	if (x->deep && rc == 0 && x->result.current && x->told.rc == -ERR_NOT_FOUND &&
+	    now_ns(x) - x->since.v < FOUND_NS) {
+		x->open = true; /* the site can delete it before we hear that it has a newer one */
+		x->told_yet = false;
+		return false;
+	}
 	if (x->deep) {
 		x->result.more |= site_differs(x, x->site);
 		site_abandon(x, rc < 0 ? no_answer(rc) : "failed");
