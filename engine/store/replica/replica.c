@@ -537,6 +537,9 @@ bool replica_lacks_room(const struct replica *r)
 
 void replica_pin(struct replica *r, enum replica_pin_for whom, struct lsn lsn)
 {
+	if (lsn.v > r->pins[whom].v && !fold_is_polling(&r->s->fold_queue) &&
+	    journal_full_segments(r->journal) > 0 && !space_journals_are_few(r->s->space))
+		store_kick(r->s); /* the journal pool may now take its segments back */
 	r->pins[whom] = lsn;
 	r->pin_broken[whom] = false;
 }

@@ -142,6 +142,27 @@ START_TEST(index_loans_stay_within_the_budget_and_come_back)
 }
 END_TEST
 
+START_TEST(an_idle_journal_shrinks_when_its_peer_has_caught_up)
+{
+	struct scatter *b = scatter_open(GIB, 64 * MIB);
+	struct fake_wait wait;
+
+	scatter_create(b, 0, GIB);
+	for (uint8_t i = 0; i < 8; i++) {
+		replica_create(b->store, &(struct uuid){{200, i}}, "g", fake_arm(b->f, &wait));
+		ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	}
+	replica_pin(b->replicas[0], REPLICA_PIN_SOURCES, b->replicas[0]->commit);
+	ck_assert_int_eq(scatter_change(b, EXTENT_DATA, 0, &(uint64_t){0}, 1, 256), ADMIT_OK);
+	fake_run_for(b->f, 60 * SEC_NS);
+	ck_assert_uint_gt(journal_full_segments(b->replicas[0]->journal), 0);
+	replica_pin(b->replicas[0], REPLICA_PIN_SOURCES, (struct lsn){UINT64_MAX});
+	fake_run_for(b->f, 5 * SEC_NS);
+	ck_assert_uint_eq(journal_full_segments(b->replicas[0]->journal), 0);
+	scatter_close(&b);
+}
+END_TEST
+
 static void write_block(struct rb *b, uint64_t block)
 {
 	ck_assert_int_eq(
@@ -182,6 +203,7 @@ int main(void)
 	tcase_add_loop_test(
 		c, a_chunk_released_between_two_steps_waits_for_exactly_one_more_checkpoint, 0, 8);
 	tcase_add_test(c, an_index_finds_the_newest_version_while_it_grows);
+	tcase_add_test(c, an_idle_journal_shrinks_when_its_peer_has_caught_up);
 	tcase_add_test(c, index_loans_stay_within_the_budget_and_come_back);
 	tcase_add_loop_test(c, a_deletion_does_not_read_ahead_into_shared_leaves, 0, AHEAD_RUNS);
 	suite_add_tcase(suite, c);
