@@ -15,9 +15,9 @@ struct sweep_slice {
 
 struct replica_sweep {
 	bool active;
-	uint32_t windows;	 /* since it became active */
-	struct mono_ns ended;	 /* the last window */
-	struct lsn due;		 /* the commit LSN at which the next one starts */
+	uint32_t windows;     /* since it became active */
+	struct mono_ns ended; /* the last window */
+	struct lsn due;	      /* the commit LSN at which the next one starts */
 	struct sweep_slice slices[INDEX_SLICES];
 };
 
