@@ -150,8 +150,10 @@ void model_fill(struct model *m, uint64_t n)
 {
 	struct map *map = replica_map(m->replica, 0);
 
-	model_check(map == NULL || map->used_blocks != 0 ? -ERR_EXISTS : 0,
-		    "fill needs an empty volume");
+	if (map == NULL || map->used_blocks != 0) {
+		model_check(-ERR_EXISTS, "fill needs an empty volume");
+		return;
+	}
 	for (uint64_t i = 0; i < map->bytes / LEAF_BYTES; i++) {
 		leaf_fill(m, map, i);
 		if (store_pages_are_due(m->store))

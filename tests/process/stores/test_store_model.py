@@ -49,7 +49,8 @@ def test_idle_groups_do_not_slow_a_later_one(model):
 
 
 def test_snapshots_add_little_to_a_scrub(model):
-    plain, shared = model(f"volume_mib=512 make fill zero scrub show:a {'snap write:6500 ' * 3} drain zero scrub show:b")
+    snapshots = "snap write:6500 " * 3
+    plain, shared = model(f"volume_mib=512 make fill zero scrub show:a {snapshots} drain zero scrub show:b")
     assert shared["operations"] <= 10 * plain["operations"]
     assert shared["read_kib"] <= 1.15 * 1024 * shared["used_mib"]
     assert shared["depth"] >= 2
