@@ -6,6 +6,9 @@
  * has lost its owner label was deleted at the primary.  The primary cannot delete the snapshots that
  * this site took while it held the role, because it does not have them.  It publishes the oldest epoch
  * that the policy still retains instead.
+ *
+ * A primary at a distant site ships home the snapshots that it backs up, so that backups continue from
+ * one of them after the failback.
  */
 #include "engine/group/policy_expiry.h"
 
@@ -51,6 +54,19 @@ static bool is_backup_base(const struct group *g, uint32_t index, const char *po
 			return false;
 	}
 	return true;
+}
+
+bool policy_wants_shipped(const struct group *g, const struct snapshot_info *s, uint32_t site)
+{
+	const struct replica *r = group_replica(g);
+	const char *named = replica_label(r, &s->uuid, PROTECT_SHIP);
+	const char *policy = replica_label(r, &s->uuid, PROTECT_OWNER);
+
+	if (named != NULL && strcmp(named, conductor_site_name(g->c, site)) == 0)
+		return true;
+	return policy != NULL && policy_label(r, PROTECT_UPLOAD, policy) != NULL &&
+	       conductor_site_is_distant(g->c, g->c->o.site) &&
+	       !conductor_site_is_distant(g->c, site);
 }
 
 bool policy_expiry_find(const struct group *g, struct snapshot_info *ret)

@@ -35,7 +35,6 @@
 #include "engine/group/policy_expiry.h"
 #include "engine/policy/ship.h"
 #include "engine/port/random.h"
-#include "proto/protect.h"
 #include "proto/record_snap.h"
 
 #define W_SHIP 512u
@@ -243,13 +242,10 @@ static bool ship_find_requested(const struct group *g, const struct group_ship *
 		return false;
 	replica_status(r, &st);
 	for (uint32_t i = 0; replica_snapshot_at(r, i, ret); i++) {
-		const char *site;
-
 		if (ret->lsn.v < s->attach.tail.v || ret->lsn.v < s->lost.v ||
 		    ret->lsn.v < st.trim.v || ret->flags != RECORD_SNAP_SCHEDULED || ret->missing)
 			continue;
-		site = replica_label(r, &ret->uuid, PROTECT_SHIP);
-		if (site != NULL && strcmp(site, conductor_site_name(g->c, s->site)) == 0)
+		if (policy_wants_shipped(g, ret, s->site))
 			return true;
 	}
 	return false;

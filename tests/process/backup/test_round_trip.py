@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Backups across a planned move to a site in snapshot mode and back."""
+import pytest
+
 from cluster import wait_for
 from protection import Protected
 from snapshots.test_policy import ON_REQUEST, own, run
@@ -14,16 +16,20 @@ def back_up(c, site, pattern):
     return name
 
 
-def test_the_first_backup_after_the_return_is_incremental():
+@pytest.mark.parametrize("stay", [1, pytest.param(4, marks=pytest.mark.full)])
+def test_the_first_backup_after_the_return_is_incremental(stay):
     with Protected(south="distant") as c:
         c.create("8MiB")
         c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
         wait_for("the first shipment", 60, lambda: (c.group("south") or {}).get("snapshots"))
         for site in c.sites:
             c.add_target(site)
-        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "9")
+        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "3")
         for pattern, (old, new) in enumerate([("east", "south"), ("south", "east")], 1):
-            back_up(c, old, pattern)
+            for _ in range(stay if old == "south" else 1):
+                last = back_up(c, old, pattern)
+            if stay > 1:  # the target no longer has the backup from before the move
+                wait_for("east has the base", 60, lambda last=last: last in own(c, "east"))
             wait_for("the move", 60, lambda old=old, new=new: c.run(old, "switchover", "pg", "--to", new)[0] == 0)
             c.wait_serving(new)
         name = back_up(c, "east", 3)
