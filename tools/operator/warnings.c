@@ -1,14 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Events for failing backups and filling stores, and for claims that lack the protection of their class.
+ * Events for the problems that the sites diagnose, and for claims that lack the protection of their class.
  *
- * The sites' diagnosis supplies the problems and their text.  That of a site is recorded for its pod, and that of a
- * group for each of its claims.  A class is compared with the status of the group at its primary.
+ * Each error in the table of causes (engine/diagnosis) is an event, whose reason is the cause's name.  That of a
+ * site is recorded for its pod, and that of a group for each of its claims, or for our ConfigMap if it has none, as
+ * in a recovery cluster.  A class is compared with the status of the group at its primary.
  */
 #include "tools/operator/protection.h"
 
+#include <ctype.h>
+
 #define STATUS_MS 8000u
 
+/* These reasons are older than that rule, and also cover some warnings. */
 static const struct {
 	const char *reason, *causes;
 } reasons[] = {
@@ -28,19 +32,36 @@ struct survey {
 	json_t *groups; /* name: {warnings, scheduled, nearby (a site of an asynchronous replica), distant} */
 };
 
+/* NULL if the problem gets no event. */
+static const char *reason_of(const Adm__Problem *problem)
+{
+	char *reason = format("%s", problem->cause), *to = reason;
+
+	for (size_t i = 0; i < ARRAY_COUNT(reasons); i++)
+		if (is_among(problem->cause, reasons[i].causes))
+			return reasons[i].reason;
+	for (const char *c = problem->cause; *c != '\0'; c++)
+		if (*c != '-')
+			*to++ = (char)(c == problem->cause || c[-1] == '-'
+					       ? toupper((unsigned char)*c)
+					       : *c);
+	*to = '\0';
+	return problem->severity == ADM__PROBLEM__SEVERITY__ERROR ? reason : NULL;
+}
+
 static void collect(json_t *warnings, const char *subject, Adm__Problem **problems, size_t count)
 {
-	for (size_t i = 0; i < count; i++)
-		for (size_t k = 0; k < ARRAY_COUNT(reasons); k++) {
-			const Adm__Problem *problem = problems[i];
+	for (size_t i = 0; i < count; i++) {
+		const Adm__Problem *problem = problems[i];
+		const char *reason = reason_of(problem);
 
-			if (is_among(problem->cause, reasons[k].causes))
-				json_object_set_new(warnings,
-						    format("%s: %s%s%s", subject, problem->text,
-							   is_set(problem->evidence) ? ": " : "",
-							   problem->evidence),
-						    json_string(reasons[k].reason));
-		}
+		if (reason != NULL)
+			json_object_set_new(warnings,
+					    format("%s: %s%s%s", subject, problem->text,
+						   is_set(problem->evidence) ? ": " : "",
+						   problem->evidence),
+					    json_string(reason));
+	}
 }
 
 static json_t *describe_group(const struct pass *p, const Adm__Group *g)
@@ -135,6 +156,7 @@ static void report_claim(struct pass *p, const json_t *volume, const json_t *gro
 	if (facts == NULL || !equal(text_at(volume, "status.phase"), "Bound") ||
 	    !equal(text_at(volume, "spec.csi.driver"), text_at(p->settings, "csi.driver")))
 		return;
+	set_at(facts, "claimed", json_true());
 	FOR_ITEMS(class, at(classes, "items"))
 	if (equal(text_at(class, "metadata.name"), text_at(volume, "spec.storageClassName")))
 		compare_class(group, facts, at(class, "parameters"));
@@ -155,6 +177,10 @@ int warnings_report(struct pass *p)
 			       "/apis/storage.k8s.io/v1/storageclasses?resourceVersion=0", NULL);
 	FOR_ITEMS(volume, at(volumes, "items"))
 	report_claim(p, volume, groups, classes);
+	FOR_KEYS(group, groups)
+	if (volumes != NULL && !has_key(json_object_get(groups, group), "claimed"))
+		record_all(p, "ConfigMap", p->owner,
+			   at(json_object_get(groups, group), "warnings"));
 	json_decref(unscheduled);
 	unscheduled = json_object();
 	FOR_KEYS(group, groups)
