@@ -10,6 +10,11 @@
 #define STANDBY_REQUEST "protect/standby/request" /* JSON */
 #define STANDBY_ERROR "protect/standby/error"	  /* of the last job */
 #define STANDBY_ANSWER "protect/standby/answer"	  /* to the last request */
+#define STANDBY_UPLOADS \
+	"protect/standby/uploads"	      /* counts the backups of an owner without replicas */
+#define STANDBY_NEEDS "protect/standby/needs" /* "BACKUP-UUID BYTES" of a copy that did not fit */
+/* Of a volume: */
+#define STANDBY_OPTIONS "protect/standby/options" /* JSON: what a promotion has yet to set */
 /* Of a volume, and the second also of a recovery point: */
 #define STANDBY_SOURCE "protect/standby/source" /* the UUID of the owner's volume */
 #define STANDBY_ORIGIN "protect/standby/origin" /* the backup for which it was created */

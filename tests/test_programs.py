@@ -11,6 +11,7 @@ from marks import needs_root
 FAILOVER = "tests/process/failover/failover_test.py BUILD"
 OPERATIONS = "tests/process/operations_test.py BUILD"
 PROTECTION = "tests/process/backup/protection_model_test.py BUILD"
+RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
 PROGRAMS = [
     ("lint", "lint", "tools/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
@@ -24,6 +25,7 @@ PROGRAMS = [
     ("csi-chart", "", "tests/csi/chart_test.py BUILD"),
     ("csi-descriptor", "", "tests/csi/descriptor_test.py BUILD"),
     ("protection-model", "", f"{PROTECTION} --steps 7"),
+    ("recovery-model", "", f"{RECOVERY} --events move,fail_over_after_a_backup_by_hand,drill,old_image,create_again"),
     ("install", "install", "tests/install/install_test.py BUILD built"),
     ("clients", "clients", "tests/process/attach/clients_test.py BUILD"),
     ("power-cut-20", "power-cut may_skip", "tests/process/stores/power_cut_test.py BUILD --points 20"),
@@ -37,6 +39,7 @@ PROGRAMS = [
     ("csi-encryption", "vm", "tests/csi/encryption_test.py BUILD"),
     ("operations-stores", "full asan tsan", f"{OPERATIONS} --seeds 3 --steps 30 --stores 2"),
     *((f"protection-model-{seed}", "full", f"{PROTECTION} --seeds {seed}..{seed} --steps 22") for seed in (2, 3, 4)),
+    *((f"recovery-model-{seed}", "full", f"{RECOVERY} --seeds {seed} --steps 21") for seed in (1, 2)),
     *((f"operations-{seed}", "operations", f"{OPERATIONS} --seeds {seed}") for seed in range(2, 10)),
     *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
     ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),

@@ -181,7 +181,8 @@ static int begin_fill(struct archive_write *w, const struct replica *r, char *te
 		return begin_refuse(text, -ERR_NOT_FOUND,
 				    "group %s has no snapshot %s at this site", w->spec.group,
 				    w->spec.since);
-	if (w->spec.since[0] != '\0' && from.lsn.v >= to.lsn.v)
+	if (w->spec.since[0] != '\0' && from.lsn.v >= to.lsn.v &&
+	    !(w->spec.for_backup && uuid_equal(&from.uuid, &to.uuid))) /* asks for the digest */
 		return begin_refuse(text, -ERR_INVALID,
 				    "invalid --since: snapshot %s@%s is not older than the "
 				    "one to export",

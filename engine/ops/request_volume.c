@@ -10,6 +10,7 @@
 #include "engine/ops/handler.h"
 #include "engine/ops/request_object.h"
 #include "proto/holders.h"
+#include "proto/standby.h"
 
 #define VOLUME_BYTES_MAX (1ull << 60) /* proto/record.h */
 
@@ -75,6 +76,35 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 	return 1;
 }
 
+static bool has_uuid(const struct replica_volume *list, uint32_t n, const struct uuid *uuid)
+{
+	while (n > 0 && !uuid_equal(&list[n - 1].uuid, uuid))
+		n--;
+	return n > 0;
+}
+
+/*
+ * A standby's volume gets the UUID of the owner's, so that one chain of backups can serve both.  Within
+ * a group, no UUID is used twice: that needs the slots of all deleted volumes, and the snapshots.
+ */
+static bool may_adopt_source(struct conductor_request *r, const struct replica *replica,
+			     struct replica_volume *scratch)
+{
+	const struct uuid *source = &volume_args(r)->source;
+	uint32_t n = replica_volumes(replica, scratch, VOLUMES_MAX);
+	struct snapshot_info s;
+
+	if (r->standby_token[0] == '\0' || uuid_is_nil(source) || n == VOLUMES_MAX ||
+	    has_uuid(scratch, n, source))
+		return false;
+	for (uint32_t i = 0; replica_snapshot_at(replica, i, &s); i++)
+		if (has_uuid(scratch,
+			     replica_snapshot_volumes(replica, &s.uuid, scratch, VOLUMES_MAX),
+			     source))
+			return false;
+	return true;
+}
+
 static bool is_held_by_other(struct conductor_request *r, const struct group *g,
 			     const struct uuid *volume, struct holder *ret)
 {
@@ -110,6 +140,8 @@ static int request_volume(struct conductor_request *r)
 	rc = request_volume_record(
 		r, g, list, replica_volumes(replica_find(r->c->store, &g->uuid), list, VOLUMES_MAX),
 		&rec);
+	if (rc == 1 && may_adopt_source(r, group_replica(g), list))
+		rec.uuid = volume_args(r)->source;
 	free(list);
 	if (rc != 1)
 		return rc;
@@ -162,6 +194,10 @@ bool command_volume_ensure(struct conductor_request *r, const Adm__VolumeCreate 
 	struct volume_args *a = volume_args(request_of_kind(r, REQUEST_VOLUME_CREATE));
 	const Adm__Origin *from = m->source;
 
+	for (size_t i = 0; i < m->n_labels; i++)
+		if (strcmp(m->labels[i]->key, STANDBY_SOURCE) == 0 &&
+		    uuid_parse(m->labels[i]->value, &a->source) < 0)
+			a->source = (struct uuid){0};
 	a->bytes = m->bytes;
 	a->block_bytes = m->block_bytes == 0 && from == NULL ? BLOCK_BYTES : m->block_bytes;
 	if (from != NULL &&

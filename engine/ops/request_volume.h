@@ -18,6 +18,7 @@ struct volume_args {
 	struct volume_options options;
 	uint64_t given; /* set: the options to change */
 	struct origin_spec origin;
+	struct uuid source; /* create: the volume that a standby's volume mirrors, or nil */
 	char holder[HOLDER_TEXT_BYTES_MAX +
 		    1]; /* delete: a hold by this node does not prevent it */
 };

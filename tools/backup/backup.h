@@ -34,6 +34,7 @@ struct backup_target {
 	uint32_t verify_s;    /* new backups reread their chain once in this period; 0: never */
 	uint64_t bandwidth_bytes_s; /* 0: unlimited */
 	uint32_t jobs;		    /* parallel transfers; 0: the default */
+	uint64_t device, inode;	    /* not stored: of the directory when it was opened, or 0 */
 	bool shared;		    /* it is a setting of the cluster */
 };
 
@@ -67,12 +68,17 @@ MUST_CHECK int backup_probe(const struct backup_target *target, bool thorough,
 /* Have this process increment the counter whenever any target responds, for a watchdog. */
 void backup_count_activity(_Atomic uint64_t *counter);
 
+/* Let this process and those that it forks derive each repository's key only once. */
+void backup_share_keys(void);
+
 struct backup_repo;
 
 /* Check the key.  With `initialize`, an empty location becomes a repository for this key. */
 MUST_CHECK int backup_open(const struct backup_target *target, bool initialize,
 			   struct backup_repo **ret, struct ts_error *error);
 bool backup_is_new(const struct backup_repo *repo); /* whether backup_open has initialized it */
+/* Differs between repositories, even at one location and with one key file. */
+int64_t backup_identity(const struct backup_repo *repo);
 /* Let backups and prunes cache metadata in a site's state directory. */
 void backup_use_state(struct backup_repo *repo, const char *state);
 void backup_close(struct backup_repo *repo); /* accepts NULL */
@@ -102,6 +108,18 @@ MUST_CHECK int backup_change_key(const struct backup_target *target, const char 
 #define BACKUP_UNREADABLE_FORMAT \
 	"backup %s@%s lacks %s that was unreadable at its site; reads of those blocks fail"
 
+/* How a backup relates to the present history of its name; see lineage.c. */
+enum backup_standing {
+	BACKUP_CURRENT,
+	BACKUP_DISCARDED, /* a failover or a replacement has left it behind */
+	BACKUP_OTHER,	  /* it is of another group with this name */
+};
+
+/* Takes a group and a cluster. */
+#define BACKUP_UNPAIRED_FORMAT                                                                       \
+	"no standby follows these backups: the name %s is paired for another group, of cluster %s; " \
+	"to replace that, run 'twinshore standby enable' and 'standby failover' here, or else 'standby disable'"
+
 /* One snapshot that can be restored. */
 struct backup_point {
 	char group[NAME_BYTES], name[NAME_BYTES];
@@ -118,6 +136,7 @@ struct backup_point {
 	uint64_t unreadable_bytes; /* that it holds as placeholders */
 	uint32_t layers;	   /* that a restore reads; 0: one of them is missing */
 	uint32_t volume_count;
+	enum backup_standing standing;
 	/* If its policy keeps it only for a deleted volume: since and until when.  Otherwise 0. */
 	int64_t deleted_at_s, last_copy_until_s;
 };
@@ -131,6 +150,9 @@ struct backup_result {
 	bool existed;
 	bool has_unfinished_volume; /* a volume was still being restored when the snapshot was taken */
 	bool found_damage;	    /* in an earlier backup, which the new one does not depend on */
+	char rival[NAME_BYTES];	    /* restore: a later backup that is not current, or "" */
+	char owner
+		[NAME_BYTES]; /* create: the cluster of another group that the name is paired for, or "" */
 };
 
 typedef void backup_visit(void *arg, const struct backup_point *point);
@@ -140,9 +162,10 @@ typedef void backup_visit(void *arg, const struct backup_point *point);
 MUST_CHECK int backup_list(struct backup_repo *repo, const char *group, backup_visit *visit,
 			   void *arg, struct ts_error *error);
 
-/* The same for one group, but it may use the cache that a backup or prune has just refreshed. */
-MUST_CHECK int backup_list_cached(struct backup_repo *repo, const char *group, backup_visit *visit,
-				  void *arg, struct ts_error *error);
+/* The same with the standings that hold for a site whose group has this UUID, which may be "".  With
+ * `cached`, it may use the cache that a backup or prune of the one group has just refreshed. */
+MUST_CHECK int backup_list_for(struct backup_repo *repo, const char *group, const char *group_id,
+			       bool cached, backup_visit *visit, void *arg, struct ts_error *error);
 
 struct backup_source {
 	const char *group, *snapshot;
@@ -154,8 +177,8 @@ MUST_CHECK int backup_create(struct backup_repo *repo, struct ts_client *client,
 			     struct ts_error *error);
 
 /* Create the writable group `new_group` from a point, given by name or ID; "" means the newest.
- * If several groups of this name have such a point, the site's own is used; without one, the call
- * fails with "ambiguous".
+ * That is the newest of the current history (lineage.c).  If it is unclear which of several groups of
+ * this name is meant, the call fails with "ambiguous".
  * The group appears complete or not at all.  An interrupted call can be repeated. */
 MUST_CHECK int backup_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
 			      const char *point, const char *new_group, struct backup_result *ret,

@@ -4,6 +4,9 @@
  *
  * A key is a relative path.  An object is written to a dot file, flushed and renamed, so listings
  * report dot files as debris.  There are no versions and no locks.
+ *
+ * A share can be unmounted at any time.  What is then at its path must neither pass for an empty
+ * repository nor be written to, so operations check that it is still the directory that was opened.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -16,6 +19,19 @@
 #include "engine/uring/file.h"
 #include "tools/backup/bucket.h"
 
+static int check_mounted(const struct bucket *b, struct ts_error *error)
+{
+	const struct backup_target *t = b->target;
+	struct stat st;
+
+	if (t->inode == 0 ||
+	    (stat(t->location, &st) == 0 && st.st_dev == t->device && st.st_ino == t->inode))
+		return 0;
+	return FAIL_HINT(error, "io", "Check that the filesystem is mounted.",
+			 "cannot use the backup directory %s: it was unmounted or replaced",
+			 t->location);
+}
+
 static int read_part(struct bucket *b, const char *key, uint64_t offset, bool whole,
 		     struct blob *ret, struct ts_error *error)
 {
@@ -25,8 +41,10 @@ static int read_part(struct bucket *b, const char *key, uint64_t offset, bool wh
 
 	FORMAT(path, "%s/%s", b->target->location, key);
 	file = fopen(path, "re");
-	if (file == NULL)
-		return FAIL_ERRNO(error, "read", path);
+	if (file == NULL) {
+		rc = FAIL_ERRNO(error, "read", path);
+		return check_mounted(b, error) < 0 ? -1 : rc;
+	}
 	if (fseeko(file, (off_t)offset, SEEK_SET) < 0)
 		rc = FAIL_ERRNO(error, "read", path);
 	ret->bytes = rc == 0 ? fread(ret->data, 1, ret->capacity, file) : 0;
@@ -59,7 +77,10 @@ static int directory_put(struct bucket *b, const char *key, const struct blob *b
 
 	FORMAT(path, "%s/%s", b->target->location, key);
 	bucket_pace(b, blob->bytes);
-	return file_publish(path, blob->data, blob->bytes, exclusive, error);
+	if (check_mounted(b, error) < 0 ||
+	    file_publish(path, blob->data, blob->bytes, exclusive, error) < 0)
+		return -1;
+	return check_mounted(b, error);
 }
 
 static int directory_list(struct bucket *b, const char *prefix, bool versions, bucket_visit *visit,
@@ -73,7 +94,7 @@ static int directory_list(struct bucket *b, const char *prefix, bool versions, b
 	FORMAT(path, "%s/%.*s", b->target->location, parent_bytes, prefix);
 	directory = opendir(path);
 	if (directory == NULL)
-		return errno == ENOENT ? 0 : FAIL_ERRNO(error, "list", path);
+		return errno == ENOENT ? check_mounted(b, error) : FAIL_ERRNO(error, "list", path);
 	while (rc == 0) {
 		struct bucket_entry entry = {0};
 		const struct dirent *d;
@@ -104,7 +125,7 @@ static int directory_list(struct bucket *b, const char *prefix, bool versions, b
 			rc = directory_list(b, entry.key, versions, visit, arg, error);
 	}
 	closedir(directory);
-	return rc;
+	return rc == 0 ? check_mounted(b, error) : rc;
 }
 
 static int directory_remove(struct bucket *b, const char *key, const char *version,
@@ -114,6 +135,8 @@ static int directory_remove(struct bucket *b, const char *key, const char *versi
 
 	FORMAT(path, "%s/%s", b->target->location, key);
 	bucket_pace(b, 0);
+	if (check_mounted(b, error) < 0)
+		return -1;
 	if (unlink(path) < 0)
 		return errno == ENOENT ? 0 : FAIL_ERRNO(error, "delete", path);
 	/* After a power cut, metadata must not reappear without the data that it describes. */

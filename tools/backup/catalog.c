@@ -28,6 +28,10 @@ static int load_decode(void *arg, struct transfer *t, struct ts_error *error)
 	struct catalog *c = ((struct loader *)arg)->catalog;
 	bool is_point = starts_with(t->entry.key, "points/");
 
+	if (starts_with(t->entry.key, OWNERS))
+		return t->skipped ? 0
+				  : ownership_decode(t->entry.key, &t->blob,
+						     APPEND(c->records, c->record_count), error);
 	if (!t->skipped && is_point) {
 		struct point *p = APPEND(c->points, c->point_count);
 		int rc = point_decode(t->entry.key, &t->blob, p, NULL, error);
@@ -51,6 +55,8 @@ static int load_entry(void *arg, const struct bucket_entry *entry, struct ts_err
 	size_t bytes = starts_with(entry->key, "points/") ? UUID_TEXT_BYTES - 1 : ID_BYTES - 1;
 	struct loader *l = arg;
 
+	if (starts_with(entry->key, OWNERS))
+		bytes = GENERATION_DIGITS;
 	if (entry->is_debris || strlen(name) != bytes || strcmp(entry->key, l->last_key) == 0)
 		return 0;
 	COPY(l->last_key, entry->key);
@@ -60,6 +66,13 @@ static int load_entry(void *arg, const struct bucket_entry *entry, struct ts_err
 static int compare_layers(const void *a, const void *b)
 {
 	return strncmp(a, b, ID_BYTES - 1); /* a layer begins with its ID */
+}
+
+static int compare_records(const void *a, const void *b)
+{
+	const struct ownership *x = a, *y = b;
+
+	return (x->generation > y->generation) - (x->generation < y->generation);
 }
 
 static bool is_better(const struct layer *a, const struct layer *b)
@@ -147,8 +160,8 @@ void catalog_mark(const struct catalog *c, const struct layer *l, bool damaged)
 
 int catalog_load(struct catalog *c, struct ts_error *error)
 {
-	/* A backup writes its point last, so in this order no point lacks its layer. */
-	static const char *const kinds[] = {"points", "layers"};
+	/* A backup writes its point last, so in this order no point lacks its layer or its record. */
+	static const char *const kinds[] = {"points", "layers", "owners"};
 	struct loader l = {.catalog = c, .pipeline = {c->repo, load_fetch, load_decode, &l}};
 	char prefix[KEY_BYTES];
 	int rc = 0;
@@ -161,6 +174,9 @@ int catalog_load(struct catalog *c, struct ts_error *error)
 	if (pipeline_finish(&l.pipeline, rc, error) < 0)
 		return -1;
 	history_sort_points(c, wall_s());
+	if (c->record_count > 0)
+		qsort(c->records, c->record_count, sizeof(*c->records), compare_records);
+	lineage_trace(c);
 	if (c->layer_count > 0)
 		qsort(c->layers, c->layer_count, sizeof(*c->layers), compare_layers);
 	for (size_t i = 0; i < c->layer_count; i++)
@@ -178,7 +194,8 @@ void catalog_free(struct catalog *c)
 		layer_free(&c->layers[i]);
 	free(c->layers);
 	free(c->points);
-	*c = (struct catalog){.repo = c->repo, .group = c->group};
+	free(c->records);
+	*c = (struct catalog){.repo = c->repo, .group = c->group, .own_id = c->own_id};
 }
 
 struct point *catalog_point(const struct catalog *c, const char *id)
@@ -211,17 +228,18 @@ struct point *catalog_find(const struct catalog *c, const char *name, struct ts_
 	return NULL;
 }
 
-struct point *catalog_select(const struct catalog *c, const char *name, const char *group_id,
-			     struct ts_error *error)
+struct point *catalog_select(const struct catalog *c, const char *name, struct ts_error *error)
 {
 	struct point *newest = catalog_find(c, name, error), *rival = NULL;
 
+	if (newest != NULL && name[0] == '\0' && lineage_newest(c) != NULL)
+		return lineage_newest(c);
 	for (size_t i = c->point_count; newest != NULL && i-- > 0;) {
 		struct point *p = &c->points[i];
 
 		if (name[0] != '\0' && strcmp(p->info.name, name) != 0)
 			continue;
-		if (strcmp(p->info.group_id, group_id) == 0)
+		if (c->own_id != NULL && strcmp(p->info.group_id, c->own_id) == 0)
 			return p;
 		if (rival == NULL && strcmp(p->info.group_id, newest->info.group_id) != 0)
 			rival = p;
@@ -342,12 +360,14 @@ int catalog_each(struct backup_repo *repo, const char *group,
 struct listing {
 	backup_visit *visit;
 	void *arg;
+	const char *own_id;
 };
 
 static int list_group(void *arg, struct catalog *c, struct ts_error *error)
 {
 	const struct listing *l = arg;
 
+	c->own_id = l->own_id;
 	if (catalog_load(c, error) < 0 || last_copies_load(c, error) < 0)
 		return -1;
 	for (size_t i = 0; i < c->point_count; i++)
@@ -359,4 +379,42 @@ int backup_list(struct backup_repo *repo, const char *group, backup_visit *visit
 		struct ts_error *error)
 {
 	return catalog_each(repo, group, list_group, &(struct listing){visit, arg}, error);
+}
+
+int backup_list_for(struct backup_repo *repo, const char *group, const char *group_id, bool cached,
+		    backup_visit *visit, void *arg, struct ts_error *error)
+{
+	int rc;
+
+	if (cached)
+		metadata_cache_open(repo, group, true);
+	rc = catalog_each(repo, group, list_group, &(struct listing){visit, arg, group_id}, error);
+	metadata_cache_close(repo);
+	return rc;
+}
+
+static void note_newest_of_group(void *arg, const struct backup_point *p)
+{
+	struct backup_point *newest = arg;
+
+	if (strcmp(p->group_id, newest->group_id) == 0 && p->standing == BACKUP_CURRENT &&
+	    p->time_s >= newest->time_s)
+		*newest = *p;
+}
+
+int catalog_locate(struct backup_repo *repo, const char *group, const char *own_id,
+		   char ret[NAME_BYTES], struct ts_error *error)
+{
+	struct backup_point newest = {0};
+	char prefix[KEY_BYTES];
+	int rc;
+
+	COPY(newest.group, group);
+	COPY(newest.group_id, own_id);
+	FORMAT(prefix, "points/%s/", group);
+	rc = own_id[0] != '\0' ? repo_has_objects(repo, prefix, error) : 1;
+	if (rc == 0)
+		rc = backup_list_for(repo, "", own_id, false, note_newest_of_group, &newest, error);
+	memcpy(ret, newest.group, NAME_BYTES);
+	return rc < 0 && !error_is_damage(error) ? -1 : 0;
 }

@@ -11,6 +11,7 @@
 
 #include "proto/archive.h"
 #include "proto/labels.h"
+#include "tools/backup/ownership.h"
 #include "tools/backup/repo.h"
 #include "tools/backup/unreadable.h"
 
@@ -54,6 +55,15 @@ struct point {
 	int64_t order_ns;    /* the snapshot's time, adjusted to fit the history (history.c) */
 	int64_t modified_s;  /* by the storage's clock */
 	struct layer *layer; /* the last of its chain; NULL: the chain is broken */
+	/* What lineage.c decides on: */
+	bool of_branch;	       /* its site knew that a forced failover had discarded the snapshot */
+	uint64_t forced_epoch; /* of the last forced failover before it; 0: none, or unknown */
+	int64_t generation;    /* of the last ownership record that its group had read, or 0 */
+	bool left_pairing;     /* its group's pairing was disabled, or not confirmed */
+	int64_t uploads;       /* the group's STANDBY_UPLOADS */
+	char restored_from
+		[UUID_TEXT_BYTES]; /* the group from whose backup its group was made, or "" */
+	int64_t takeover; /* the result: the generation since which its group was the owner, or 0 */
 };
 
 /* What a restore needs besides the blocks. */
@@ -72,9 +82,12 @@ bool content_has_unfinished_volume(const struct point_content *content, const st
 struct catalog {
 	struct backup_repo *repo;
 	const char *group;
-	struct point *points; /* oldest first */
+	const char
+		*own_id; /* the UUID of the group that the caller knows by this name; may be NULL */
+	struct point *points;	   /* oldest first */
+	struct ownership *records; /* oldest first */
 	struct layer *layers;
-	size_t point_count, layer_count;
+	size_t point_count, layer_count, record_count;
 	int64_t next_sequence;
 	bool damaged, damaged_point; /* some object, or some point, was left out */
 	struct ts_error damage;
@@ -82,7 +95,7 @@ struct catalog {
 
 /* --- catalog.c --- */
 
-/* Read or reread the catalog.  Initially, `repo` and `group` are set and the rest is zero. */
+/* Read or reread the catalog.  Initially, `repo`, `group` and `own_id` are set and the rest is zero. */
 MUST_CHECK int catalog_load(struct catalog *c, struct ts_error *error);
 void catalog_free(struct catalog *c);
 /* Call `visit` with an unloaded catalog for this group, or for each one if it is "".  Damage in one
@@ -92,9 +105,11 @@ MUST_CHECK int catalog_each(struct backup_repo *repo, const char *group,
 			    void *arg, struct ts_error *error);
 /* The newest point with this name or ID, or the newest of all for "".  NULL on failure. */
 struct point *catalog_find(const struct catalog *c, const char *name, struct ts_error *error);
-/* Like catalog_find, but never guesses among groups that share the name.  `group_id` may be "". */
-struct point *catalog_select(const struct catalog *c, const char *name, const char *group_id,
-			     struct ts_error *error);
+/* The point to restore: for "", the newest current one.  It never guesses among groups that share the name. */
+struct point *catalog_select(const struct catalog *c, const char *name, struct ts_error *error);
+/* The name under which a site's group has backups: `group`, unless that has none and a former one has. */
+MUST_CHECK int catalog_locate(struct backup_repo *repo, const char *group, const char *own_id,
+			      char ret[NAME_BYTES], struct ts_error *error);
 /* Record for all sites whether the layer is damaged, if the credentials allow it. */
 void catalog_mark(const struct catalog *c, const struct layer *l, bool damaged);
 struct point *catalog_point(const struct catalog *c, const char *id); /* NULL if there is none */
@@ -108,6 +123,15 @@ bool point_is_complete(const struct point *p);
 MUST_CHECK int catalog_check_chain(const struct catalog *c, const struct point *p,
 				   struct ts_error *error);
 MUST_CHECK int catalog_check_damage(const struct catalog *c, struct ts_error *error);
+
+/* --- lineage.c: no I/O --- */
+
+/* Set the standing and the takeover of the sorted points, and order those of successive owners. */
+void lineage_trace(struct catalog *c);
+struct point *lineage_newest(const struct catalog *c); /* current point, or NULL */
+/* The name of the last point if it is not current, or "". */
+const char *lineage_rival(const struct catalog *c);
+const struct ownership *lineage_owner(const struct catalog *c); /* the last takeover, or NULL */
 
 /* --- last_copy.c --- */
 
@@ -138,13 +162,14 @@ MUST_CHECK int point_store(const struct catalog *c, const struct point *p,
 /* `ret_content` is zeroed or NULL. */
 MUST_CHECK int point_decode(const char *key, const struct blob *blob, struct point *ret,
 			    struct point_content *ret_content, struct ts_error *error);
-void point_describe(struct point *p, const struct archive_begin *begin);
+void point_describe(struct point *p, const struct archive_begin *begin,
+		    const struct label_set *labels);
 
 /* --- object_lock.c: without Object Lock the deadline is 0, and locking does nothing --- */
 
 int64_t lock_deadline(const struct backup_repo *repo);
 MUST_CHECK int lock_config(struct backup_repo *repo, int64_t until_s, struct ts_error *error);
-/* Lock the config, the layer and all layers before it. */
+/* Lock the config, the ownership records, the layer and all layers before it. */
 MUST_CHECK int lock_chain(const struct catalog *c, struct layer *last, int64_t until_s,
 			  struct ts_error *error);
 MUST_CHECK int lock_point(const struct catalog *c, struct point *p, int64_t until_s,

@@ -24,15 +24,12 @@
 #define FORMAT_DERIVED 1u
 #define FORMAT_WRAPPED 2u
 #define SALT_OFFSET 8u
-#define SALT_BYTES 32u
+#define SALT_BYTES KEY_SALT_BYTES
 #define BODY_OFFSET 40u
 #define TAG_BYTES 16u
 #define TRAILER_BYTES (FINGERPRINT_BYTES + 4u)
 #define USER_KEY_BYTES_MIN 16
 #define USER_KEY_BYTES_MAX 4096u
-#define SCRYPT_COST 32768u
-#define SCRYPT_BLOCK_SIZE 8u
-#define SCRYPT_MEMORY_BYTES (64u << 20)
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define RETIRED_KEYS "retired-keys"
 #define KEY_LEASE_GROUP "_key" /* no group has this name */
@@ -96,9 +93,8 @@ static int derive(const char *path, bool literal, const uint8_t *config,
 		rc = FAIL_HINT(error, "config", "Create a key with 'openssl rand -hex 32'.",
 			       "cannot use the key in %s: it is shorter than %d bytes", path,
 			       USER_KEY_BYTES_MIN);
-	else if (EVP_PBE_scrypt(text + skip, (size_t)(bytes - skip), config + SALT_OFFSET,
-				SALT_BYTES, SCRYPT_COST, SCRYPT_BLOCK_SIZE, 1, SCRYPT_MEMORY_BYTES,
-				ret[0], 2 * MASTER_KEY_BYTES) != 1)
+	else if (!key_derive(text + skip, (size_t)(bytes - skip), config + SALT_OFFSET,
+			     (uint8_t *)ret))
 		rc = FAIL(error, "io", "cannot derive the encryption key: scrypt failed");
 	OPENSSL_cleanse(text, sizeof(text));
 	return rc < 0 ? -1 : skip;
@@ -272,6 +268,11 @@ int config_repair(struct backup_repo *repo, struct ts_error *error)
 		if (outdated[i] < 0)
 			return -1;
 	}
+	/* One copy existed a moment ago, if only as an earlier version. */
+	if (outdated[0] > 0 && outdated[1] > 0 && repo_has_objects(repo, "config", error) <= 0 &&
+	    repo_has_objects(repo, CONFIG_COPY, error) <= 0)
+		return FAIL(error, "missing", "cannot write to %s: the repository has disappeared",
+			    repo->target.location);
 	for (size_t i = 0; i < ARRAY_COUNT(config_names); i++)
 		if (outdated[i] > 0 && config_put(repo, config_names[i], false, error) < 0)
 			return -1;

@@ -6,9 +6,12 @@
  * packs must exist and pass recheck.c, so a bad object leads to an earlier base or a full backup instead
  * of a growing chain that cannot be restored.  We then write the layer, lock its chain and finally
  * write the point, which makes the backup visible.
+ *
+ * After a takeover, the standby's last recovery point stands for the backup from which it was made.
  */
 #include "tools/backup/export.h"
 #include "tools/backup/history.h"
+#include "tools/backup/standby.h"
 
 struct creation {
 	struct ts_client *client;
@@ -20,26 +23,43 @@ struct creation {
 	struct point *existing; /* an earlier backup of the same snapshot */
 	struct point *base;
 	bool needs_whole_base; /* one without unreadable blocks */
-	const char *base_name;
+	const char *base_name, *base_id;
 	struct layer layer;
 	struct point_content content;
 };
 
+/* A restore checks the digest, which also covers the volumes' UUIDs and the kinds of their checksums. */
+static bool has_digest_of(struct creation *c, const struct site_snapshot *s, struct point *p)
+{
+	struct point_content *content = allocate(sizeof(*content));
+	struct ts_error ignored; /* the backup does without this base */
+	uint64_t digest;
+	bool same = point_load(&c->catalog, p, content, &ignored) == 0 &&
+		    export_digest(c->client, c->source->group, s->name, &digest, &ignored) == 0 &&
+		    digest == content->digest;
+
+	label_set_clear(&content->labels);
+	free(content);
+	return same;
+}
+
 static void choose_base(struct creation *c)
 {
 	c->base = NULL;
-	c->base_name = "";
-	for (size_t i = 0; i < c->snapshots.count; i++) {
+	c->base_name = c->base_id = "";
+	for (size_t i = c->snapshots.count; c->base == NULL && i-- > 0;) {
 		const struct site_snapshot *s = &c->snapshots.items[i];
-		struct point *p = catalog_point(&c->catalog, s->id);
+		struct point *p =
+			catalog_point(&c->catalog, s->origin[0] != '\0' ? s->origin : s->id);
 
 		if (p == NULL || s->lsn >= c->snapshot->lsn ||
 		    (c->needs_whole_base && p->info.unreadable_bytes != 0))
 			continue;
 		if (!c->source->full && c->existing == NULL && s->readable && s->ordinary &&
-		    point_is_complete(p)) {
+		    point_is_complete(p) && (s->origin[0] == '\0' || has_digest_of(c, s, p))) {
 			c->base = p;
 			c->base_name = s->name;
+			c->base_id = s->id;
 		}
 	}
 }
@@ -85,7 +105,8 @@ static int upload_layer(struct creation *c, const uint8_t id[FINGERPRINT_BYTES],
 			struct backup_result *result, struct ts_error *error)
 {
 	/* A second layer for one snapshot replaces the first, so it must not lack any block. */
-	struct export_spec spec = {c->snapshot->name, c->base_name, c->existing == NULL, resumable};
+	struct export_spec spec = {c->snapshot->name, c->base_name, c->existing == NULL, resumable,
+				   c->base_id};
 	struct layer *l = &c->layer;
 	struct layer_writer writer;
 	int rc;
@@ -108,6 +129,37 @@ static int upload_layer(struct creation *c, const uint8_t id[FINGERPRINT_BYTES],
 	return rc;
 }
 
+/* A restored group has the snapshot of its origin at first, and its backups pass the knowledge on. */
+static const char *find_origin(const struct creation *c, const char *group_id)
+{
+	for (size_t i = 0; i < c->catalog.point_count; i++)
+		if (strcmp(c->catalog.points[i].info.group_id, group_id) == 0 &&
+		    c->catalog.points[i].restored_from[0] != '\0')
+			return c->catalog.points[i].restored_from;
+	for (size_t i = 0; i < c->snapshots.count; i++) {
+		const struct point *p = catalog_point(&c->catalog, c->snapshots.items[i].id);
+
+		if (p != NULL && strcmp(p->info.group_id, group_id) != 0)
+			return p->info.group_id;
+	}
+	return "";
+}
+
+/* Where the backup stands, as its group sees it.  This moves the catalog's points. */
+static void judge(struct catalog *c, struct backup_result *result)
+{
+	const struct ownership *owner = lineage_owner(c);
+	const struct point *p;
+
+	c->own_id = result->point.group_id;
+	history_sort_points(c, wall_s());
+	lineage_trace(c);
+	p = catalog_point(c, result->point.id);
+	result->point.standing = p->info.standing;
+	if (owner != NULL && p->takeover == 0 && p->generation == 0 && !p->left_pairing)
+		COPY(result->owner, owner->cluster);
+}
+
 static int publish(struct creation *c, struct backup_result *result, struct ts_error *error)
 {
 	struct point p = {0};
@@ -119,7 +171,9 @@ static int publish(struct creation *c, struct backup_result *result, struct ts_e
 	COPY(p.info.site, ts_site_name(c->client));
 	p.info.damaged = false;
 	p.info.unreadable_bytes = unreadable_bytes(&c->content.unreadable);
-	point_describe(&p, &c->content.begin);
+	p.of_branch |= c->snapshot->discarded;
+	point_describe(&p, &c->content.begin, &c->content.labels);
+	COPY(p.restored_from, find_origin(c, p.info.group_id));
 	if (c->existing == NULL)
 		p.order_ns = history_place_point(&c->catalog, &c->snapshots, c->snapshot,
 						 p.info.group_id, (int64_t)c->content.begin.time.v,
@@ -129,8 +183,12 @@ static int publish(struct creation *c, struct backup_result *result, struct ts_e
 	p.info.locked_until_s = lock_deadline(c->catalog.repo);
 	result->point = p.info;
 	if (lock_chain(&c->catalog, &c->layer, p.info.locked_until_s, error) < 0 ||
+	    (p.generation != 0 &&
+	     standby_options_record(c->client, c->source->group, &c->content.labels, error) < 0) ||
 	    lease_check(c->lease, error) < 0)
 		return -1;
+	if (c->existing == NULL)
+		*APPEND(c->catalog.points, c->catalog.point_count) = p;
 	return point_store(&c->catalog, &p, &c->content, error);
 }
 
@@ -182,6 +240,8 @@ static int create(struct creation *c, struct backup_result *result, struct ts_er
 		result->existed = true;
 		return rc;
 	}
+	if (standby_admit_backup(c->client, &c->catalog, error) < 0)
+		return -1;
 	rc = upload(c, result, error);
 	if (rc < 0 && ts_error_is(error, "repaired")) {
 		c->needs_whole_base = true;
@@ -200,6 +260,8 @@ int backup_create(struct backup_repo *repo, struct ts_client *client,
 	*ret = (struct backup_result){0};
 	metadata_cache_open(repo, source->group, false);
 	rc = create(&c, ret, error);
+	if (rc == 0)
+		judge(&c.catalog, ret);
 	metadata_cache_close(repo);
 	repo_take_counters(repo, ret);
 	lease_release(c.lease);

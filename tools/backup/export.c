@@ -17,6 +17,7 @@ struct archive_parser {
 	struct point_content *content;
 	size_t volume_of_slot[VOLUMES_MAX]; /* the index in the layer plus one */
 	uint64_t frames, sum;
+	const char *base_id;
 	bool ended;
 	bool resumable, group_is_readable;
 };
@@ -37,7 +38,7 @@ static int take_begin(struct archive_parser *x, const uint8_t *head, uint32_t by
 		return malformed(error);
 	if (b->is_delta)
 		uuid_format(&b->base, from);
-	if (strcmp(UUID_TEXT(&b->snapshot), l->to) != 0 || strcmp(from, l->from) != 0)
+	if (strcmp(UUID_TEXT(&b->snapshot), l->to) != 0 || strcmp(from, x->base_id) != 0)
 		return FAIL_HINT(error, "stale", "Repeat the command.",
 				 "a snapshot was replaced while the backup was starting");
 	b->is_delta = false; /* a point is restored as a full archive */
@@ -184,6 +185,7 @@ int export_snapshot(struct ts_client *client, const struct export_spec *spec,
 
 	x->writer = writer;
 	x->content = ret;
+	x->base_id = spec->base_id;
 	x->resumable = spec->resumable;
 	request->timeout_ms = SITE_BULK_TIMEOUT_MS;
 	rc = site_stream(client, request, ADM__RESPONSE__BODY_ARCHIVE_PART, take_part, x, error);
@@ -193,5 +195,41 @@ int export_snapshot(struct ts_client *client, const struct export_spec *spec,
 		rc = FAIL(error, "repaired",
 			  "the previous backup lacks blocks that are readable again");
 	free(x);
+	return rc;
+}
+
+static int take_digest(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	const ProtobufCBinaryData *part = &response->archive_part->data;
+
+	for (size_t at = 0; at < part->len;) {
+		const uint8_t *frame = part->data + at;
+		struct archive_header h;
+
+		if (part->len - at < ARCHIVE_HEADER_BYTES || archive_header_decode(frame, &h) < 0)
+			return malformed(error);
+		at += ARCHIVE_HEADER_BYTES + h.head_bytes + h.payload_bytes;
+		if (at > part->len ||
+		    (h.kind == ARCHIVE_END &&
+		     archive_end_decode(frame + ARCHIVE_HEADER_BYTES, h.head_bytes, arg) < 0))
+			return malformed(error);
+	}
+	return 0;
+}
+
+/* The archive of a snapshot since itself has no data, but ends with the digest. */
+int export_digest(struct ts_client *client, const char *group, const char *snapshot, uint64_t *ret,
+		  struct ts_error *error)
+{
+	Adm__Request *request =
+		REQUEST_OF(SNAPSHOT_EXPORT, snapshot_export, .group = (char *)group,
+			   .name = (char *)snapshot, .since = (char *)snapshot, .for_backup = true);
+	struct archive_end end = {0};
+	int rc;
+
+	request->timeout_ms = SITE_BULK_TIMEOUT_MS;
+	rc = site_stream(client, request, ADM__RESPONSE__BODY_ARCHIVE_PART, take_digest, &end,
+			 error);
+	*ret = end.digest;
 	return rc;
 }

@@ -7,8 +7,9 @@
 
 struct export_spec {
 	const char *snapshot, *base;
-	bool placeholders; /* for unreadable blocks, instead of failing */
-	bool resumable;	   /* the layer is; a placeholder then gives the error "fork" */
+	bool placeholders;   /* for unreadable blocks, instead of failing */
+	bool resumable;	     /* the layer is; a placeholder then gives the error "fork" */
+	const char *base_id; /* the UUID of `base`, which need not be that of its backup */
 };
 
 /* Write the snapshot, or its changes since `base` unless that is "", to the writer.  The names must
@@ -17,5 +18,7 @@ struct export_spec {
 MUST_CHECK int export_snapshot(struct ts_client *client, const struct export_spec *spec,
 			       struct layer_writer *writer, struct point_content *ret,
 			       struct ts_error *error);
+MUST_CHECK int export_digest(struct ts_client *client, const char *group, const char *snapshot,
+			     uint64_t *ret, struct ts_error *error);
 
 #endif

@@ -16,6 +16,7 @@
 #include <sys/param.h>
 
 #include "proto/protect.h"
+#include "proto/standby.h"
 #include "tools/backup/catalog.h"
 
 #define CLOCK_SLACK_S 300
@@ -87,11 +88,16 @@ static int take_epochs(void *arg, const Adm__Response *response, struct ts_error
 	struct labeling *l = arg;
 
 	COPY(l->after, response->objects->next);
-	for (size_t i = 0; i < response->objects->n_objects; i++)
-		for (size_t k = 0; k < l->list->count; k++)
-			if (strcmp(l->list->items[k].id, response->objects->objects[i]->uuid) == 0)
-				l->list->items[k].epoch =
-					history_epoch_of(response->objects->objects[i]);
+	for (size_t i = 0; i < response->objects->n_objects; i++) {
+		const Adm__Object *o = response->objects->objects[i];
+
+		for (size_t k = 0; k < l->list->count; k++) {
+			if (strcmp(l->list->items[k].id, o->uuid) != 0)
+				continue;
+			l->list->items[k].epoch = history_epoch_of(o);
+			COPY(l->list->items[k].origin, site_object_label(o, STANDBY_ORIGIN));
+		}
+	}
 	return 0;
 }
 
@@ -150,6 +156,8 @@ int64_t history_place_point(const struct catalog *c, const struct site_snapshots
 		const struct site_snapshot *local = snapshot_of(list, p);
 
 		if (local != NULL ? local == s : strcmp(p->info.group_id, group_id) != 0)
+			continue;
+		if (p->of_branch)
 			continue;
 		if (is_later(p, local, s, now_s))
 			limit_ns = MIN(limit_ns, p->order_ns - 1);

@@ -3,7 +3,9 @@
 #include <inttypes.h>
 #include <openssl/crypto.h>
 
+#include "proto/record_snap.h"
 #include "tools/backup/layer.h"
+#include "tools/backup/standby.h"
 
 static json_t *hex_string(const void *data, size_t bytes)
 {
@@ -160,13 +162,31 @@ void layer_free(struct layer *l)
 	*l = (struct layer){0};
 }
 
-void point_describe(struct point *p, const struct archive_begin *begin)
+static void describe_pairing(struct point *p, const struct label_set *set)
+{
+	json_t *labels =
+		json_pack("{ss* ss*}", STANDBY_STATE, label_set_get(set, NULL, STANDBY_STATE),
+			  STANDBY_UPLOADS, label_set_get(set, NULL, STANDBY_UPLOADS));
+	struct standby_state state = standby_state_of(labels, p->info.group_id);
+
+	p->generation = state.generation;
+	p->left_pairing =
+		state.is_stored && (state.role == STANDBY_UNPAIRED || state.generation == 0);
+	p->uploads = strtoll(member_text(labels, STANDBY_UPLOADS), NULL, 10);
+	json_decref(labels);
+}
+
+void point_describe(struct point *p, const struct archive_begin *begin,
+		    const struct label_set *labels)
 {
 	COPY(p->info.name, begin->snapshot_name);
 	uuid_format(&begin->snapshot, p->info.id);
 	uuid_format(&begin->group, p->info.group_id);
 	p->info.time_s = (int64_t)(begin->time.v / SEC_NS);
 	p->info.lsn = begin->lsn.v;
+	p->forced_epoch = begin->last_forced_epoch;
+	p->of_branch |= (begin->snapshot_flags & RECORD_SNAP_BRANCH) != 0;
+	describe_pairing(p, labels);
 	p->info.data_bytes = 0;
 	p->info.volume_count = 0;
 	for (uint32_t i = 0; i < begin->volume_count; i++) {
@@ -212,6 +232,8 @@ int point_store(const struct catalog *c, const struct point *p, const struct poi
 	char key[KEY_BYTES];
 
 	json_object_set_new(document, "xxh3", json_boolean(content->xxh3));
+	json_object_set_new(document, "branch", json_boolean(p->of_branch));
+	json_object_set_new(document, "restored_from", json_string(p->restored_from));
 	unreadable_encode(&content->unreadable, document);
 	FORMAT(key, "points/%s/%s", c->group, p->info.id);
 	return object_put_document(c->repo, key, document, p->info.locked_until_s, error);
@@ -223,21 +245,22 @@ int point_decode(const char *key, const struct blob *blob, struct point *ret,
 	uint8_t begin[ARCHIVE_BEGIN_BYTES_MAX];
 	json_t *document = parse(blob);
 	size_t bytes = hex_member(document, "begin", begin, sizeof(begin));
-	struct archive_begin scratch,
-		*decoded = ret_content != NULL ? &ret_content->begin : &scratch;
-	bool valid = archive_begin_decode(begin, (uint32_t)bytes, decoded) == 0 &&
-		     (ret_content == NULL || decode_content(document, ret_content));
+	struct point_content scratch = {0}, *content = ret_content != NULL ? ret_content : &scratch;
+	bool valid = archive_begin_decode(begin, (uint32_t)bytes, &content->begin) == 0 &&
+		     decode_content(document, content);
 
+	ret->of_branch = json_is_true(json_object_get(document, "branch"));
+	COPY(ret->restored_from, member_text(document, "restored_from"));
 	COPY(ret->info.policy, member_text(document, "policy"));
 	COPY(ret->info.site, member_text(document, "site"));
 	ret->order_ns = member_number(document, "order_ns");
 	ret->info.unreadable_bytes = (uint64_t)member_number(document, "unreadable_bytes");
 	ret->info.locked_until_s = blob->locked_until_s;
 	json_decref(document);
-	if (!valid)
-		return reject(key, error);
-	point_describe(ret, decoded);
-	return 0;
+	if (valid)
+		point_describe(ret, &content->begin, &content->labels);
+	label_set_clear(&scratch.labels);
+	return valid ? 0 : reject(key, error);
 }
 
 int point_load(const struct catalog *c, struct point *p, struct point_content *ret,

@@ -94,7 +94,7 @@ static bool entry_is_recent(const struct transfer *t, const json_t *entry)
 	const struct backup_repo *repo = t->pipeline->repo;
 	int64_t now_s = wall_s(), age_s = now_s - member_number(entry, "read");
 	int64_t locked_until_s = member_number(entry, "locked_until");
-	bool is_point = starts_with(t->entry.key, "points/");
+	bool is_point = !starts_with(t->entry.key, "layers/"); /* or an ownership record */
 	int64_t limit_s = is_point ? POINT_AGE_S_MAX : LAYER_AGE_S_MAX;
 
 	if (repo->target.verify_s != 0)
@@ -166,15 +166,4 @@ void metadata_forget(struct backup_repo *repo, const char *key)
 	json_object_del(repo->cache->saved, key);
 	json_object_del(repo->cache->current, key);
 	pthread_mutex_unlock(&repo->cache->mutex);
-}
-
-int backup_list_cached(struct backup_repo *repo, const char *group, backup_visit *visit, void *arg,
-		       struct ts_error *error)
-{
-	int rc;
-
-	metadata_cache_open(repo, group, true);
-	rc = backup_list(repo, group, visit, arg, error);
-	metadata_cache_close(repo);
-	return rc;
 }

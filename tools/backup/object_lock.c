@@ -94,6 +94,16 @@ int lock_chain(const struct catalog *c, struct layer *last, int64_t until_s, str
 			return -1;
 		l->locked_until_s = until_s;
 	}
+	for (size_t i = 0; i < c->record_count; i++) {
+		char id[NAME_BYTES];
+
+		if (c->records[i].locked_until_s >= until_s)
+			continue;
+		FORMAT(id, "%0*lld", (int)GENERATION_DIGITS, (long long)c->records[i].generation);
+		if (lock_objects(c, "owners", id, until_s, error) < 0)
+			return -1;
+		c->records[i].locked_until_s = until_s;
+	}
 	return lock_config(c->repo, until_s, error);
 }
 

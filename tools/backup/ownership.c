@@ -9,9 +9,8 @@
 #include "tools/backup/ownership.h"
 
 #include "engine/base/size.h"
-#include "tools/backup/repo.h"
+#include "tools/backup/catalog.h"
 
-#define OWNERS "owners/"
 #define RECORD_KEY OWNERS "%s/%010lld"
 #define PROBE_KEY "conditional-write"
 #define RECORD_BYTES_MAX 4096U
@@ -37,29 +36,39 @@ int ownership_list(struct backup_repo *repo, json_t *groups, struct ts_error *er
 	return repo->bucket->list(repo->bucket, OWNERS, true, note_record, groups, error);
 }
 
+int ownership_decode(const char *key, const struct blob *blob, struct ownership *ret,
+		     struct ts_error *error)
+{
+	json_t *document = json_loadb((char *)blob->data + OBJECT_HEADER_BYTES,
+				      blob->bytes - OBJECT_HEADER_BYTES, 0, NULL);
+
+	ret->generation = strtoll(strrchr(key, '/') + 1, NULL, 10);
+	ret->locked_until_s = blob->locked_until_s;
+	ret->replaced = member_number(document, "replaced");
+	COPY(ret->base, member_text(document, "base"));
+	COPY(ret->cluster, member_text(document, "cluster"));
+	COPY(ret->group_id, member_text(document, "group_id"));
+	COPY(ret->final, member_text(document, "final"));
+	ret->first_lsn = member_number(document, "first_lsn");
+	ret->forced = member_number(document, "forced");
+	ret->point_s = member_number(document, "point");
+	json_decref(document);
+	return ret->group_id[0] != '\0'
+		       ? 0
+		       : FAIL(error, "corrupt", "object %s is not an ownership record", key);
+}
+
 static int load(struct backup_repo *repo, const char *group, struct ownership *record,
 		struct ts_error *error)
 {
 	uint8_t data[RECORD_BYTES_MAX];
 	struct blob blob = {.data = data, .capacity = sizeof(data)};
 	char key[KEY_BYTES];
-	json_t *document;
 
 	FORMAT(key, RECORD_KEY, group, (long long)record->generation);
 	if (object_get(repo, repo->bucket, key, object_decrypt, &blob, error) < 0)
 		return -1;
-	document = json_loadb((char *)data + OBJECT_HEADER_BYTES, blob.bytes - OBJECT_HEADER_BYTES,
-			      0, NULL);
-	COPY(record->cluster, member_text(document, "cluster"));
-	COPY(record->group_id, member_text(document, "group_id"));
-	COPY(record->final, member_text(document, "final"));
-	record->first_lsn = member_number(document, "first_lsn");
-	record->forced = member_number(document, "forced");
-	record->point_s = member_number(document, "point");
-	json_decref(document);
-	return record->group_id[0] != '\0'
-		       ? 0
-		       : FAIL(error, "corrupt", "object %s is not an ownership record", key);
+	return ownership_decode(key, &blob, record, error);
 }
 
 int ownership_read(struct backup_repo *repo, const char *group, struct ownership *ret,
@@ -93,13 +102,16 @@ static int check_conditional_writes(struct backup_repo *repo, struct ts_error *e
 int ownership_append(struct backup_repo *repo, const char *group, const struct ownership *record,
 		     struct ts_error *error)
 {
-	json_t *document = json_pack(
-		"{ss ss ss sI sI sI}", "cluster", record->cluster, "group_id", record->group_id,
-		"final", record->final, "first_lsn", (json_int_t)record->first_lsn, "forced",
-		(json_int_t)record->forced, "point", (json_int_t)record->point_s);
+	json_t *document =
+		json_pack("{ss ss ss sI sI sI ss sI}", "cluster", record->cluster, "group_id",
+			  record->group_id, "final", record->final, "first_lsn",
+			  (json_int_t)record->first_lsn, "forced", (json_int_t)record->forced,
+			  "point", (json_int_t)record->point_s, "base", record->base, "replaced",
+			  (json_int_t)record->replaced);
 	struct ownership stored = {.generation = record->generation};
 	uint8_t data[RECORD_BYTES_MAX] = {0};
-	struct blob blob = {.data = data, .bytes = OBJECT_HEADER_BYTES};
+	struct blob blob = {
+		.data = data, .bytes = OBJECT_HEADER_BYTES, .locked_until_s = lock_deadline(repo)};
 	char key[KEY_BYTES];
 
 	blob.bytes += json_dumpb(document, (char *)data + blob.bytes, sizeof(data) - blob.bytes,

@@ -104,7 +104,7 @@ static int check_replacement(struct prune *p, struct layer *replacement, const s
 
 static int expire_one(struct prune *p, struct ts_error *error)
 {
-	const struct point *point = catalog_select(&p->catalog, p->rule->point, "", error);
+	const struct point *point = catalog_select(&p->catalog, p->rule->point, error);
 	char until[UTC_BYTES];
 
 	if (point != NULL && point->info.locked_until_s >= wall_s())
@@ -131,6 +131,7 @@ static int select_kept(struct prune *p, const char *group_id, struct retention_i
 	struct catalog *c = &p->catalog;
 	json_t *seen = json_object();
 	bool changed = false;
+	size_t current_end = 0;
 
 	memcpy(rule.periods, p->rule->keep_periods, sizeof(rule.periods));
 	for (size_t i = c->point_count, k = count; i-- > 0;) {
@@ -142,7 +143,13 @@ static int select_kept(struct prune *p, const char *group_id, struct retention_i
 				.lacks_blocks = point->info.unreadable_bytes != 0,
 				.last_copy = point_is_last_copy(seen, point),
 				.deleted_at_s = point->info.deleted_at_s};
+		if (current_end == 0 && rule_applies(p, point, group_id) &&
+		    point->info.standing != BACKUP_DISCARDED)
+			current_end = k + 1;
 	}
+	/* A discarded history must not displace the newest backups of the current one. */
+	for (size_t k = current_end; k != 0 && k < count; k++)
+		items[k].broken = true;
 	json_decref(seen);
 	retention_select(&rule, items, count, wall_s());
 	for (size_t i = 0, k = 0; i < c->point_count; i++) {
@@ -415,7 +422,7 @@ int backup_prune(struct backup_repo *repo, const struct backup_retention *rule,
 		 uint64_t *ret_deleted_bytes, struct ts_error *error)
 {
 	struct prune p = {.rule = rule,
-			  .catalog = {repo, rule->group},
+			  .catalog = {repo, rule->group, rule->group_id},
 			  .deletions = {repo, delete_version, deleted, &p}};
 	int rc;
 

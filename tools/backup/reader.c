@@ -33,6 +33,7 @@ struct backup_reader {
 	struct catalog catalog;
 	struct lease *pin;
 	const struct layer *last;
+	const char *rival;
 	struct chain_reader *chain;
 	struct backup_contents contents;
 	struct stream streams[STREAMS];
@@ -41,8 +42,7 @@ struct backup_reader {
 	uint8_t slice[SLICE_BLOCKS * BLOCK_BYTES];
 };
 
-static int select_point(struct backup_reader *r, const char *name, const char *group_id,
-			struct ts_error *error)
+static int select_point(struct backup_reader *r, const char *name, struct ts_error *error)
 {
 	struct point_content *content;
 	struct point *p;
@@ -50,7 +50,7 @@ static int select_point(struct backup_reader *r, const char *name, const char *g
 
 	if (catalog_load(&r->catalog, error) < 0)
 		return -1;
-	p = catalog_select(&r->catalog, name, group_id, error);
+	p = catalog_select(&r->catalog, name, error);
 	if (p == NULL)
 		return -1;
 	content = allocate(sizeof(*content));
@@ -68,6 +68,7 @@ static int select_point(struct backup_reader *r, const char *name, const char *g
 	}
 	r->contents.point = p->info;
 	r->last = p->layer;
+	r->rival = name[0] == '\0' ? lineage_rival(&r->catalog) : "";
 	label_set_clear(&content->labels);
 	free(content);
 	return rc;
@@ -77,18 +78,23 @@ struct backup_reader *backup_reader_open(struct backup_repo *repo, const char *g
 					 const char *point, const char *group_id,
 					 struct ts_error *error)
 {
-	struct lease *lease = lease_acquire(repo, group, LEASE_READ, error);
 	struct backup_reader *r;
+	char name[NAME_BYTES];
+	struct lease *lease;
 
+	if (catalog_locate(repo, group, group_id, name, error) < 0)
+		return NULL;
+	lease = lease_acquire(repo, name, LEASE_READ, error);
 	/* Other failures are tolerated, because the credentials may be read-only. */
 	if (lease == NULL && ts_error_is(error, "busy"))
 		return NULL;
 	r = allocate(sizeof(*r));
-	COPY(r->group, group);
-	r->catalog = (struct catalog){repo, r->group};
-	if (select_point(r, point, group_id, error) == 0) {
+	COPY(r->group, name);
+	r->catalog = (struct catalog){repo, r->group, group_id};
+	if (select_point(r, point, error) == 0) {
+		r->catalog.own_id = NULL; /* it was only borrowed */
 		r->chain = chain_open(&r->catalog, r->last);
-		r->pin = lease != NULL ? lease_pin(repo, group, r->contents.point.id, error) : NULL;
+		r->pin = lease != NULL ? lease_pin(repo, name, r->contents.point.id, error) : NULL;
 		if (r->pin == NULL) { /* the read lease protects it as well */
 			r->pin = lease;
 			lease = NULL;
@@ -145,6 +151,7 @@ void backup_reader_result(struct backup_reader *r, struct backup_result *ret)
 {
 	*ret = (struct backup_result){.point = r->contents.point,
 				      .resumed_bytes = r->resumed_bytes};
+	COPY(ret->rival, r->rival);
 	repo_take_counters(r->catalog.repo, ret);
 }
 

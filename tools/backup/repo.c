@@ -3,6 +3,7 @@
 #include "tools/backup/repo.h"
 
 #include <openssl/crypto.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tools/backup/catalog.h"
@@ -13,9 +14,16 @@ int backup_open(const struct backup_target *target, bool initialize, struct back
 		struct ts_error *error)
 {
 	struct backup_repo *repo = allocate(sizeof(*repo));
+	struct stat st;
+	char inside[PATH_BYTES + 2];
 	int rc;
 
 	repo->target = *target;
+	FORMAT(inside, "%s/.", target->location); /* this triggers an automount */
+	if (target->location[0] == '/' && stat(inside, &st) == 0) {
+		repo->target.device = st.st_dev;
+		repo->target.inode = st.st_ino;
+	}
 	if (target->jobs == 0 || target->jobs > BACKUP_JOBS_MAX)
 		repo->target.jobs = BACKUP_JOBS_DEFAULT;
 	if (target->bandwidth_bytes_s != 0 &&
@@ -46,6 +54,16 @@ int backup_open(const struct backup_target *target, bool initialize, struct back
 bool backup_is_new(const struct backup_repo *repo)
 {
 	return repo->is_new;
+}
+
+int64_t backup_identity(const struct backup_repo *repo)
+{
+	uint8_t digest[FINGERPRINT_BYTES];
+	int64_t identity;
+
+	object_fingerprint(repo, "identity", strlen("identity"), digest);
+	memcpy(&identity, digest, sizeof(identity));
+	return identity;
 }
 
 void backup_close(struct backup_repo *repo)

@@ -45,6 +45,12 @@ void repo_take_counters(struct backup_repo *repo, struct backup_result *result);
 /* 1 if an object with this prefix exists, even behind a delete marker; otherwise 0, or -1. */
 int repo_has_objects(struct backup_repo *repo, const char *prefix, struct ts_error *error);
 
+/* --- key_cache.c --- */
+
+#define KEY_SALT_BYTES 32u
+bool key_derive(const char *text, size_t bytes, const uint8_t salt[KEY_SALT_BYTES],
+		uint8_t ret[2 * MASTER_KEY_BYTES]);
+
 /* --- config.c --- */
 
 MUST_CHECK int config_load(struct backup_repo *repo, struct ts_error *error);

@@ -183,17 +183,6 @@ static int import(struct restore *r, const struct catalog *c, const struct point
 	return frame_end(r, ARCHIVE_END, archive_end_encode(frame_head(r), &end), 0, error);
 }
 
-static struct point *select_point(struct restore *r, const struct catalog *c, const char *name,
-				  struct ts_error *error)
-{
-	Adm__Response *own = site_status(r->client, c->group, error);
-	struct point *p =
-		catalog_select(c, name, own != NULL ? own->status->groups[0]->uuid : "", error);
-
-	ts_response_free(own);
-	return p;
-}
-
 static int mark_as_seed(struct point_content *content, struct ts_error *error)
 {
 	char lsn[24];
@@ -209,7 +198,7 @@ static int mark_as_seed(struct point_content *content, struct ts_error *error)
 static int restore(struct restore *r, struct catalog *c, const char *name,
 		   struct backup_result *result, struct ts_error *error)
 {
-	struct point *p = catalog_load(c, error) == 0 ? select_point(r, c, name, error) : NULL;
+	struct point *p = catalog_load(c, error) == 0 ? catalog_select(c, name, error) : NULL;
 	bool is_seed = r->new_group[0] == '\0';
 	int rc;
 
@@ -217,6 +206,7 @@ static int restore(struct restore *r, struct catalog *c, const char *name,
 	    (is_seed && mark_as_seed(&r->content, error) < 0))
 		return -1;
 	result->point = p->info;
+	COPY(result->rival, name[0] == '\0' ? lineage_rival(c) : "");
 	rc = import(r, c, p, result, error);
 	ts_disconnect(r->client); /* a connection carries only one import */
 	if (rc < 0 && r->resumable && ts_error_is(error, "closed"))
@@ -236,16 +226,25 @@ static int run_restore(struct backup_repo *repo, struct ts_client *client, const
 		       const char *point, const char *new_group, bool resumable,
 		       struct backup_result *ret, struct ts_error *error)
 {
-	struct lease *lease = lease_acquire(repo, group, LEASE_READ, error);
+	Adm__Response *own = site_status(client, group, error);
+	char own_id[UUID_TEXT_BYTES], name[NAME_BYTES];
+	struct lease *lease = NULL;
 	struct restore *r = allocate(sizeof(*r));
-	struct catalog c = {repo, group};
+	struct catalog c = {repo, name, own_id};
 	int rc;
 
 	*ret = (struct backup_result){0};
 	r->client = client;
 	r->new_group = new_group;
 	r->resumable = resumable;
-	rc = restore(r, &c, point, ret, error);
+	COPY(own_id, own != NULL ? own->status->groups[0]->uuid : "");
+	ts_response_free(own);
+	rc = catalog_locate(repo, group, own_id, name, error);
+	if (rc == 0) {
+		lease = lease_acquire(repo, name, LEASE_READ, error);
+		ts_disconnect(client); /* the daemon may have closed the idle connection */
+		rc = restore(r, &c, point, ret, error);
+	}
 	repo_take_counters(repo, ret);
 	lease_release(lease);
 	catalog_free(&c);

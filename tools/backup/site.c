@@ -2,6 +2,7 @@
 /* Typed wrappers around the client library's raw requests. */
 #include "tools/backup/site.h"
 
+#include "engine/option/message.h"
 #include "proto/protect.h"
 #include "tools/backup/history.h"
 
@@ -106,6 +107,26 @@ int site_last_copy_mark(struct ts_client *client, const char *group, const char 
 			  .remove = &label->key, .n_remove = until_s == 0);
 }
 
+static void *provide(void *region, size_t bytes)
+{
+	return region_allocate(region, bytes);
+}
+
+int site_volume_set(struct ts_client *client, const char *group, const char *volume, uint64_t mask,
+		    const struct volume_options *options, struct ts_error *error)
+{
+	Adm__Request *request = REQUEST_OF(VOLUME_SET_OPTIONS, volume_set_options,
+					   .group = (char *)group, .name = (char *)volume);
+	struct region memory = {0};
+	int rc = options_to_message(&volume_option_table, mask, options,
+				    &request->volume_set_options->base, provide, &memory)
+			 ? ts_call(client, request, 0, NULL, error)
+			 : FAIL(error, "no_memory", "out of memory");
+
+	region_release(&memory, 0);
+	return rc;
+}
+
 static int call_delete(struct ts_client *client, const Adm__Request *request,
 		       struct ts_error *error)
 {
@@ -144,4 +165,14 @@ Adm__Response *site_status(struct ts_client *client, const char *group, struct t
 	ts_response_free(response);
 	unexpected(client, error);
 	return NULL;
+}
+
+const Adm__Store *site_store_of(const Adm__StatusReply *status)
+{
+	const Adm__Store *s = status->store;
+
+	for (size_t i = 0; i < status->n_stores; i++)
+		if (strcmp(status->stores[i]->path, status->groups[0]->store) == 0)
+			s = status->stores[i];
+	return s != NULL && s->usage != NULL ? s : NULL;
 }

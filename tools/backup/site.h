@@ -27,6 +27,7 @@ struct site_snapshot {
 	bool readable;	/* its content is at this site */
 	bool ordinary;	/* a state of the whole group that was not replaced or abandoned */
 	bool in_use;	/* by a reader, a clone or a hold */
+	char origin[UUID_TEXT_BYTES]; /* the backup that a standby has applied to get it, or "" */
 	bool last_copy; /* among the snapshots of its policy; see struct retention_item */
 	int64_t deleted_at_s, last_copy_until_s; /* from PROTECT_LAST_COPY */
 };
@@ -48,6 +49,11 @@ void site_last_copy_parse(const char *label, int64_t *ret_deleted_at_s, int64_t 
 MUST_CHECK int site_last_copy_mark(struct ts_client *client, const char *group,
 				   const char *snapshot, int64_t deleted_at_s, int64_t until_s,
 				   struct ts_error *error);
+struct volume_options;
+/* `mask` selects rows of volume_option_table. */
+MUST_CHECK int site_volume_set(struct ts_client *client, const char *group, const char *volume,
+			       uint64_t mask, const struct volume_options *options,
+			       struct ts_error *error);
 /* These succeed if the object does not exist. */
 MUST_CHECK int site_snapshot_delete(struct ts_client *client, const char *group, const char *name,
 				    struct ts_error *error);
@@ -57,5 +63,7 @@ MUST_CHECK int site_group_delete(struct ts_client *client, const char *group,
 /* The status with exactly this group, or the first part of the site's status for "".  NULL on
  * failure; free it with ts_response_free. */
 Adm__Response *site_status(struct ts_client *client, const char *group, struct ts_error *error);
+/* The store of the one group in such a status; NULL if it has no usage to report. */
+const Adm__Store *site_store_of(const Adm__StatusReply *status);
 
 #endif

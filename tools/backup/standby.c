@@ -60,7 +60,8 @@ struct standby_state standby_state_of(const json_t *labels, const char *group_id
 	json_t *document = json_loads(member_text(labels, STANDBY_STATE), 0, NULL);
 	struct standby_state state = {0};
 
-	if (strcmp(member_text(document, "id"), group_id) != 0)
+	state.is_stored = strcmp(member_text(document, "id"), group_id) == 0;
+	if (!state.is_stored)
 		json_object_clear(document);
 	for (const struct member *m = members; m < members + ARRAY_COUNT(members); m++) {
 		void *value = (char *)&state + m->offset;

@@ -47,6 +47,7 @@ struct standby_state {
 	/* The snapshot with which this cluster stopped writing, and the generation of its release: */
 	char kept[NAME_BYTES];
 	int64_t released;
+	bool is_stored; /* the group has the label, also after its pairing was disabled */
 };
 
 struct standby {
@@ -87,23 +88,52 @@ MUST_CHECK int standby_answer(struct standby *s, const struct ts_error *failure,
 
 /* --- standby_objects.c --- */
 
-/* The group, its volumes or its snapshots by name: {labels, lsn, size, held}.  NULL on failure. */
+/* The group, its volumes or its snapshots by name: {labels, id, lsn, size, held, options}.  NULL on failure. */
 json_t *standby_list(const struct standby *s, Adm__ObjectKind kind, struct ts_error *error);
 int standby_volume_count(struct standby *s, struct ts_error *error); /* or -1 */
+/* Of a volume, or of the group for "".  A NULL value removes the label. */
+MUST_CHECK int standby_set_label(const struct standby *s, const char *volume, const char *key,
+				 const char *value, struct ts_error *error);
 struct label_set;
 /* Make the labels of a volume, or of the group for "", those that `owner` has in a backup. */
 MUST_CHECK int standby_copy_labels(const struct standby *s, const char *volume, json_t *present,
 				   const struct label_set *set, const struct uuid *owner,
 				   struct ts_error *error);
+MUST_CHECK int standby_delete_volume(const struct standby *s, const char *name,
+				     struct ts_error *error);
+/* As standby_revert, but also delete an unfinished first copy. */
+MUST_CHECK int standby_abandon(struct standby *s, struct ts_error *error);
 /* Take the lock, and undo a backup that was partly applied. */
 MUST_CHECK int standby_revert(struct standby *s, struct ts_error *error);
 /* Delete the snapshots of earlier recovery points. */
 MUST_CHECK int standby_tidy(const struct standby *s, struct ts_error *error);
 
+/* --- standby_options.c --- */
+
+json_t *standby_options_of(const Adm__Volume *volume); /* their texts by name */
+/* Add the options of the group's volumes to the labels of a backup. */
+MUST_CHECK int standby_options_record(struct ts_client *client, const char *group,
+				      struct label_set *labels, struct ts_error *error);
+/* Move the volumes' options into their labels, and back. */
+MUST_CHECK int standby_options_suspend(const struct standby *s, struct ts_error *error);
+MUST_CHECK int standby_options_resume(const struct standby *s, struct ts_error *error);
+
+/* --- standby_rewind.c: these fail with "rewound" if the group is an old image of the owner --- */
+
+struct catalog;
+MUST_CHECK int standby_check_rewind(struct standby *s, struct ts_error *error);
+/* The same for any group that is about to be backed up.  Counts the backup. */
+MUST_CHECK int standby_admit_backup(struct ts_client *client, const struct catalog *c,
+				    struct ts_error *error);
+
 /* --- standby_apply.c --- */
 
-/* Apply the newest backup of the owner in s->record.  With `urgent`, only if it is incremental. */
+/* Apply the newest backup of the owner in s->record.  With `urgent`, only if it is incremental.
+ * Fails if the standby is then not on the current history. */
 MUST_CHECK int standby_apply(struct standby *s, bool urgent, struct ts_error *error);
+/* Load the catalog as the recorded owner sees it.  The caller frees it, also after a failure. */
+MUST_CHECK int standby_load_catalog(const struct standby *s, struct catalog *ret,
+				    struct ts_error *error);
 
 /* --- standby_role.c --- */
 

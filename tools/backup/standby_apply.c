@@ -2,42 +2,34 @@
 /*
  * Applying a backup to a standby group.
  *
- * We write the layers since the recovery point to the live volumes over NBD, so they are replicated like
+ * We write the changes (standby_copy.c) to the live volumes over NBD, so they are replicated like
  * any other data.  Clients meanwhile read the recovery point's snapshot.  A new snapshot and one label
  * change then publish all volumes at once.  An interrupted run continues from its checkpoint if the
  * repository still has the same layers, and is rolled back otherwise.
  *
- * A volume is created anew and copied in full if it is new, was renamed or has shrunk, or if the backup's
- * chain does not pass through the recovery point, as after a prune or a change of the owner.
+ * A volume is created anew and copied in full only if it is new or has shrunk.  The space is admitted
+ * before anything changes.
+ *
+ * If blocks of the recovery point have become unreadable, we compare the volumes with a backup again.
  */
-#include <sys/param.h>
-
-#include "engine/base/placeholder.h"
 #include "engine/base/size.h"
-#include "tools/backup/layer.h"
-#include "tools/backup/nbd_link.h"
-#include "tools/backup/standby.h"
-
-#define CHECKPOINT_NS (5 * SEC_NS)
-#define TRIM_BYTES_MAX (UINT64_C(1) << 30)
+#include "tools/backup/standby_copy.h"
 
 struct apply {
 	struct standby *standby;
 	struct catalog catalog;
 	struct point *point;
 	struct point_content content;
-	uint32_t new_layers; /* since the recovery point; 0: the chain does not contain it */
-	json_t *volumes;     /* of the standby */
-	struct nbd_link link;
-	bool is_full; /* the current volume began empty */
-	uint64_t checkpoint_ns;
+	struct route route;
+	bool repairs;
+	json_t *volumes; /* of the standby */
 };
 
 static bool is_of_owner(const struct ownership *record, const struct point *p)
 {
 	if (record->final[0] != '\0')
 		return strcmp(p->info.id, record->final) == 0;
-	return strcmp(p->info.group_id, record->group_id) == 0 &&
+	return p->info.standing == BACKUP_CURRENT && p->takeover == record->generation &&
 	       (int64_t)p->info.lsn >= record->first_lsn;
 }
 
@@ -66,27 +58,55 @@ static struct point *newest_point(const struct apply *a, bool whole)
 	return NULL;
 }
 
+static struct route route_to(const struct apply *a, const struct point *p)
+{
+	return route_find(&a->catalog, a->repairs ? "" : a->standby->state.point, p);
+}
+
+static struct point *next_point(const struct apply *a)
+{
+	struct point *p = newest_point(a, true);
+
+	if (p == NULL && a->repairs)
+		p = catalog_point(&a->catalog, a->standby->state.point);
+	return p != NULL && is_whole(p) ? p : NULL;
+}
+
+/* A live block that we have overwritten stays on the list until it is destaged. */
+static bool has_unreadable_blocks(const struct standby *s)
+{
+	struct ts_error ignored; /* the next run asks again */
+	Adm__Response *response = site_status(s->client, s->group, &ignored);
+	const Adm__Group *g = response != NULL ? response->status->groups[0] : NULL;
+	bool found = false;
+
+	for (size_t i = 0; g != NULL && i < g->n_unreadable; i++)
+		found |= (g->unreadable[i]->snapshot[0] == '\0' && g->fold_lsn == g->commit_lsn) ||
+			 strcmp(g->unreadable[i]->snapshot, s->state.snapshot) == 0;
+	ts_response_free(response);
+	return found;
+}
+
+/* A checkpoint is valid only for the same layers and the same route. */
+static void checkpoint_id(const struct apply *a, const struct point *p, char ret[ID_BYTES])
+{
+	struct route route = route_to(a, p);
+	char purpose[NAME_BYTES];
+
+	FORMAT(purpose, STANDBY_TASK " %d %u %u", route.from != NULL, route.undone, route.added);
+	chain_id(&a->catalog, p->layer, purpose, ret);
+}
+
 static struct point *resumable_point(const struct apply *a)
 {
 	const struct standby *s = a->standby;
 	struct point *p = catalog_point(&a->catalog, s->state.applying);
 	char chain[ID_BYTES];
 
-	if (p == NULL || !is_whole(p) || strcmp(p->info.group_id, s->record.group_id) != 0 ||
-	    (int64_t)p->info.lsn < s->record.first_lsn)
+	if (p == NULL || !is_whole(p) || p->info.standing != BACKUP_CURRENT)
 		return NULL;
-	chain_id(&a->catalog, p->layer, STANDBY_TASK, chain);
+	checkpoint_id(a, p, chain);
 	return strcmp(chain, s->state.chain) == 0 ? p : NULL;
-}
-
-static uint32_t layers_since(const struct point *p, const char *base)
-{
-	uint32_t count = 1;
-
-	for (const struct layer *l = p->layer; l != NULL && base[0] != '\0'; l = l->parent, count++)
-		if (strcmp(l->from, base) == 0)
-			return count;
-	return 0;
 }
 
 static int list_volumes(struct apply *a, struct ts_error *error)
@@ -101,35 +121,119 @@ static json_t *labels_of(const json_t *objects, const char *name)
 	return json_object_get(json_object_get(objects, name), "labels");
 }
 
-static bool is_reusable(const struct apply *a, const char *name)
+static bool mirrors(const struct apply *a, const char *name, const char *id)
 {
-	uint64_t bytes = (uint64_t)member_number(json_object_get(a->volumes, name), "size");
-	const char *source = member_text(labels_of(a->volumes, name), STANDBY_SOURCE);
-
-	for (uint32_t i = 0; a->new_layers != 0 && i < a->content.begin.volume_count; i++) {
-		const struct archive_volume *v = &a->content.begin.volumes[i];
-
-		if (!v->deleted && strcmp(v->name, name) == 0)
-			return strcmp(source, UUID_TEXT(&v->uuid)) == 0 && bytes <= v->bytes &&
-			       layers_inherited_blocks(a->point->layer, a->new_layers, &v->uuid) >=
-				       u64_div_up(bytes, BLOCK_BYTES);
-	}
-	return false;
+	return id != NULL &&
+	       (strcmp(member_text(json_object_get(a->volumes, name), "id"), id) == 0 ||
+		strcmp(member_text(labels_of(a->volumes, name), STANDBY_SOURCE), id) == 0);
 }
 
-static int delete_volume(const struct apply *a, char *name, struct ts_error *error)
+/*
+ * The standby's volume that can become this one of the backup, or NULL.  Their UUIDs can differ, as in
+ * pairs made by 0.5.0, and one then names the other as its source.  A rename needs a free name.
+ */
+static const char *counterpart(const struct apply *a, const struct archive_volume *v)
+{
+	const char *source = label_set_get(&a->content.labels, &v->uuid, STANDBY_SOURCE);
+
+	for (void *i = json_object_iter(a->volumes); !v->deleted && i != NULL;
+	     i = json_object_iter_next(a->volumes, i)) {
+		const char *name = json_object_iter_key(i);
+
+		if ((mirrors(a, name, UUID_TEXT(&v->uuid)) || mirrors(a, name, source)) &&
+		    (uint64_t)member_number(json_object_iter_value(i), "size") <= v->bytes &&
+		    (strcmp(name, v->name) == 0 || json_object_get(a->volumes, v->name) == NULL))
+			return name;
+	}
+	return NULL;
+}
+
+/* `name` is the counterpart, or NULL for a volume that starts empty. */
+static struct volume_copy copy_of(struct apply *a, const struct archive_volume *v, const char *name)
+{
+	struct volume_copy copy = {
+		a->standby, &a->catalog, &a->route, v, name != NULL ? name : v->name, COPY_ALL};
+
+	if (name != NULL)
+		copy.mode = a->route.from != NULL &&
+					    layers_inherited_blocks(a->route.from, 1, &v->uuid) != 0
+				    ? COPY_CHANGES
+				    : COPY_DIFFERENCES;
+	return copy;
+}
+
+static int sum_bytes(struct apply *a, bool measure, uint64_t *ret, struct ts_error *error)
+{
+	*ret = 0;
+	for (uint32_t i = 0; i < a->content.begin.volume_count; i++) {
+		const struct archive_volume *v = &a->content.begin.volumes[i];
+		struct volume_copy copy = copy_of(a, v, counterpart(a, v));
+
+		if (!v->deleted && !measure)
+			*ret += volume_copy_bound(&copy);
+		else if (!v->deleted && volume_copy_measure(&copy, ret, error) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+/* A measurement downloads the backup, so we make it only if the bound does not fit, and only once. */
+static int admit(struct apply *a, struct ts_error *error)
+{
+	const char *known = member_text(a->standby->labels, STANDBY_NEEDS);
+	char text[2 * NAME_BYTES];
+	uint64_t bytes;
+
+	if (sum_bytes(a, false, &bytes, error) == 0 &&
+	    standby_check_space(a->standby, bytes, error) == 0)
+		return 0;
+	if (!ts_error_is(error, "full"))
+		return -1;
+	if (starts_with(known, a->point->info.id))
+		return standby_check_space(
+			a->standby, strtoull(known + strlen(a->point->info.id), NULL, 10), error);
+	if (sum_bytes(a, true, &bytes, error) < 0)
+		return -1;
+	FORMAT(text, "%s %llu", a->point->info.id, (unsigned long long)bytes);
+	ts_disconnect(a->standby->client); /* the daemon may have closed the idle connection */
+	return standby_set_label(a->standby, "", STANDBY_NEEDS, text, error) < 0
+		       ? -1
+		       : standby_check_space(a->standby, bytes, error);
+}
+
+static int delete_unmatched(const struct apply *a, struct ts_error *error)
+{
+	json_t *unmatched = json_copy(a->volumes);
+	int rc = 0;
+
+	for (uint32_t i = 0; i < a->content.begin.volume_count; i++)
+		json_object_del(unmatched, counterpart(a, &a->content.begin.volumes[i]));
+	for (void *i = json_object_iter(unmatched); rc == 0 && i != NULL;
+	     i = json_object_iter_next(unmatched, i))
+		rc = standby_delete_volume(a->standby, json_object_iter_key(i), error);
+	json_decref(unmatched);
+	return rc;
+}
+
+static int reuse_volume(const struct apply *a, char *name, struct archive_volume *v,
+			struct ts_error *error)
 {
 	const struct standby *s = a->standby;
 
-	if (json_is_true(json_object_get(json_object_get(a->volumes, name), "held")) &&
-	    standby_call(s,
-			 REQUEST_OF(HOLDER_CHANGE, holder_change, .group = s->group, .volume = name,
-				    .release = true),
-			 error) < 0)
+	if ((!mirrors(a, name, UUID_TEXT(&v->uuid)) &&
+	     standby_set_label(s, name, STANDBY_SOURCE, UUID_TEXT(&v->uuid), error) < 0) ||
+	    (member_text(labels_of(a->volumes, name), STANDBY_ORIGIN)[0] != '\0' &&
+	     standby_set_label(s, name, STANDBY_ORIGIN, NULL, error) < 0))
 		return -1;
-	return standby_call(
-		s, REQUEST_OF(VOLUME_DELETE, volume_delete, .group = s->group, .name = name),
-		error);
+	if (strcmp(name, v->name) != 0 &&
+	    standby_call(
+		    s, REQUEST_OF(RENAME, rename, .group = s->group, .volume = name, .to = v->name),
+		    error) < 0)
+		return -1;
+	return standby_call(s,
+			    REQUEST_OF(VOLUME_RESIZE, volume_resize, .group = s->group,
+				       .name = v->name, .bytes = v->bytes),
+			    error);
 }
 
 static int provide_volume(const struct apply *a, struct archive_volume *v, struct ts_error *error)
@@ -137,12 +241,10 @@ static int provide_volume(const struct apply *a, struct archive_volume *v, struc
 	Adm__Label *labels[] = {LABEL_OF(STANDBY_SOURCE, UUID_TEXT(&v->uuid)),
 				LABEL_OF(STANDBY_ORIGIN, a->point->info.id)};
 	const struct standby *s = a->standby;
+	const char *name = counterpart(a, v);
 
-	if (is_reusable(a, v->name))
-		return standby_call(s,
-				    REQUEST_OF(VOLUME_RESIZE, volume_resize, .group = s->group,
-					       .name = v->name, .bytes = v->bytes),
-				    error);
+	if (name != NULL)
+		return reuse_volume(a, (char *)name, v, error);
 	return standby_call(s,
 			    REQUEST_OF(VOLUME_ENSURE, volume_ensure, .group = s->group,
 				       .name = v->name, .bytes = v->bytes,
@@ -184,7 +286,22 @@ static int revert(struct apply *a, struct ts_error *error)
 		return -1;
 	state->snapshot[0] = state->point[0] = '\0';
 	state->point_s = state->applied_s = 0;
-	a->new_layers = 0;
+	a->route = route_to(a, a->point);
+	return 0;
+}
+
+/* Those of a former owner would keep us out. */
+static int release_holders(const struct apply *a, struct ts_error *error)
+{
+	for (void *i = json_object_iter(a->volumes); i != NULL;
+	     i = json_object_iter_next(a->volumes, i))
+		if (json_is_true(json_object_get(json_object_iter_value(i), "held")) &&
+		    standby_call(
+			    a->standby,
+			    REQUEST_OF(HOLDER_CHANGE, holder_change, .group = a->standby->group,
+				       .volume = (char *)json_object_iter_key(i), .release = true),
+			    error) < 0)
+			return -1;
 	return 0;
 }
 
@@ -198,75 +315,35 @@ static int begin(struct apply *a, struct ts_error *error)
 	if (s->state.snapshot[0] == '\0' && s->state.applying[0] == '\0' &&
 	    json_object_size(a->volumes) != 0)
 		return FAIL(error, "exists", "group %s has volumes of its own", s->group);
+	if (standby_options_suspend(s, error) < 0 || release_holders(a, error) < 0 ||
+	    admit(a, error) < 0)
+		return FAIL(error, error->code, "cannot apply backup %s: %s", a->point->info.name,
+			    error->message);
 	COPY(s->state.applying, a->point->info.id);
-	if (standby_save(s, error) < 0)
+	if (standby_save(s, error) < 0 || delete_unmatched(a, error) < 0)
 		return -1;
-	for (void *i = json_object_iter(a->volumes); i != NULL;
-	     i = json_object_iter_next(a->volumes, i))
-		if (!is_reusable(a, json_object_iter_key(i)) &&
-		    delete_volume(a, (char *)json_object_iter_key(i), error) < 0)
-			return -1;
 	for (uint32_t i = 0; i < a->content.begin.volume_count; i++)
 		if (!a->content.begin.volumes[i].deleted &&
 		    provide_volume(a, &a->content.begin.volumes[i], error) < 0)
 			return -1;
-	chain_id(&a->catalog, a->point->layer, STANDBY_TASK, s->state.chain);
+	checkpoint_id(a, a->point, s->state.chain);
 	s->state.volumes_done = s->state.packs_done = 0;
 	return standby_save(s, error);
 }
 
-static int end_pack(struct apply *a, struct ts_error *error)
-{
-	if (nbd_link_wait(&a->link, error) < 0)
-		return -1;
-	a->standby->state.packs_done++;
-	if (monotonic_ns() - a->checkpoint_ns < CHECKPOINT_NS)
-		return 0;
-	a->checkpoint_ns = monotonic_ns();
-	return nbd_link_flush(&a->link, error) < 0 ? -1 : standby_save(a->standby, error);
-}
-
-static int write_extent(void *arg, const struct extent *e, struct ts_error *error)
-{
-	struct apply *a = arg;
-	uint64_t offset = e->block * BLOCK_BYTES;
-	uint64_t end = MIN(offset + e->count * BLOCK_BYTES, a->link.bytes);
-
-	if (e->count == 0)
-		return end_pack(a, error);
-	for (uint64_t i = 0; e->data != NULL && i < e->count; i++)
-		if (block_is_placeholder(e->data + i * BLOCK_BYTES, e->crcs[i], NULL))
-			return nbd_link_wait(&a->link, error) < 0
-				       ? -1
-				       : unreadable_fail(e->block + i, error);
-	if (e->data != NULL && offset < end)
-		return nbd_link_write(&a->link, offset, e->data, end - offset, error);
-	for (; !a->is_full && offset < end; offset += TRIM_BYTES_MAX)
-		if (nbd_link_trim(&a->link, offset, MIN(end - offset, TRIM_BYTES_MAX), error) < 0)
-			return -1;
-	return 0;
-}
-
+/* A copy that has run out of space gives back what it has taken. */
 static int write_volume(struct apply *a, const struct archive_volume *v, struct ts_error *error)
 {
-	const struct standby *s = a->standby;
-	struct layers_reading how = {write_extent, a, &v->uuid, (uint64_t)s->state.packs_done};
-	const struct layer *last = a->point->layer;
-	char address[2 * PATH_BYTES], export[PATH_BYTES];
-	int rc;
+	bool is_new = strcmp(member_text(labels_of(a->volumes, v->name), STANDBY_ORIGIN),
+			     a->point->info.id) == 0;
+	struct volume_copy copy = copy_of(a, v, is_new ? NULL : v->name);
+	struct ts_error ignored; /* the next run tries again */
 
-	a->is_full = strcmp(member_text(labels_of(a->volumes, v->name), STANDBY_ORIGIN),
-			    a->point->info.id) == 0;
-	FORMAT(address, "unix:%s", s->nbd_socket);
-	FORMAT(export, "%s/%s+%s", s->group, v->name, s->token);
-	rc = nbd_link_open(&a->link, address, export, NULL, error);
-	if (rc == 0)
-		rc = layers_read_with(&a->catalog, last, a->is_full ? last->depth : a->new_layers,
-				      &how, error);
-	if (rc == 0)
-		rc = nbd_link_flush(&a->link, error);
-	nbd_link_close(&a->link);
-	return rc;
+	if (volume_copy_run(&copy, error) == 0)
+		return 0;
+	if (ts_error_is(error, "full"))
+		(void)!standby_abandon(a->standby, &ignored);
+	return -1;
 }
 
 static int copy_labels(struct apply *a, struct ts_error *error)
@@ -316,9 +393,11 @@ static int apply_point(struct apply *a, struct point *p, bool urgent, struct ts_
 {
 	struct standby *s = a->standby;
 
+	if (p == NULL)
+		return 0;
 	a->point = p;
-	a->new_layers = p != NULL ? layers_since(p, s->state.point) : 0;
-	if (p == NULL || (urgent && a->new_layers == 0))
+	a->route = route_to(a, p);
+	if (urgent && a->route.from == NULL)
 		return 0;
 	if (check_sites(s, error) < 0)
 		return -1;
@@ -337,6 +416,7 @@ static int apply_point(struct apply *a, struct point *p, bool urgent, struct ts_
 		s->state.volumes_done++;
 		s->state.packs_done = 0;
 	}
+	a->repairs = false;
 	return publish(a, error);
 }
 
@@ -354,6 +434,43 @@ static int check_skipped(const struct apply *a, struct ts_error *error)
 		    p->info.group, p->info.name, SIZE_SHORT(p->info.unreadable_bytes));
 }
 
+/* A group that has taken the owner's name makes backups that we must neither apply nor overlook. */
+static int check_history(const struct apply *a, struct ts_error *error)
+{
+	const struct standby *s = a->standby;
+
+	for (size_t i = a->catalog.point_count; s->state.snapshot[0] != '\0' && i-- > 0;) {
+		const struct backup_point *p = &a->catalog.points[i].info;
+
+		if (p->standing == BACKUP_CURRENT)
+			break;
+		if (p->standing == BACKUP_OTHER && strcmp(p->group_id, s->state.id) != 0)
+			return FAIL(
+				error, "conflict",
+				"the newest backup, %s, is of another group named %s; to follow that group, run "
+				"'twinshore standby enable' and 'standby failover' at its site %s",
+				p->name, s->group, p->site);
+	}
+	if (s->record.replaced == s->record.generation && s->state.point[0] != '\0' &&
+	    s->state.order_ns == 0)
+		return FAIL(
+			error, "conflict",
+			"cluster %s has replaced %s, and no backup of the new data has been applied",
+			s->record.cluster, s->group);
+	return 0;
+}
+
+int standby_load_catalog(const struct standby *s, struct catalog *ret, struct ts_error *error)
+{
+	int rc;
+
+	*ret = (struct catalog){s->repo, s->group, s->record.group_id};
+	metadata_cache_open(s->repo, s->group, false);
+	rc = catalog_load(ret, error);
+	metadata_cache_close(s->repo);
+	return rc;
+}
+
 int standby_apply(struct standby *s, bool urgent, struct ts_error *error)
 {
 	struct apply *a = allocate(sizeof(*a));
@@ -361,18 +478,19 @@ int standby_apply(struct standby *s, bool urgent, struct ts_error *error)
 	int rc;
 
 	a->standby = s;
-	a->catalog = (struct catalog){s->repo, s->group};
+	a->repairs = !urgent && has_unreadable_blocks(s);
+	a->catalog = (struct catalog){s->repo, s->group, s->record.group_id};
 	metadata_cache_open(s->repo, s->group, false);
 	rc = catalog_load(&a->catalog, error);
 	/* A failover does not wait for the lease of a prune that was lost with its cluster. */
-	if (rc == 0 && !urgent && newest_point(a, true) != NULL) {
+	if (rc == 0 && !urgent && next_point(a) != NULL) {
 		lease = lease_acquire(s->repo, s->group, LEASE_READ, error);
 		rc = catalog_load(&a->catalog, error);
 	}
 	metadata_cache_close(s->repo);
 	if (rc == 0 && (apply_point(a, resumable_point(a), urgent, error) < 0 ||
-			apply_point(a, newest_point(a, true), urgent, error) < 0 ||
-			(!urgent && check_skipped(a, error) < 0)))
+			apply_point(a, next_point(a), urgent, error) < 0 ||
+			(!urgent && check_skipped(a, error) < 0) || check_history(a, error) < 0))
 		rc = -1;
 	lease_release(lease);
 	catalog_free(&a->catalog);

@@ -4,9 +4,13 @@
  *
  * A standby mirrors its owner's labels, so that orchestrators and policies find their state after a
  * takeover.  The results of policies, the pairing and the engine's own labels belong to one cluster.
+ *
+ * So do default policies.  The owner's are mirrored only as a fallback, for a cluster that has neither a
+ * default of that name nor one that backs the group up to the pair's target.
  */
 #include "proto/labels.h"
 #include "proto/protect.h"
+#include "proto/settings.h"
 #include "tools/backup/standby.h"
 
 struct listing {
@@ -26,11 +30,13 @@ static int add_objects(void *arg, const Adm__Response *response, struct ts_error
 		for (size_t k = 0; k < o->n_labels; k++)
 			json_object_set_new(labels, o->labels[k]->key,
 					    json_string(o->labels[k]->value));
-		json_object_set_new(l->objects, o->name,
-				    json_pack("{so sI sI sb}", "labels", labels, "lsn",
-					      (json_int_t)o->lsn, "size",
-					      (json_int_t)(o->volume != NULL ? o->volume->size : 0),
-					      "held", o->holder != NULL));
+		json_object_set_new(
+			l->objects, o->name,
+			json_pack("{ss so* so sI sI sb}", "id", o->uuid, "options",
+				  o->volume != NULL ? standby_options_of(o->volume) : NULL,
+				  "labels", labels, "lsn", (json_int_t)o->lsn, "size",
+				  (json_int_t)(o->volume != NULL ? o->volume->size : 0), "held",
+				  o->holder != NULL));
 	}
 	return 0;
 }
@@ -57,9 +63,8 @@ static bool is_mirrored(const char *key)
 				 starts_with(key, PROTECT_POLICY) || strcmp(key, PROTECT_RTO) == 0);
 }
 
-/* A NULL value removes it. */
-static int set_label(const struct standby *s, const char *volume, const char *key,
-		     const char *value, struct ts_error *error)
+int standby_set_label(const struct standby *s, const char *volume, const char *key,
+		      const char *value, struct ts_error *error)
 {
 	Adm__Label *label = LABEL_OF(key, value);
 
@@ -71,29 +76,115 @@ static int set_label(const struct standby *s, const char *volume, const char *ke
 			    error);
 }
 
-int standby_copy_labels(const struct standby *s, const char *volume, json_t *present,
-			const struct label_set *set, const struct uuid *owner,
-			struct ts_error *error)
+enum policy_kind {
+	POLICY_NO_DEFAULT,
+	POLICY_FOREIGN,
+	POLICY_LOCAL,
+	POLICY_LOCAL_BACKUP, /* to the pair's target */
+};
+
+static enum policy_kind policy_kind(const struct standby *s, const char *key, const char *value)
+{
+	json_t *policy = starts_with(key, PROTECT_POLICY) ? json_loads(value, 0, NULL) : NULL;
+	enum policy_kind kind = POLICY_LOCAL;
+
+	if (member_number(policy, "default") == 0)
+		kind = POLICY_NO_DEFAULT;
+	else if (strcmp(member_text(policy, "group_id"), s->state.id) != 0)
+		kind = POLICY_FOREIGN;
+	else if (strcmp(member_text(policy, "backup"), s->state.target) == 0)
+		kind = POLICY_LOCAL_BACKUP;
+	json_decref(policy);
+	return kind;
+}
+
+static int note_defaults(void *keys, const Adm__Response *response, struct ts_error *error)
+{
+	for (size_t i = 0; i < response->settings->n_settings; i++) {
+		char key[PATH_BYTES];
+
+		FORMAT(key, PROTECT_POLICY "%s",
+		       response->settings->settings[i]->name + strlen(SETTING_POLICY));
+		if (response->settings->settings[i]->n_fields != 0)
+			json_object_set_new(keys, key, json_true());
+	}
+	return 0;
+}
+
+/* Our default of that name does not back the group up, which a promotion must not hide. */
+static void note_ended(json_t *wanted, const struct label *policy)
+{
+	json_t *document = json_loads(policy->value, 0, NULL);
+	char key[PATH_BYTES];
+
+	FORMAT(key, PROTECT_ENDED "%s", policy->key + strlen(PROTECT_POLICY));
+	if (member_text(document, "backup")[0] != '\0')
+		json_object_set_new(wanted, key, json_string("true"));
+	json_decref(document);
+}
+
+/* Fill `wanted` with the mirrored labels that the object should have. */
+static int choose_labels(const struct standby *s, json_t *present, const struct label_set *set,
+			 const struct uuid *owner, json_t *wanted, struct ts_error *error)
 {
 	struct label_range range = label_set_range(set, owner, "");
+	json_t *defaults = json_object();
+	bool backs_up = false;
+	int rc = owner != NULL ? 0
+			       : site_stream(s->client,
+					     REQUEST_OF(SETTING_LIST, setting_list,
+							.name = (char *)SETTING_POLICY),
+					     ADM__RESPONSE__BODY_SETTINGS, note_defaults, defaults,
+					     error);
 
 	for (void *i = json_object_iter(present); i != NULL;
 	     i = json_object_iter_next(present, i)) {
 		const char *key = json_object_iter_key(i);
+		enum policy_kind kind = policy_kind(s, key, member_text(present, key));
 
-		if (is_mirrored(key) && label_set_get(set, owner, key) == NULL &&
-		    set_label(s, volume, key, NULL, error) < 0)
-			return -1;
+		backs_up |= kind == POLICY_LOCAL_BACKUP;
+		if (kind >= POLICY_LOCAL ||
+		    (kind == POLICY_FOREIGN && json_object_get(defaults, key) != NULL))
+			json_object_set(wanted, key, json_object_iter_value(i));
 	}
 	for (uint32_t i = range.begin; i < range.end; i++) {
 		const struct label *l = set->items[i];
-		const char *value = json_string_value(json_object_get(present, l->key));
+		enum policy_kind kind = policy_kind(s, l->key, l->value);
 
-		if (is_mirrored(l->key) && (value == NULL || strcmp(value, l->value) != 0) &&
-		    set_label(s, volume, l->key, l->value, error) < 0)
-			return -1;
+		if ((is_mirrored(l->key) || strcmp(l->key, STANDBY_OPTIONS) == 0) &&
+		    (kind == POLICY_NO_DEFAULT || (kind == POLICY_FOREIGN && !backs_up &&
+						   json_object_get(defaults, l->key) == NULL)))
+			json_object_set_new(wanted, l->key, json_string(l->value));
+		else if (kind == POLICY_FOREIGN && !backs_up)
+			note_ended(wanted, l);
 	}
-	return 0;
+	json_decref(defaults);
+	return rc < 0 && ts_error_is(error, "unsupported") ? 0 : rc;
+}
+
+int standby_copy_labels(const struct standby *s, const char *volume, json_t *present,
+			const struct label_set *set, const struct uuid *owner,
+			struct ts_error *error)
+{
+	json_t *wanted = json_object();
+	int rc = choose_labels(s, present, set, owner, wanted, error);
+
+	for (void *i = json_object_iter(present); rc == 0 && i != NULL;
+	     i = json_object_iter_next(present, i)) {
+		const char *key = json_object_iter_key(i);
+
+		if (is_mirrored(key) && json_object_get(wanted, key) == NULL)
+			rc = standby_set_label(s, volume, key, NULL, error);
+	}
+	for (void *i = json_object_iter(wanted); rc == 0 && i != NULL;
+	     i = json_object_iter_next(wanted, i)) {
+		const char *key = json_object_iter_key(i);
+
+		if (!json_equal(json_object_get(present, key), json_object_iter_value(i)))
+			rc = standby_set_label(s, volume, key, member_text(wanted, key), error);
+	}
+	json_decref(wanted);
+	return rc;
 }
 
 /* Since the recovery point, only standby_revert can have rolled back a locked group. */
@@ -141,6 +232,31 @@ int standby_revert(struct standby *s, struct ts_error *error)
 		return -1;
 	s->state.applying[0] = '\0';
 	return standby_save(s, error);
+}
+
+int standby_delete_volume(const struct standby *s, const char *name, struct ts_error *error)
+{
+	return standby_call(
+		s,
+		REQUEST_OF(VOLUME_DELETE, volume_delete, .group = s->group, .name = (char *)name),
+		error);
+}
+
+int standby_abandon(struct standby *s, struct ts_error *error)
+{
+	json_t *volumes;
+	int rc = standby_revert(s, error);
+
+	if (rc < 0 || s->state.applying[0] == '\0')
+		return rc;
+	volumes = standby_list(s, ADM__OBJECT_KIND__VOLUME, error);
+	rc = volumes != NULL ? 0 : -1;
+	for (void *i = json_object_iter(volumes); rc == 0 && i != NULL;
+	     i = json_object_iter_next(volumes, i))
+		rc = standby_delete_volume(s, json_object_iter_key(i), error);
+	json_decref(volumes);
+	s->state.applying[0] = '\0';
+	return rc < 0 ? -1 : standby_save(s, error);
 }
 
 int standby_volume_count(struct standby *s, struct ts_error *error)

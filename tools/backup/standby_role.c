@@ -8,7 +8,10 @@
  */
 #include <sys/param.h>
 
+#include "tools/backup/catalog.h"
 #include "tools/backup/standby.h"
+
+#define BASE_KEPT_S (8 * 86400) /* longer than a weekly schedule */
 
 static bool record_is_ours(const struct standby *s)
 {
@@ -37,6 +40,7 @@ static int append_takeover(struct standby *s, bool forced, struct ts_error *erro
 	r->forced = forced ? r->generation : r->forced;
 	r->point_s = s->state.point_s;
 	r->final[0] = '\0';
+	COPY(r->base, s->state.role == STANDBY_FOLLOWER ? s->state.point : "");
 	COPY(r->cluster, s->state.cluster);
 	COPY(r->group_id, s->state.id);
 	ts_response_free(status);
@@ -83,6 +87,25 @@ static int become_standby(struct standby *s, struct ts_error *error)
 	return 0;
 }
 
+/* The new owner does not descend from the recovery point, so that stays until someone deletes it. */
+static int keep_replaced(struct standby *s, struct ts_error *error)
+{
+	char *key = (char *)STANDBY_ORIGIN;
+
+	if (s->record.replaced <= s->state.generation || s->state.snapshot[0] == '\0')
+		return 0;
+	COPY(s->state.kept, s->state.snapshot);
+	s->state.released = 0;
+	return standby_call(s,
+			    REQUEST_OF(LABEL_CHANGE, label_change, .group = s->group,
+				       .snapshot = s->state.snapshot, .remove = &key,
+				       .n_remove = 1),
+			    error) == 0 ||
+			       ts_error_is(error, "not_found")
+		       ? 0
+		       : -1;
+}
+
 static int obey_record(struct standby *s, struct ts_error *error)
 {
 	struct standby_state *state = &s->state;
@@ -93,8 +116,10 @@ static int obey_record(struct standby *s, struct ts_error *error)
 	if (record_is_ours(s) && !is_released(s)) {
 		if (standby_is_locked(state) && standby_revert(s, error) < 0)
 			return -1;
+		(void)!standby_options_resume(s, error); /* keep_up retries and reports it */
 		state->role = STANDBY_OWNER;
-	} else if (state->role != STANDBY_FOLLOWER && become_standby(s, error) < 0) {
+	} else if ((state->role == STANDBY_FOLLOWER ? keep_replaced(s, error)
+						    : become_standby(s, error)) < 0) {
 		return -1;
 	}
 	state->generation = s->record.generation;
@@ -126,9 +151,10 @@ static int read_record(struct standby *s, bool may_create, struct ts_error *erro
 		return 0;
 	/* A group that has never been the owner is not stopped by the record of a namesake. */
 	if (state->role == STANDBY_OWNER && !record_is_ours(s))
-		return FAIL(error, "exists",
-			    "in target %s, the name %s belongs to another group, of cluster %s",
-			    state->target, s->group, s->record.cluster);
+		return FAIL(
+			error, "exists",
+			"in target %s, the name %s belongs to another group, of cluster %s; to replace it, run 'twinshore standby failover %s --fenced %s --accept-loss unknown' here",
+			state->target, s->group, s->record.cluster, s->group, s->record.cluster);
 	if (state->role == STANDBY_FOLLOWER && record_is_ours(s))
 		return FAIL(error, "invalid", "group %s is itself the owner", s->group);
 	return 0;
@@ -161,7 +187,7 @@ static int take_over(struct standby *s, bool forced, struct ts_error *error)
 
 static int promote(struct standby *s, struct ts_error *error)
 {
-	if (record_is_ours(s))
+	if (record_is_ours(s) && (!is_released(s) || has_final_backup(s)))
 		return s->state.role == STANDBY_OWNER ? 0 : take_over(s, false, error);
 	if (!is_released(s))
 		return FAIL(
@@ -198,6 +224,17 @@ static int check_has_volumes(struct standby *s, struct ts_error *error)
 	return count;
 }
 
+/* A namesake or an old image of the owner takes over with its own data. */
+static int replace_owner(struct standby *s, const struct standby_request *request,
+			 struct ts_error *error)
+{
+	if (check_takeover(s, s->record.cluster, request->fenced, error) < 0 ||
+	    check_has_volumes(s, error) < 0)
+		return -1;
+	s->record.replaced = MAX(s->record.generation, s->state.generation) + 1;
+	return take_over(s, true, error);
+}
+
 static int fail_over(struct standby *s, const struct standby_request *request,
 		     struct ts_error *error)
 {
@@ -205,10 +242,7 @@ static int fail_over(struct standby *s, const struct standby_request *request,
 		return promote(s, error);
 	if (check_takeover(s, s->record.cluster, request->fenced, error) < 0)
 		return -1;
-	if (s->state.role == STANDBY_OWNER && check_has_volumes(s, error) < 0)
-		return -1;
-	if (s->state.role == STANDBY_FOLLOWER && !request->no_sync &&
-	    standby_apply(s, true, error) < 0)
+	if (!request->no_sync && standby_apply(s, true, error) < 0)
 		return FAIL(
 			error, error->code,
 			"%s; 'twinshore standby failover --no-sync' uses the present recovery point",
@@ -218,15 +252,32 @@ static int fail_over(struct standby *s, const struct standby_request *request,
 
 static int disable(struct standby *s, const struct standby_request *request, struct ts_error *error)
 {
-	bool has_data = s->state.role == STANDBY_RELEASING || s->state.snapshot[0] != '\0' ||
-			s->state.applying[0] != '\0';
+	bool has_data = s->state.role == STANDBY_RELEASING || s->state.snapshot[0] != '\0';
 
 	if (standby_is_locked(&s->state) && has_data &&
 	    (check_takeover(s, s->state.owner, request->fenced, error) < 0 ||
 	     standby_revert(s, error) < 0))
 		return -1;
+	if (!has_data && s->state.applying[0] != '\0' && standby_abandon(s, error) < 0)
+		return -1;
+	(void)!standby_options_resume(s, error); /* their label stays if this fails */
 	s->state.role = STANDBY_UNPAIRED;
 	return standby_save(s, error);
+}
+
+/* The last recovery point is the base of the new owner's first backup. */
+static bool needs_base(const struct standby *s)
+{
+	struct ts_error ignored; /* the next run asks again */
+	struct catalog c = {0};
+	bool needed = wall_s() - s->state.applied_s < BASE_KEPT_S;
+
+	if (needed && standby_load_catalog(s, &c, &ignored) == 0)
+		needed = lineage_newest(&c) != NULL &&
+			 lineage_newest(&c) == catalog_point(&c, s->state.point);
+	catalog_free(&c);
+	ts_disconnect(s->client); /* the daemon may have closed the idle connection */
+	return needed;
 }
 
 /* Without a failover since our release, the present data descends from our final snapshot. */
@@ -234,7 +285,7 @@ static int delete_old_snapshots(struct standby *s, struct ts_error *error)
 {
 	struct standby_state *state = &s->state;
 
-	if (state->role == STANDBY_OWNER && state->snapshot[0] != '\0') {
+	if (state->role == STANDBY_OWNER && state->snapshot[0] != '\0' && !needs_base(s)) {
 		state->snapshot[0] = '\0';
 		if (standby_tidy(s, error) < 0 || standby_save(s, error) < 0)
 			return -1;
@@ -256,9 +307,20 @@ static int keep_up(struct standby *s, struct ts_error *error)
 {
 	if (s->state.role == STANDBY_RELEASING)
 		return release(s, error);
-	if (!record_is_ours(s) && standby_apply(s, false, error) < 0)
+	if (s->state.role == STANDBY_FOLLOWER && standby_apply(s, false, error) < 0)
 		return -1;
-	return delete_old_snapshots(s, error);
+	if (delete_old_snapshots(s, error) < 0)
+		return -1;
+	return s->state.role == STANDBY_OWNER ? standby_options_resume(s, error) : 0;
+}
+
+/* An idle poll of a healthy owner reads no catalog, because each backup makes the same check. */
+static int check_rewind(struct standby *s, enum standby_action action, struct ts_error *error)
+{
+	if (action == STANDBY_POLL && s->record.generation == s->state.generation &&
+	    member_text(s->labels, STANDBY_ERROR)[0] == '\0')
+		return 0;
+	return standby_check_rewind(s, error);
 }
 
 int standby_run(struct standby *s, const struct standby_request *request, struct ts_error *error)
@@ -270,9 +332,11 @@ int standby_run(struct standby *s, const struct standby_request *request, struct
 		return disable(s, request, error);
 	if (role == STANDBY_UNPAIRED)
 		return FAIL(error, "refused", "it is not paired");
-	if (read_record(s, action == STANDBY_CHECK, error) < 0)
-		return action == STANDBY_FAILOVER && ts_error_is(error, "exists")
-			       ? fail_over(s, request, error)
+	if (read_record(s, action == STANDBY_CHECK, error) < 0 ||
+	    check_rewind(s, action, error) < 0)
+		return action == STANDBY_FAILOVER && (ts_error_is(error, "exists") ||
+						      ts_error_is(error, "rewound"))
+			       ? replace_owner(s, request, error)
 			       : -1;
 	if (obey_record(s, error) < 0)
 		return -1;

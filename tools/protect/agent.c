@@ -240,6 +240,7 @@ int run_agent(struct invocation *v)
 	if (ADMIN_CALL(a.context->client, &v->error, PROTECT_REPORT, protect_report) < 0 ||
 	    jobs_open(&a.jobs, &job_host, a.context, &v->error) < 0)
 		return -1;
+	backup_share_keys();
 	a.jobs.lock_fd = lock_fd;
 	a.reported = json_object();
 	a.hook_memory = json_object();

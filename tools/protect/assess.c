@@ -13,6 +13,7 @@
 
 #include "tools/common/double_failure.h"
 #include "tools/protect/site_health.h"
+#include "tools/protect/standby_jobs.h"
 
 #define STREAM_RPO_S 0.001 /* an idle asynchronous replica has no lag, but cannot promise that */
 
@@ -143,6 +144,19 @@ static void compare(struct assessment *a, const char *name, const struct exposur
 			  span_text((double)target_s, target));
 }
 
+/* The replicas of a standby say nothing about the age of its data. */
+static void check_standby_rpo(struct assessment *a)
+{
+	struct standby_state s = standby_state_of(a->view->labels, a->view->id);
+	struct exposure e = {INFINITY};
+
+	consider(&e, (double)llabs(wall_s() - s.point_s), "standby of cluster", s.owner);
+	if (s.point_s == 0)
+		add_check(a, "rpo", MISS, "the standby has not applied a backup yet");
+	else
+		compare(a, "rpo", &e, a->rpo_s);
+}
+
 static void check_rpo(struct assessment *a)
 {
 	struct exposure best = {INFINITY};
@@ -182,7 +196,7 @@ static void check_rpo(struct assessment *a)
 /* A drill of a replica counts only at a site that survives the primary and still has the group. */
 static bool drill_counts(const struct assessment *a, const struct task *t)
 {
-	bool survives = t->target[0] != '\0';
+	bool survives = t->target[0] != '\0' || view_is_standby(a->view);
 
 	for (size_t i = 0; i < a->status->n_peers; i++)
 		survives |= strcmp(t->site, replica_name(a, a->status->peers[i])) == 0;
@@ -230,7 +244,7 @@ static void report_task(struct assessment *a, const struct task *t)
 			  t->site, t->target[0] != '\0' ? " from " : "", t->target, error);
 	else
 		add_check(a, t->kind, MISS, "%s%s%s", t->target, t->target[0] != '\0' ? ": " : "",
-			  error);
+			  error[0] != '\0' ? error : task_state(t));
 }
 
 static void check_tasks(struct assessment *a)
@@ -247,7 +261,7 @@ static void check_tasks(struct assessment *a)
 			add_check(a, t->kind, WARNING,
 				  "policy %s is paused; run 'twinshore policy resume %s %s'",
 				  t->policy, a->view->name, t->policy);
-		if (strcmp(t->kind, "backup") == 0 &&
+		if ((strcmp(t->kind, "backup") == 0 || strcmp(t->kind, STANDBY_TASK) == 0) &&
 		    t->outcome.point_s > (backup != NULL ? backup->outcome.point_s : 0))
 			backup = t;
 	}
@@ -276,7 +290,7 @@ void assess_group(struct assessment *a)
 	a->checks = json_array();
 	check_topology(a);
 	check_health(a);
-	check_rpo(a);
+	(view_is_standby(a->view) ? check_standby_rpo : check_rpo)(a);
 	check_rto(a);
 	check_tasks(a);
 	check_sites(a);

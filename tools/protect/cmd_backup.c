@@ -11,18 +11,20 @@
 #include "engine/base/size.h"
 #include "tools/protect/repository.h"
 #include "tools/protect/sites.h"
-#include "tools/protect/tasks.h"
+#include "tools/protect/target_review.h"
+
+static const char *const standings[] = {"current", "discarded", "other"};
 
 json_t *point_document(const struct backup_point *p)
 {
-	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so sI so}", "group", p->group,
+	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so sI so ss}", "group", p->group,
 			 "group_id", p->group_id, "site", p->site, "damaged", p->damaged, "name",
 			 p->name, "id", p->id, "time", time_value(p->time_s), "policy", p->policy,
 			 "data_bytes", (json_int_t)p->data_bytes, "stored_bytes",
 			 (json_int_t)p->stored_bytes, "layers", (int)p->layers, "incremental",
 			 p->layers > 1, "locked_until", time_value(p->locked_until_s),
 			 "unreadable_bytes", (json_int_t)p->unreadable_bytes, "last_copy_until",
-			 time_value(p->last_copy_until_s));
+			 time_value(p->last_copy_until_s), "history", standings[p->standing]);
 }
 
 int print_transfer(struct invocation *v, const struct backup_result *r, const char *direction,
@@ -39,6 +41,10 @@ int print_transfer(struct invocation *v, const struct backup_result *r, const ch
 			 SIZE_SHORT(r->point.unreadable_bytes));
 	if (r->has_unfinished_volume)
 		ctl_note(BACKUP_UNFINISHED_FORMAT, r->point.group, r->point.name);
+	if (r->rival[0] != '\0')
+		ctl_note(
+			"the later backup %s@%s is of a discarded history or another group; see 'twinshore backup list'",
+			r->point.group, r->rival);
 	FORMAT(key, "%s_bytes", direction);
 	json_object_update_new(document,
 			       json_pack("{ss sI sI}", "result", "done", key,
@@ -126,51 +132,6 @@ static int back_up(struct invocation *v, const char *target, bool full, struct s
 			     &v->error);
 }
 
-struct review {
-	const char *group_id;
-	struct outcome found;
-};
-
-static void review_point(void *arg, const struct backup_point *p)
-{
-	struct review *r = arg;
-
-	if (strcmp(p->group_id, r->group_id) != 0)
-		return;
-	r->found.error[0] = '\0';
-	if (p->damaged)
-		FORMAT(r->found.error, "the newest backup, %s, is damaged; create a new one",
-		       p->name);
-	else
-		r->found.point_s = p->time_s;
-}
-
-static void review_group(struct invocation *v, const struct group_view *g, const char *target,
-			 bool reread)
-{
-	struct tasks tasks = tasks_collect(&v->context, g, NULL);
-	struct review r = {g->id,
-			   {.success_s = wall_s(),
-			    .lsn = tasks_backup_lsn(&tasks, target),
-			    .error = "the target has no backup of the group"}};
-	char name[2 * NAME_BYTES];
-	struct ts_error error;
-
-	free(tasks.items);
-	if (r.found.lsn == 0)
-		return;
-	if ((reread ? backup_list : backup_list_cached)(v->repo, g->name, review_point, &r,
-							&error) < 0)
-		outcome_set_error(&r.found, error.message);
-	COPY(r.found.target, target);
-	FORMAT(name, "review.%s", target);
-	if (result_save(&v->context, g, name, &r.found, &error) < 0)
-		ctl_note("status may be out of date: %s", error.message);
-	if (r.found.error[0] != '\0')
-		context_event(&v->context, g->name, "backup", true, "%s: %s", target,
-			      r.found.error);
-}
-
 struct review_scope {
 	const char *target;
 	bool reread;
@@ -181,7 +142,9 @@ static int review_site(struct invocation *v, void *arg)
 	const struct review_scope *scope = arg;
 
 	for (size_t i = 0; i < v->views.count; i++)
-		review_group(v, &v->views.items[i], scope->target, scope->reread);
+		if (review_group(&v->context, v->repo, &v->views.items[i], scope->reread,
+				 scope->target, &v->error) < 0)
+			ctl_note("status may be out of date: %s", v->error.message);
 	return 0;
 }
 
@@ -196,8 +159,9 @@ void review_target(struct invocation *v, const char *target, bool reread)
 	v->error = error;
 }
 
-static void record_backup(struct invocation *v, const char *target, const struct backup_point *p)
+static void record_backup(struct invocation *v, const char *target, const struct backup_result *r)
 {
+	const struct backup_point *p = &r->point;
 	char name[2 * NAME_BYTES];
 	struct outcome o;
 
@@ -209,6 +173,9 @@ static void record_backup(struct invocation *v, const char *target, const struct
 		COPY(o.target, target);
 	}
 	o.success_s = wall_s();
+	outcome_note_backup(&o, r);
+	if (o.owner[0] != '\0')
+		ctl_note(BACKUP_UNPAIRED_FORMAT, v->group, o.owner);
 	if (result_save(&v->context, &v->views.items[0], name, &o, &v->error) < 0)
 		ctl_note("the backup is complete, but status will not show it: %s",
 			 v->error.message);
@@ -243,7 +210,11 @@ int run_backup_create(struct invocation *v)
 		context_event(&v->context, v->group, "backup", true, DAMAGE_FOUND_FORMAT, v->group,
 			      o.target.name);
 	}
-	record_backup(v, o.target.name, &r.point);
+	if (r.point.standing == BACKUP_DISCARDED)
+		ctl_note("%s@%s is of a discarded history, so it is restored only by name",
+			 v->group, r.point.name);
+	else
+		record_backup(v, o.target.name, &r);
 	FORMAT(summary, "%s@%s: %s in %s", v->group, r.point.name,
 	       r.existed	    ? "already"
 	       : r.point.layers > 1 ? "incremental backup"
@@ -261,15 +232,16 @@ static void add_document(void *arg, const struct backup_point *p)
 
 static void add_row(void *arg, const struct backup_point *p)
 {
-	json_array_append_new(arg, json_pack("[s++ o s s# s o o s o o]", p->group, "@", p->name,
-					     time_value(p->time_s), p->site, p->group_id, 8,
-					     p->damaged			? "damaged"
-					     : p->unreadable_bytes != 0 ? "incomplete"
-					     : p->layers == 1		? "full"
-									: "incremental",
-					     size_value(p->data_bytes), size_value(p->stored_bytes),
-					     p->policy, time_value(p->locked_until_s),
-					     time_value(p->last_copy_until_s)));
+	json_array_append_new(arg,
+			      json_pack("[s++ o s s# s o o s o o s]", p->group, "@", p->name,
+					time_value(p->time_s), p->site, p->group_id, 8,
+					p->damaged		   ? "damaged"
+					: p->unreadable_bytes != 0 ? "incomplete"
+					: p->layers == 1	   ? "full"
+								   : "incremental",
+					size_value(p->data_bytes), size_value(p->stored_bytes),
+					p->policy, time_value(p->locked_until_s),
+					time_value(p->last_copy_until_s), standings[p->standing]));
 }
 
 int run_backup_list(struct invocation *v)
@@ -277,16 +249,21 @@ int run_backup_list(struct invocation *v)
 	struct target_options o = {.offers_location = true};
 	const struct opt opts[] = {{"--target", &o.name}, LOCATION_OPTIONS(o), {NULL}};
 	json_t *items, *problem = NULL;
+	Adm__Response *own = NULL;
 	int rc;
 
 	if (!command_parse(v, opts, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
 	    !repository_open(v, &o))
 		return -1;
-	items = v->ctl.json
-			? json_array()
-			: json_pack("[[ssssssssss]]", "BACKUP", "TIME", "SITE", "GROUP ID", "KIND",
-				    "DATA", "STORED", "POLICY", "LOCKED UNTIL", "LAST COPY UNTIL");
-	rc = backup_list(v->repo, v->group, v->ctl.json ? add_document : add_row, items, &v->error);
+	items = v->ctl.json ? json_array()
+			    : json_pack("[[sssssssssss]]", "BACKUP", "TIME", "SITE", "GROUP ID",
+					"KIND", "DATA", "STORED", "POLICY", "LOCKED UNTIL",
+					"LAST COPY UNTIL", "HISTORY");
+	if (v->context.client != NULL && v->group[0] != '\0')
+		own = site_status(v->context.client, v->group, &v->error);
+	rc = backup_list_for(v->repo, v->group, own != NULL ? own->status->groups[0]->uuid : "",
+			     false, v->ctl.json ? add_document : add_row, items, &v->error);
+	ts_response_free(own);
 	if (!v->ctl.json) {
 		table_print(items);
 		return rc;

@@ -4,9 +4,11 @@
  *
  * The commands change only the cluster's setting.  The agents then change the groups (default_policy.c).
  */
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/confirm.h"
 #include "tools/ctl/setting_change.h"
 #include "tools/protect/default_policy.h"
+#include "tools/protect/sites.h"
 
 json_t *default_policies_describe(struct invocation *v)
 {
@@ -72,6 +74,47 @@ static bool confirm_change(struct invocation *v, const struct policy *p, bool ye
 					     p->name));
 }
 
+struct withdrawal {
+	const char *policy;
+	struct label_selector *selector; /* NULL: it selects no group */
+	struct name_list groups;
+};
+
+static int find_withdrawn(struct invocation *v, void *arg)
+{
+	struct withdrawal *w = arg;
+	json_t *selected = json_object();
+	int rc = w->selector != NULL
+			 ? label_selector_apply(&v->context, w->selector, selected, &v->error)
+			 : 0;
+
+	for (size_t i = 0; rc == 0 && i < v->views.count; i++) {
+		const struct group_view *g = &v->views.items[i];
+
+		if (policy_is_inherited(g->labels, w->policy) &&
+		    json_object_get(selected, g->id) == NULL)
+			name_list_add(&w->groups, g->name);
+	}
+	json_decref(selected);
+	return rc;
+}
+
+static bool confirm_withdrawal(struct invocation *v, const char *policy,
+			       struct label_selector *selector, bool yes)
+{
+	struct withdrawal w = {policy, selector};
+
+	if (sites_each(v, find_withdrawn, &w) < 0)
+		return false;
+	return w.groups.count == 0 ||
+	       command_accept(
+		       v,
+		       ctl_confirm(
+			       &v->ctl, yes,
+			       "with this change, policy %s no longer protects these groups%s: %s",
+			       policy, v->ctl.cluster ? "" : " of this site", w.groups.text));
+}
+
 static int store_default(struct invocation *v, const struct policy *p, json_t *conditions, bool yes)
 {
 	struct setting_draft d = {SETTING_POLICY, p->name};
@@ -85,7 +128,7 @@ static int store_default(struct invocation *v, const struct policy *p, json_t *c
 	    !command_connect(v, NULL, NULL) ||
 	    (p->backup[0] != '\0' &&
 	     shared_target_fetch(&v->context, p->backup, false, &target, &v->error) < 0) ||
-	    !confirm_change(v, p, yes))
+	    !confirm_change(v, p, yes) || !confirm_withdrawal(v, p->name, &selector, yes))
 		return -1;
 	for (size_t i = 0; i < selector.count; i++)
 		if (strchr(selector.items[i].value, ',') != NULL)
@@ -162,6 +205,7 @@ int run_default_delete(struct invocation *v)
 	char name[NAME_BYTES];
 
 	if (!command_parse(v, NULL, 1, 1) || !command_name(v, "policy", v->args[0], name) ||
+	    !command_connect(v, NULL, NULL) || !confirm_withdrawal(v, name, NULL, true) ||
 	    !command_accept(v,
 			    setting_store(&v->ctl, &(struct setting_draft){SETTING_POLICY, name})))
 		return -1;

@@ -302,14 +302,17 @@ int run_policy_delete(struct invocation *v)
 {
 	struct policy p = {0};
 
-	if (load_named(v, &p) < 0 && (p.name[0] == '\0' || ts_error_is(&v->error, "not_found")))
+	if (load_named(v, &p) < 0 &&
+	    (p.name[0] == '\0' ||
+	     (ts_error_is(&v->error, "not_found") &&
+	      label_text(v->views.items[0].labels, PROTECT_ENDED, p.name)[0] == '\0')))
 		return -1;
 	if (policy_is_inherited(v->views.items[0].labels, p.name))
 		return FAIL_HINT(
 			&v->error, "in_use",
 			"Pause it, change the group's labels, or run 'twinshore policy default delete'.",
 			"cannot delete policy %s: it is a default of the cluster", p.name);
-	return view_remove_policy(&v->context, &v->views.items[0], p.name, &v->error) < 0
+	return view_remove_policy(&v->context, &v->views.items[0], p.name, false, &v->error) < 0
 		       ? -1
 		       : ctl_done(&v->ctl, "policy", p.name);
 }

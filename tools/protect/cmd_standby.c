@@ -101,6 +101,10 @@ static int ask(struct invocation *v, struct standby *s, const char *verb,
 		return FAIL_HINT(&v->error, "invalid", "See 'twinshore standby enable --help'.",
 				 "cannot %s %s: it is not paired with another cluster", verb,
 				 v->group);
+	/* This records that a namesake of a paired group is meant to stay unpaired. */
+	if (s->state.role == STANDBY_UNPAIRED && !s->state.is_stored && v->views.items->current &&
+	    standby_save(s, &v->error) < 0)
+		return -1;
 	if (s->state.role != STANDBY_UNPAIRED &&
 	    standby_ask(s, request, v->ctl.timeout_given ? v->ctl.timeout_ms : WAIT_MS_DEFAULT,
 			&v->error) < 0) {

@@ -187,7 +187,9 @@ int view_store_policy(const struct context *c, const struct group_view *g, struc
 		p->since_s = old.since_s;
 	document = policy_encode(p);
 	if (inherited != 0)
-		json_object_set_new(document, "default", json_integer((json_int_t)inherited));
+		json_object_update_new(
+			document,
+			json_pack("{sI ss}", "default", (json_int_t)inherited, "group_id", g->id));
 	text = json_dumps(document, JSON_COMPACT);
 	rc = text != NULL ? view_set_label(c, g, PROTECT_POLICY, p->name, text, error)
 			  : FAIL(error, "no_memory", "out of memory");
@@ -197,11 +199,13 @@ int view_store_policy(const struct context *c, const struct group_view *g, struc
 }
 
 int view_remove_policy(const struct context *c, const struct group_view *g, const char *name,
-		       struct ts_error *error)
+		       bool ends_backups, struct ts_error *error)
 {
 	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
-					       PROTECT_UPLOAD, PROTECT_PAUSED,	PROTECT_HORIZON};
+					       PROTECT_UPLOAD, PROTECT_PAUSED,	PROTECT_HORIZON,
+					       PROTECT_ENDED};
 	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
+	Adm__Label *ended = LABEL_OF(keys[ARRAY_COUNT(prefixes) - 1], "true");
 	Adm__LabelMatch match = ADM__LABEL_MATCH__INIT, *matches = &match;
 
 	for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {
@@ -210,9 +214,11 @@ int view_remove_policy(const struct context *c, const struct group_view *g, cons
 	}
 	match.key = keys[0];
 	match.value = (char *)member_text(g->labels, keys[0]);
+	match.test = match.value[0] != '\0' ? ADM__LABEL_MATCH__TEST__EQUAL
+					    : ADM__LABEL_MATCH__TEST__ABSENT;
 	return ADMIN_CALL(c->client, error, LABEL_CHANGE, label_change, .group = (char *)g->name,
-			  .remove = pointers, .n_remove = ARRAY_COUNT(prefixes), .expect = &matches,
-			  .n_expect = 1);
+			  .remove = pointers, .n_remove = ARRAY_COUNT(prefixes) - ends_backups,
+			  .set = &ended, .n_set = ends_backups, .expect = &matches, .n_expect = 1);
 }
 
 enum ts_mode replica_mode(const Adm__Group *status, const Adm__Peer *peer)

@@ -60,7 +60,7 @@ MUST_CHECK int view_set_label(const struct context *c, const struct group_view *
 MUST_CHECK int view_store_policy(const struct context *c, const struct group_view *g,
 				 struct policy *p, uint64_t inherited, struct ts_error *error);
 MUST_CHECK int view_remove_policy(const struct context *c, const struct group_view *g,
-				  const char *name, struct ts_error *error);
+				  const char *name, bool ends_backups, struct ts_error *error);
 /* The mode of the replica on this link, which for the link to the primary is this site. */
 enum ts_mode replica_mode(const Adm__Group *status, const Adm__Peer *peer);
 

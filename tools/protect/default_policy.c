@@ -7,11 +7,15 @@
  * `policy set` writes one without, which makes the policy the group's own.  A site acts only on a version
  * that is no older than the copy's, and removes a copy only on positive knowledge, so a site that has
  * not received the settings yet changes nothing.
+ *
+ * A paired group can have the other cluster's copy, whose version means nothing here.  The member
+ * "group_id" tells them apart.
  */
 #include "tools/protect/default_policy.h"
 
 #include "tools/ctl/label_condition.h"
 #include "tools/protect/drill.h"
+#include "tools/protect/standby_jobs.h"
 
 int label_selector_parse(const json_t *conditions, struct label_selector *ret,
 			 struct ts_error *error)
@@ -75,6 +79,17 @@ bool policy_is_inherited(const json_t *labels, const char *name)
 	return inherited_version(labels, name) != 0;
 }
 
+static bool is_foreign(const struct group_view *g, const char *name)
+{
+	json_t *document = json_loads(label_text(g->labels, PROTECT_POLICY, name), 0, NULL);
+	bool foreign = member_number(document, "default") != 0 &&
+		       strcmp(member_text(document, "group_id"), g->id) != 0 &&
+		       standby_state_of(g->labels, g->id).is_stored;
+
+	json_decref(document);
+	return foreign;
+}
+
 static int inherit_job(const struct context *c, const struct job *job, struct ts_error *error)
 {
 	struct policy p;
@@ -86,7 +101,15 @@ static int inherit_job(const struct context *c, const struct job *job, struct ts
 
 static int withdraw_job(const struct context *c, const struct job *job, struct ts_error *error)
 {
-	return view_remove_policy(c, job->group_data, job->name, error);
+	const struct group_view *g = job->group_data;
+	struct policy p;
+	/* Deleting the default or relabeling the group is deliberate, but a new selector can be a typo. */
+	bool ends_backups = json_object_size(job->document) != 0 &&
+			    inherited_version(g->labels, job->name) != job->version &&
+			    policy_load(g->labels, job->name, &p, error) == 0 &&
+			    p.backup[0] != '\0';
+
+	return view_remove_policy(c, g, job->name, ends_backups, error);
 }
 
 struct pass {
@@ -101,6 +124,14 @@ static int add_ids(void *ids, const Adm__Response *response, struct ts_error *er
 	return 0;
 }
 
+int label_selector_apply(const struct context *c, struct label_selector *selector, json_t *ids,
+			 struct ts_error *error)
+{
+	return context_list(c,
+			    OBJECT_QUERY(.selector = selector->list, .n_selector = selector->count),
+			    add_ids, ids, error);
+}
+
 static void offer_changes(const struct pass *pass, const Adm__Setting *s, json_t *document,
 			  const json_t *selected)
 {
@@ -113,9 +144,13 @@ static void offer_changes(const struct pass *pass, const Adm__Setting *s, json_t
 		uint64_t version = inherited_version(g->labels, name);
 		bool is_own =
 			version == 0 && label_text(g->labels, PROTECT_POLICY, name)[0] != '\0';
+		bool outdated = version <= s->version && version != (wanted ? s->version : 0);
 
-		if (g->current && !is_own && version <= s->version &&
-		    version != (wanted ? s->version : 0))
+		if (is_foreign(g, name))
+			outdated = s->n_fields != 0 || (outdated && !view_is_standby(g));
+		if (s->n_fields == 0 && label_text(g->labels, PROTECT_ENDED, name)[0] != '\0')
+			outdated |= version == 0;
+		if (g->current && !is_own && outdated)
 			jobs_offer(pass->jobs,
 				   &(struct job){QUEUE_SPACE, "default", g->name, name, s->version,
 						 wanted ? inherit_job : withdraw_job, g,
@@ -132,12 +167,10 @@ static int offer_defaults(void *arg, const Adm__Response *response, struct ts_er
 		json_t *document = setting_document(s), *selected = json_object();
 		struct label_selector selector;
 
-		if (s->n_fields == 0 || (label_selector_parse(json_object_get(document, "selector"),
-							      &selector, error) == 0 &&
-					 context_list(pass->jobs->context,
-						      OBJECT_QUERY(.selector = selector.list,
-								   .n_selector = selector.count),
-						      add_ids, selected, error) == 0))
+		if (s->n_fields == 0 ||
+		    (label_selector_parse(json_object_get(document, "selector"), &selector,
+					  error) == 0 &&
+		     label_selector_apply(pass->jobs->context, &selector, selected, error) == 0))
 			offer_changes(pass, s, document, selected);
 		json_decref(selected);
 		json_decref(document);

@@ -18,6 +18,9 @@ struct label_selector {
 MUST_CHECK int label_selector_parse(const json_t *conditions, struct label_selector *ret,
 				    struct ts_error *error);
 /* Fails if the policy names a program or a site. */
+/* Add the UUIDs of the site's groups that match to the object `ids`. */
+MUST_CHECK int label_selector_apply(const struct context *c, struct label_selector *selector,
+				    json_t *ids, struct ts_error *error);
 MUST_CHECK int default_policy_check(const struct policy *p, struct ts_error *error);
 /* From the document of its setting: {"selector": [CONDITION...], "policy": as in a label}. */
 MUST_CHECK int default_policy_decode(const char *name, const json_t *document, struct policy *ret,

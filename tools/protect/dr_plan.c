@@ -12,6 +12,7 @@
 #include "engine/base/size.h"
 #include "tools/protect/assess.h"
 #include "tools/protect/shared_target.h"
+#include "tools/protect/standby_jobs.h"
 
 /* Print " OPTION VALUE", quoted for a shell, unless the value is empty. */
 static void print_argument(FILE *out, const char *option, const char *value)
@@ -101,6 +102,7 @@ static void print_failover(FILE *out, const struct assessment *a, const Adm__Pee
 static void print_restore(FILE *out, const struct assessment *a, const char *name)
 {
 	const char *group = a->status->name;
+	const char *filed = tasks_backup_name(&a->tasks, name, group);
 	struct backup_target t;
 	struct ts_error error;
 
@@ -126,13 +128,19 @@ static void print_restore(FILE *out, const struct assessment *a, const char *nam
 	}
 	fprintf(out,
 		"\n    new# twinshore backup list %s --target %s\n"
-		"    new# twinshore backup restore %s --target %s\n",
-		group, name, group, name);
+		"    new# twinshore backup restore %s --target %s",
+		filed, name, filed, name);
+	print_argument(out, "--as", strcmp(filed, group) != 0 ? group : "");
+	fputc('\n', out);
 	if (a->status->allow[0] != '\0') {
 		fprintf(out, "    new# twinshore group set %s", group);
 		print_argument(out, "--allow", a->status->allow);
 		fputc('\n', out);
 	}
+	if (strcmp(filed, group) != 0)
+		fprintf(out,
+			"\n**The group was renamed.** Its next backup is filed as `%s`; restore that if it exists.\n",
+			group);
 }
 
 static void print_policy(FILE *out, const char *group, const struct policy *p)
@@ -146,6 +154,16 @@ static void print_policy(FILE *out, const char *group, const struct policy *p)
 		fprintf(out, " --keep %u", p->keep);
 	if (p->backup[0] != '\0')
 		fprintf(out, " --backup %s --keep-backups %u", p->backup, p->keep_backups);
+	for (size_t i = 0; i < RETAIN_PERIODS; i++) {
+		if (p->keep_periods[i] != 0)
+			fprintf(out, " --keep-%s %u", retention_period_names[i],
+				p->keep_periods[i]);
+		if (p->backup[0] != '\0' && p->keep_backup_periods[i] != p->keep_periods[i])
+			fprintf(out, " --keep-backups-%s %u", retention_period_names[i],
+				p->keep_backup_periods[i]);
+	}
+	if (p->keep_deleted_s != RETAIN_DELETED_S_DEFAULT)
+		fprintf(out, " --keep-deleted %us", p->keep_deleted_s);
 	print_argument(out, "--ship", p->ship);
 	print_argument(out, "--pre-hook", p->pre);
 	print_argument(out, "--post-hook", p->post);
@@ -162,7 +180,8 @@ static void print_backups(FILE *out, const struct assessment *a)
 	struct policy p;
 
 	for (size_t i = 0; i < a->tasks.count; i++)
-		if (strcmp(a->tasks.items[i].kind, "backup") == 0)
+		if (strcmp(a->tasks.items[i].kind, "backup") == 0 ||
+		    strcmp(a->tasks.items[i].kind, STANDBY_TASK) == 0)
 			json_object_set_new(targets, a->tasks.items[i].target, json_true());
 	for (const char *name = NULL; (name = label_next(targets, "", name)) != NULL;)
 		print_restore(out, a, name);
@@ -177,6 +196,17 @@ static void print_backups(FILE *out, const struct assessment *a)
 				print_policy(out, a->status->name, &p);
 	}
 	json_decref(targets);
+}
+
+static void print_takeover(FILE *out, const struct assessment *a)
+{
+	struct standby_state s = standby_state_of(a->view->labels, a->view->id);
+
+	if (s.role != STANDBY_UNPAIRED && s.generation != 0)
+		fprintf(out,
+			"\n### Recover at the standby\n\nMake sure that no client can write in cluster %s. Then, in the other cluster:\n\n"
+			"    standby# twinshore standby failover %s --fenced %s --accept-loss unknown\n",
+			s.owner, a->view->name, s.owner);
 }
 
 void dr_plan_add(FILE *out, const struct assessment *a)
@@ -196,5 +226,6 @@ void dr_plan_add(FILE *out, const struct assessment *a)
 		"\n### Undo deleted or corrupted data\n\nStop the clients, choose a snapshot and roll back:\n\n"
 		"    %s# twinshore snapshot list %s\n    %s# twinshore rollback %s@SNAPSHOT\n",
 		g->primary, g->name, g->primary, g->name);
+	print_takeover(out, a);
 	print_backups(out, a);
 }

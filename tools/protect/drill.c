@@ -20,6 +20,7 @@
 #include "tools/backup/nbd_link.h"
 #include "tools/common/rehearsal.h"
 #include "tools/protect/hook.h"
+#include "tools/protect/standby_jobs.h"
 
 #define CLONE_PREFIX "drill-"
 #define NONCE_BYTES 8u
@@ -104,7 +105,7 @@ static void set_point(struct drill *d, const char *snapshot, int64_t time_s)
 	d->steps.point_s = time_s;
 }
 
-static int choose_snapshot(struct rehearsal *steps, struct ts_error *error)
+static int choose_of_replica(struct rehearsal *steps, struct ts_error *error)
 {
 	struct drill *d = container_of(steps, struct drill, steps);
 	Adm__Response *status = site_status(d->context->client, d->group, error);
@@ -138,6 +139,28 @@ static int choose_snapshot(struct rehearsal *steps, struct ts_error *error)
 			"this site has no snapshot of the group, and cannot get one from the primary");
 	free(list.items);
 	return rc;
+}
+
+/* The live volumes of a standby can hold parts of two backups. */
+static int choose_snapshot(struct rehearsal *steps, struct ts_error *error)
+{
+	struct drill *d = container_of(steps, struct drill, steps);
+	struct standby_state state = {0};
+	struct group_views views = {0};
+	int rc = views_load(d->context, d->group, &views, error);
+
+	if (rc == 0)
+		state = standby_state_of(views.items->labels, views.items->id);
+	views_free(&views);
+	if (rc < 0 && !ts_error_is(error, "not_found"))
+		return -1;
+	if (state.role != STANDBY_FOLLOWER ||
+	    (d->plan->snapshot[0] != '\0' && strcmp(d->plan->snapshot, state.snapshot) != 0))
+		return choose_of_replica(steps, error);
+	if (state.snapshot[0] == '\0')
+		return FAIL(error, "failed", "the standby has not applied a backup yet");
+	set_point(d, state.snapshot, state.point_s);
+	return 0;
 }
 
 static int recover_replica(struct rehearsal *steps, struct ts_error *error)

@@ -12,6 +12,7 @@
 #include "tools/protect/drill.h"
 #include "tools/protect/post_hook.h"
 #include "tools/protect/target_check.h"
+#include "tools/protect/target_review.h"
 
 #define FORECAST_NS_MIN (5 * SEC_NS) /* of progress, before the end of a backup is predicted */
 
@@ -281,6 +282,7 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 		context_event(h->context, source.group, "completeness check", true,
 			      BACKUP_UNFINISHED_FORMAT, source.group, s->name);
 	o.success_s = wall_s();
+	outcome_note_backup(&o, &result);
 	COPY(o.snapshot, s->name);
 	COPY(o.target, p->backup);
 	if (host_record(&h->base, PROTECT_UPLOAD, &o, error) < 0)

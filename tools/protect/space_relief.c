@@ -11,24 +11,14 @@
 
 #define SETTLE_NS (100 * MS_NS) /* for the store to count what a deletion has freed */
 
-static const Adm__Store *store_of(const Adm__StatusReply *status, const char *path)
-{
-	for (size_t i = 0; i < status->n_stores; i++)
-		if (strcmp(status->stores[i]->path, path) == 0)
-			return status->stores[i];
-	return status->store;
-}
-
 static enum policy_pressure measure(const struct context *c, const char *group, bool failing)
 {
 	struct ts_error ignored; /* the next round asks again */
 	Adm__Response *response = site_status(c->client, group, &ignored);
-	const Adm__Store *s =
-		response != NULL ? store_of(response->status, response->status->groups[0]->store)
-				 : NULL;
+	const Adm__Store *s = response != NULL ? site_store_of(response->status) : NULL;
 	enum policy_pressure pressure = PRESSURE_NONE;
 
-	if (s != NULL && s->usage != NULL && ts_store_state(s) == TS_STORE_OK)
+	if (s != NULL && ts_store_state(s) == TS_STORE_OK)
 		pressure = policy_pressure(s->size, s->free, s->usage->snapshots, failing);
 	ts_response_free(response);
 	return pressure;

@@ -7,6 +7,8 @@
  * directory target's config.  If they have changed, or the last check has failed or is old, it opens
  * the repository and writes a throwaway object.  The verdict is kept in STATE/results/targets/NAME.
  * A command asks for a fresh one by writing a random number to NAME in results/target-requests.
+ *
+ * Once a day, and when another repository has appeared at the location, it also reviews the backups.
  */
 #include "tools/protect/target_check.h"
 
@@ -16,8 +18,10 @@
 
 #include "engine/base/crc.h"
 #include "proto/settings.h"
+#include "tools/protect/target_review.h"
 
 #define RECHECK_S 900
+#define REVIEW_S 86400
 #define AWAIT_NS (15 * SEC_NS)
 #define POLL_NS (20 * MS_NS)
 #define VERDICTS "targets"
@@ -79,14 +83,28 @@ static int64_t fingerprint(const struct context *c, const struct backup_target *
 	return (int64_t)(sum >> 1);
 }
 
-static int try_target(const struct backup_target *t, bool writes, struct ts_error *error)
+/* The repository that was last seen, and when its backups were reviewed. */
+struct reviewed {
+	int64_t identity, time_s;
+};
+
+static int try_target(const struct context *c, const struct backup_target *t, bool writes,
+		      struct reviewed *last, struct ts_error *error)
 {
 	struct backup_repo *repo;
+	struct reviewed now;
+	int rc = 0;
 
 	if (backup_open(t, false, &repo, error) < 0)
 		return -1;
+	now = (struct reviewed){backup_identity(repo), wall_s()};
+	if (now.identity != last->identity || llabs(now.time_s - last->time_s) >= REVIEW_S) {
+		rc = last->time_s != 0 ? review_primaries(c, repo, t->name, error) : 0;
+		if (rc == 0)
+			*last = now;
+	}
 	backup_close(repo);
-	return writes ? backup_probe(t, false, error) : 0;
+	return rc == 0 && writes ? backup_probe(t, false, error) : rc;
 }
 
 static int check_job(const struct context *c, const struct job *job, struct ts_error *error)
@@ -94,6 +112,8 @@ static int check_job(const struct context *c, const struct job *job, struct ts_e
 	bool writes = json_is_true(job->document), fresh;
 	int64_t request = request_in(c, REQUESTS, job->name), files;
 	json_t *last = load(c, VERDICTS, job->name);
+	struct reviewed reviewed = {member_number(last, "identity"),
+				    member_number(last, "reviewed")};
 	struct ts_error ignored;
 	struct backup_target t;
 	char path[PATH_MAX];
@@ -108,12 +128,14 @@ static int check_job(const struct context *c, const struct job *job, struct ts_e
 	if (fresh)
 		return 0;
 	if (rc == 0)
-		rc = try_target(&t, writes, error);
+		rc = try_target(c, &t, writes, &reviewed, error);
 	path_of(c, VERDICTS, job->name, path);
 	(void)!document_save(path,
-			     json_pack("{sI sI sI ss}", "request", (json_int_t)request, "files",
-				       (json_int_t)files, "time", (json_int_t)wall_s(), "error",
-				       rc < 0 ? error->message : ""),
+			     json_pack("{sI sI sI sI sI ss}", "identity",
+				       (json_int_t)reviewed.identity, "reviewed",
+				       (json_int_t)reviewed.time_s, "request", (json_int_t)request,
+				       "files", (json_int_t)files, "time", (json_int_t)wall_s(),
+				       "error", rc < 0 ? error->message : ""),
 			     &ignored);
 	return rc;
 }

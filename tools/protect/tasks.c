@@ -274,6 +274,32 @@ int64_t tasks_backup_lsn(const struct tasks *tasks, const char *target)
 	return lsn;
 }
 
+const char *tasks_backup_name(const struct tasks *tasks, const char *target, const char *group)
+{
+	int64_t lsn = tasks_backup_lsn(tasks, target);
+
+	for (const struct task *t = tasks->items; lsn != 0 && t < tasks->items + tasks->count; t++)
+		if (is_backup_to(t, target) && t->outcome.lsn == lsn && t->outcome.group[0] != '\0')
+			return t->outcome.group;
+	return group;
+}
+
+/* A default's new selector has left the group out, and no other policy backs it up. */
+static void add_ended(struct collector *x, const char *name)
+{
+	struct task *t;
+
+	for (size_t i = 0; i < x->tasks.count; i++)
+		if (x->tasks.items[i].period_s != 0 &&
+		    (strcmp(x->tasks.items[i].kind, "backup") == 0 ||
+		     strcmp(x->tasks.items[i].policy, name) == 0))
+			return;
+	t = add_task(x, "selector", "", "");
+	FORMAT(t->outcome.error,
+	       "backups have ended, because the default policy %s does not select the group; correct its selector, or run 'twinshore policy delete %s %s'",
+	       name, x->group->name, name);
+}
+
 /* What a prune or verification found in a target overrides the results, until the next backup. */
 static void apply_review(struct collector *x, const char *name)
 {
@@ -295,6 +321,19 @@ static void apply_review(struct collector *x, const char *name)
 		t->outcome.point_s = MIN(t->outcome.point_s, review.point_s);
 		if (review.error[0] != '\0')
 			COPY(t->outcome.error, review.error);
+	}
+}
+
+/* Once the group has a pairing, that reports the conflict, and a disabled one has accepted it. */
+static void report_namesake(struct collector *x)
+{
+	for (size_t i = 0; i < x->tasks.count; i++) {
+		struct outcome *o = &x->tasks.items[i].outcome;
+
+		if (o->owner[0] != '\0' && o->error[0] == '\0' &&
+		    strcmp(o->group, x->group->name) == 0 &&
+		    !standby_state_of(x->group->labels, x->group->id).is_stored)
+			FORMAT(o->error, BACKUP_UNPAIRED_FORMAT, o->group, o->owner);
 	}
 }
 
@@ -320,11 +359,17 @@ struct tasks tasks_collect(const struct context *c, const struct group_view *g,
 	if (standby_task(g, jobs, &pairing))
 		add_pairing(&x, &pairing);
 	if (view_is_standby(g)) {
+		for (const char *name = NULL;
+		     (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;)
+			if (strstr(name, "/drill") != NULL)
+				add_manual(&x, name);
 		ts_response_free(x.status);
 		return x.tasks;
 	}
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)
 		add_policy(&x, name);
+	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_ENDED, name)) != NULL;)
+		add_ended(&x, name);
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;) {
 		add_manual(&x, name);
 		add_site(&x, name);
@@ -332,6 +377,7 @@ struct tasks tasks_collect(const struct context *c, const struct group_view *g,
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_SITE, name)) != NULL;)
 		if (strstr(name, "/review.") != NULL)
 			apply_review(&x, name);
+	report_namesake(&x);
 	ts_response_free(x.status);
 	return x.tasks;
 }

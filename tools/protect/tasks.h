@@ -32,6 +32,8 @@ struct tasks tasks_collect(const struct context *c, const struct group_view *g,
 			   const struct jobs *jobs);
 int64_t tasks_backup_lsn(const struct tasks *tasks,
 			 const char *target); /* of the newest; 0: none */
+/* The name under which the newest backup was filed, which differs from `group` after a rename. */
+const char *tasks_backup_name(const struct tasks *tasks, const char *target, const char *group);
 const char *task_state(const struct task *t);
 bool task_needs_attention(const struct task *t);
 /* Send the tasks to the daemon, unless their checksum is `*sum`; then update that. */

@@ -115,7 +115,7 @@ def test_changes_of_the_volumes_are_followed():
         content = a.ship()
         a.do("backup", "prune", "pg", "--keep", "1", "--compact")
         b.standby("sync")
-        assert b.data() == content and volume_ids(b)["db"] != before
+        assert b.data() == content and volume_ids(b)["db"] == before
         assert list(b.snapshots(b.head())) == [b.pairing()["snapshot"]]
 
 

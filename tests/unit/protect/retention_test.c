@@ -162,6 +162,20 @@ START_TEST(an_earlier_version_deletes_nothing_that_periods_keep)
 }
 END_TEST
 
+START_TEST(a_step_of_the_clock_expires_no_last_copy)
+{
+	const int64_t steps_s[] = {3600, INT64_C(900) * 86400, INT64_C(-900) * 86400};
+	const struct retention_rule rule = {1, .deleted_s = RETAIN_DELETED_S_DEFAULT};
+	struct retention_item items[] = {{NOW - 90, .last_copy = true, .deleted_at_s = NOW - 60},
+					 {NOW},
+					 {NOW + steps_s[_i]}};
+
+	retention_select(&rule, items, ARRAY_COUNT(items), items[2].time_s);
+	ck_assert(items[0].keep && !items[1].keep);
+	ck_assert_int_eq(items[0].until_s, (_i == 0 ? NOW - 60 : items[2].time_s) + rule.deleted_s);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("protect/retention");
@@ -177,6 +191,7 @@ int main(void)
 	tcase_add_test(c,
 		       backups_resume_after_an_earlier_version_has_uploaded_a_discarded_snapshot);
 	tcase_add_test(c, an_earlier_version_deletes_nothing_that_periods_keep);
+	tcase_add_loop_test(c, a_step_of_the_clock_expires_no_last_copy, 0, 3);
 	suite_add_tcase(s, c);
 	srunner_run_all(r, CK_NORMAL);
 	failed = srunner_ntests_failed(r);

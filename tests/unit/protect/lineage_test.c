@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The standing of backups in small histories.  A point's ID is a letter, and its time is its position. */
+#include <check.h>
+
+#include "tools/backup/catalog.h"
+
+#define COUNT_MAX 4
+#define POINT(id_, group, ...)                                          \
+	{                                                               \
+		.info.id = {id_}, .info.group_id = {group}, __VA_ARGS__ \
+	}
+#define RECORD(number, group, ...)                                       \
+	{                                                                \
+		.generation = (number), .group_id = {group}, __VA_ARGS__ \
+	}
+
+static const struct history {
+	const char *fact, *own_id;
+	const char *
+		expected; /* each point's ID, then + if current, - if discarded or ? if of another group */
+	struct point points[COUNT_MAX];
+	struct ownership records[COUNT_MAX];
+} histories[] = {
+	{"namesakes are ambiguous", "", "a?b?", {POINT("a", "A"), POINT("b", "B")}},
+	{"a site's own group decides", "A", "a+b?", {POINT("a", "A"), POINT("b", "B")}},
+	{"a restore in place continues",
+	 "",
+	 "a+b+",
+	 {POINT("a", "A"), POINT("b", "B", .restored_from = "A")}},
+	{"a restore elsewhere may be a test",
+	 "",
+	 "a?b?",
+	 {POINT("a", "A"), POINT("b", "B", .restored_from = "A", .info.site = "lab")}},
+	{"the origin of a restore has gone on",
+	 "",
+	 "a?b?c?",
+	 {POINT("a", "A"), POINT("b", "B", .restored_from = "A"), POINT("c", "A")}},
+	{"a branch is discarded",
+	 "",
+	 "a+b-",
+	 {POINT("a", "A"), POINT("b", "A", .of_branch = true)}},
+	{"so is a late upload from before a forced failover",
+	 "",
+	 "a+b-",
+	 {POINT("a", "A", .forced_epoch = 2, .info.time_s = 9), POINT("b", "A")}},
+	{"the next owner's clock is behind",
+	 "A",
+	 "a+b+",
+	 {POINT("b", "B"), POINT("a", "A")},
+	 {RECORD(1, "A"), RECORD(2, "A", .final = "a"), RECORD(3, "B", .base = "a")}},
+	{"a deposed owner goes on",
+	 "A",
+	 "a+c-b+",
+	 {POINT("a", "A"), POINT("b", "B"), POINT("c", "A")},
+	 {RECORD(1, "A"), RECORD(2, "B", .base = "a")}},
+	{"a record of 0.5.0 has only a time",
+	 "",
+	 "a+b-",
+	 {POINT("a", "A"), POINT("b", "A")},
+	 {RECORD(1, "A"), RECORD(2, "B", .point_s = 1)}},
+	{"a former owner has left the pairing",
+	 "A",
+	 "a?b?c+",
+	 {POINT("a", "A"), POINT("b", "B"), POINT("c", "A", .left_pairing = true)},
+	 {RECORD(1, "A"), RECORD(2, "B", .base = "a")}},
+	{"an owner has released the group and then left the pairing",
+	 "A",
+	 "a?b+",
+	 {POINT("a", "A", .info.lsn = 1), POINT("b", "A", .left_pairing = true, .info.lsn = 2)},
+	 {RECORD(1, "A"), RECORD(2, "A", .final = "a")}},
+	{"a standby was backed up before it took over",
+	 "B",
+	 "a+b+",
+	 {POINT("a", "B", .generation = 1), POINT("b", "A")},
+	 {RECORD(1, "A"), RECORD(2, "B", .base = "b")}},
+	{"an old image has taken over",
+	 "A",
+	 "a-b+",
+	 {POINT("a", "A", .generation = 1, .info.lsn = 9),
+	  POINT("b", "A", .generation = 2, .info.lsn = 5)},
+	 {RECORD(1, "A"), RECORD(2, "A", .replaced = 2, .first_lsn = 4)}},
+};
+
+START_TEST(each_backup_has_the_standing_that_its_history_gives_it)
+{
+	struct history h = histories[_i];
+	struct catalog c = {.own_id = h.own_id, .points = h.points, .records = h.records};
+	char found[2 * COUNT_MAX + 1] = "";
+
+	for (; h.points[c.point_count].info.id[0] != '\0'; c.point_count++)
+		h.points[c.point_count].info.time_s += (int64_t)c.point_count + 1;
+	while (h.records[c.record_count].generation != 0)
+		c.record_count++;
+	lineage_trace(&c);
+	for (size_t i = 0; i < c.point_count; i++) {
+		found[2 * i] = h.points[i].info.id[0];
+		found[2 * i + 1] = "+-?"[h.points[i].info.standing];
+	}
+	ck_assert_msg(strcmp(found, h.expected) == 0, "%s: %s", h.fact, found);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *s = suite_create("protect/lineage");
+	TCase *c = tcase_create("lineage");
+	SRunner *r = srunner_create(s);
+	int failed;
+
+	tcase_add_loop_test(c, each_backup_has_the_standing_that_its_history_gives_it, 0,
+			    ARRAY_COUNT(histories));
+	suite_add_tcase(s, c);
+	srunner_run_all(r, CK_NORMAL);
+	failed = srunner_ntests_failed(r);
+	srunner_free(r);
+	return failed == 0 ? 0 : 1;
+}
