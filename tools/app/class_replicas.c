@@ -127,8 +127,6 @@ static int add_replicas(struct request *r)
 
 int class_replicas_provide(struct app_group *g, const struct storage_class *class)
 {
-	uint64_t mask = options_differing(&group_option_table, &class->group, NULL) &
-			~(OPTION_BIT(GROUP_OPTION_COPIES) | OPTION_BIT(GROUP_OPTION_QUOTA));
 	const Adm__Response *response = ASK(g->site, CLUSTER, cluster, .no_groups = true);
 	struct request r = {g, class};
 
@@ -137,8 +135,16 @@ int class_replicas_provide(struct app_group *g, const struct storage_class *clas
 	if (response->body_case != ADM__RESPONSE__BODY_CLUSTER)
 		return fail("protocol", "invalid response from site %s", g->site->name);
 	r.cluster = response->cluster;
-	if (add_replicas(&r) < 0 ||
-	    (mask != 0 && change(&r, (Adm__GroupSet)ADM__GROUP_SET__INIT, mask, &class->group) < 0))
+	return add_replicas(&r) < 0 ? -1 : class_options_provide(g, class);
+}
+
+int class_options_provide(struct app_group *g, const struct storage_class *class)
+{
+	uint64_t mask = options_differing(&group_option_table, &class->group, NULL) &
+			~(OPTION_BIT(GROUP_OPTION_COPIES) | OPTION_BIT(GROUP_OPTION_QUOTA));
+	const struct request r = {g, class};
+
+	if (mask != 0 && change(&r, (Adm__GroupSet)ADM__GROUP_SET__INIT, mask, &class->group) < 0)
 		return -1;
 	if (class->group.quota_bytes != 0 &&
 	    ASK(g->site, GROUP_QUOTA, group_quota, .group = g->name,

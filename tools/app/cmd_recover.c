@@ -42,17 +42,22 @@ int run_failover(struct invocation *v)
 {
 	const char *loss = NULL, *fenced = NULL;
 	char *sites[SITES_MAX];
-	bool without_quorum = false;
+	bool without_quorum = false, all = false;
 	const struct opt opts[] = {{"--accept-loss", &loss},
 				   {"--fenced", &fenced},
 				   {"--without-quorum", NULL, &without_quorum},
+				   {"--all", NULL, &all},
 				   {NULL}};
 
-	if (command_parse(v, opts, 1, 1) < 0)
+	if (command_parse(v, opts, 0, 1) < 0)
 		return -1;
+	if (all == (v->request.namespace != NULL) || (all && v->request.group != NULL))
+		return fail("usage", "specify either a namespace, or --all without --group");
 	v->exit_code = ctl_consent(&v->ctl, loss, sites, &v->request.consent);
 	if (v->exit_code != 0 || connect_with_keys(v) < 0)
 		return -1;
+	if (all)
+		return failover_all(v);
 	v->request.consent.without_quorum = without_quorum;
 	return recovery_failover(&v->request) < 0 ? -1 : print_result(v);
 }

@@ -3,10 +3,11 @@
  * The state of protected applications, as one cluster sees it.
  *
  * It comes from the groups' labels, so it needs neither the owner cluster nor the primary.  An
- * application is "protected" only while an agent keeps confirming its capture.
+ * application is "protected" only while an agent keeps confirming its capture, and its backups work.
  */
 #include "tools/app/archive.h"
 #include "tools/app/command.h"
+#include "tools/app/pairing.h"
 #include "tools/ctl/columns.h"
 
 #define STALE_S 300
@@ -27,7 +28,34 @@ static const char *state_of(const struct app_group *g, const json_t *problems)
 		return "failing";
 	if (!has_key(capture, "id"))
 		return "pending";
-	return wall_s() - group_number(g, APP_CHECKED) > STALE_S ? "stale" : "protected";
+	/* A standby has the labels of its recovery point, whose age its task reports. */
+	return (pairing_is_standby(g) ? pairing_state(g).point_s : wall_s()) -
+				       group_number(g, APP_CHECKED) >
+			       STALE_S
+		       ? "stale"
+		       : "protected";
+}
+
+static void add_task_problems(const Adm__Group *status, json_t *problems)
+{
+	for (size_t i = 0; status != NULL && i < status->n_tasks; i++) {
+		const Adm__ProtectTask *t = status->tasks[i];
+
+		if (is_among(t->state, "failing overdue"))
+			append_text(problems, format("the group's %s is %s%s%s", t->kind, t->state,
+						     is_set(t->error) ? ": " : "", t->error));
+	}
+}
+
+/* Of the newest backup, or of the standby. */
+static int64_t recovery_point_s(const Adm__Group *status)
+{
+	int64_t point_s = 0;
+
+	for (size_t i = 0; status != NULL && i < status->n_tasks; i++)
+		if (is_among(status->tasks[i]->kind, "backup " STANDBY_TASK))
+			point_s = MAX(point_s, status->tasks[i]->point_s);
+	return point_s;
 }
 
 static json_t *problems_of(const struct app_group *g, const json_t *keys, const char *key_error)
@@ -38,6 +66,7 @@ static json_t *problems_of(const struct app_group *g, const json_t *keys, const 
 	FOR_KEYS(label, g->labels)
 		if (is_among(label, APP_ERROR " " APP_SNAPSHOT_ERROR " " APP_STANDBY_ERROR))
 			append_text(problems, group_label(g, label));
+	add_task_problems(group_status(g, g->site), problems);
 	if (has_key(g->labels, APP_SETTINGS_ERROR))
 		append_text(problems,
 			    format("a setting is ignored: %s", group_label(g, APP_SETTINGS_ERROR)));
@@ -124,6 +153,8 @@ static json_t *describe(const struct app_group *g, json_t *problems)
 				      format("%s/%s", group_standby(g), text_at(capture, "id"))),
 			"auto_failover_seconds", (json_int_t)group_number(g, APP_AUTO_FAILOVER),
 			"last_drill", group_record(g, APP_LAST_DRILL)));
+	json_object_update(
+		a, PACK("{ss?}", "recovery_point", optional_time(recovery_point_s(status))));
 	return a;
 }
 
@@ -176,6 +207,8 @@ static void print_details(const json_t *a)
 		printf("storage      group %s at site %s: %s\n", cell(a, "group"), cell(a, "site"),
 		       cell(a, "replication"));
 	}
+	if (is_set(text_at(a, "recovery_point")))
+		printf("backup       recovery point %s\n", cell(a, "recovery_point"));
 	FOR_ITEMS(r, at(a, "replicas"))
 		printf("replica      %s: %s, %s%s%s\n", cell(r, "site"), cell(r, "mode"),
 		       cell(r, "state"),

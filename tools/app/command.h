@@ -29,6 +29,8 @@ MUST_CHECK int check_namespace_name(const char *name);
 /* With --json, print the document and return true. */
 bool command_print_json(const struct invocation *v, const json_t *document);
 
+int failover_all(struct invocation *v); /* parsed and connected */
+
 int run_agent(struct invocation *v);
 int run_agent_job(struct invocation *v, const json_t *job);
 int run_drill(struct invocation *v);

@@ -98,7 +98,7 @@ struct search {
 	const struct recovery *request;
 	struct origin *found;
 	json_t *groups;
-	bool has_claims, skipped_newer;
+	bool has_current, has_claims, skipped_newer;
 };
 
 static void note_point(void *arg, const struct backup_point *point)
@@ -114,6 +114,9 @@ static void note_point(void *arg, const struct backup_point *point)
 		return;
 	if (name != NULL && !equal(point->name, name) && !equal(point->id, name))
 		return;
+	if (name == NULL && point->standing == BACKUP_DISCARDED && s->has_current)
+		return;
+	s->has_current |= point->standing == BACKUP_CURRENT;
 	json_object_set(s->groups, point->group, json_true());
 	/* The backups of a deleted namespace continue, with only the volume of its objects. */
 	s->skipped_newer = name == NULL && s->has_claims && point->volume_count <= 1;

@@ -6,6 +6,7 @@
  * Its group's name depends only on the cluster and the namespace, and every drill starts by removing
  * what an interrupted or kept one has left.  Only objects with that group's mark are deleted.
  */
+#include "tools/app/pairing.h"
 #include "tools/app/recovery.h"
 #include "tools/common/child.h"
 #include "tools/common/rehearsal.h"
@@ -84,6 +85,19 @@ int recovery_drill_cleanup(struct recovery *r)
 	return g != NULL && g->served ? group_delete_snapshot(g, snapshot_name(r)) : 0;
 }
 
+/* A standby is drilled at its recovery point, which is older than the snapshot that holds it. */
+static int origin_of_standby(struct recovery *r, struct app_group *g, struct origin *ret)
+{
+	struct standby_state state = pairing_state(g);
+
+	if (origin_of_snapshot(g, g->home, or_else(r->snapshot, format("%s", state.snapshot)),
+			       ret) < 0)
+		return -1;
+	if (equal(ret->point, state.snapshot))
+		ret->time_s = state.point_s;
+	return 0;
+}
+
 /* A streaming replica gets a fresh snapshot.  Any other is drilled with the newest that it has. */
 static int choose_origin(struct recovery *r, struct origin *ret)
 {
@@ -95,6 +109,8 @@ static int choose_origin(struct recovery *r, struct origin *ret)
 
 	if (status == NULL)
 		return -1;
+	if (pairing_is_standby(g))
+		return origin_of_standby(r, g, ret);
 	if (!g->home->local && g->cluster->options.site == NULL)
 		return fail_hint(
 			"unreachable",

@@ -2,7 +2,7 @@
 app_deps = [repository_dep, ctl_common_dep, kube_dep]
 app_parsing_sources = files('archive.c', 'mapping.c', 'object.c', 'omission.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
-  files('apply.c', 'capture.c', 'class_replicas.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'group.c', 'heartbeat.c', 'hooks.c',
+  files('apply.c', 'capture.c', 'class_replicas.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'failover_all.c', 'group.c', 'heartbeat.c', 'hooks.c',
         'inventory.c', 'late_claims.c', 'move.c', 'pairing.c', 'plan.c', 'promotion.c', 'protection.c',
         'recovery.c', 'restore.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
   c_args: admin_c_args, dependencies: app_deps)

@@ -36,6 +36,8 @@ static int take_over(struct recovery *r)
 	    (workloads_stop(&r->plan) < 0 || holders_revoke(g, true) < 0 ||
 	     recovery_claim(r, PHASE_RESTORING, PACK("{}")) < 0))
 		return -1;
+	if (pairing_exists(g))
+		recovery_apply_class(r);
 	return recovery_complete(r);
 }
 

@@ -26,6 +26,11 @@ bool pairing_is_standby(const struct app_group *g)
 	return has_key(g->labels, STANDBY_LOCK);
 }
 
+struct standby_state pairing_state(const struct app_group *g)
+{
+	return open_standby(g).state;
+}
+
 json_t *pairing_loss(const struct app_group *g)
 {
 	struct standby s = open_standby(g);

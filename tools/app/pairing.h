@@ -9,6 +9,7 @@
 bool pairing_exists(const struct app_group *g);
 bool pairing_is_standby(const struct app_group *g);
 /* Like promotion_loss. */
+struct standby_state pairing_state(const struct app_group *g);
 json_t *pairing_loss(const struct app_group *g);
 /* Run a request that needs no consent, and refresh the group. */
 MUST_CHECK int pairing_run(struct app_group *g, enum standby_action action, const char *step);

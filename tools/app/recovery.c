@@ -13,6 +13,7 @@
 #include "tools/app/class_replicas.h"
 #include "tools/app/late_claims.h"
 #include "tools/app/omission.h"
+#include "tools/backup/site.h"
 
 struct app_group *recovery_find(struct recovery *r)
 {
@@ -146,12 +147,10 @@ int recovery_claim(struct recovery *r, const char *phase, json_t *labels)
 	return group_change(g, labels, r->heartbeat != NULL ? APP_HEARTBEAT : "");
 }
 
-/* The StorageClass that the application's volumes have in this cluster. */
-static int read_class(const struct plan *p, struct storage_class *ret)
+/* The StorageClass that a PersistentVolume has in this cluster. */
+static int read_class_of(const struct plan *p, const json_t *volume, struct storage_class *ret)
 {
-	json_t *volumes = keys_of(p->wanted, VOLUME);
-	const char *name = text_at(json_object_get(p->wanted, text_of(json_array_get(volumes, 0))),
-				   "spec.storageClassName");
+	const char *name = text_at(volume, "spec.storageClassName");
 	const json_t *class =
 		inventory_get(&p->existing, format("StorageClass.storage.k8s.io/%s", name));
 	const struct class_reader r = {ret, &scope_region, &failure};
@@ -164,6 +163,41 @@ static int read_class(const struct plan *p, struct storage_class *ret)
 		if (storage_class_add(&r, key, member_text(parameters, key), false) < 0)
 			return -1;
 	return storage_class_end(&r);
+}
+
+/* The volumes' classes agree in what concerns the group. */
+static int read_class(const struct plan *p, struct storage_class *ret)
+{
+	json_t *volumes = keys_of(p->wanted, VOLUME);
+
+	return read_class_of(p, json_object_get(p->wanted, text_of(json_array_get(volumes, 0))),
+			     ret);
+}
+
+/* The class wins where it sets a value, unless a VolumeAttributesClass may have overridden that. */
+static void apply_volume_classes(const struct plan *p)
+{
+	json_t *keys = keys_of(p->wanted, VOLUME);
+
+	FOR_ITEMS(key, keys) {
+		const json_t *volume = json_object_get(p->wanted, text_of(key));
+		bool has_attributes = is_set(text_at(volume, "spec.volumeAttributesClassName"));
+		struct storage_class class;
+
+		if (read_class_of(p, volume, &class) < 0)
+			continue;
+		for (uint32_t i = 0; i < volume_option_table.count; i++) {
+			const struct option_row *o = &volume_option_table.rows[i];
+
+			if ((class.volume_given & OPTION_BIT(i)) != 0 &&
+			    !(has_attributes && (o->flags & OPTION_MUTABLE) != 0) &&
+			    site_volume_set(p->group->site->bulk, p->group->name,
+					    volume_name(volume), OPTION_BIT(i), &class.volume,
+					    &failure) < 0)
+				ctl_note("cannot give %s the option %s of its class: %s",
+					 text_of(key), o->name, failure.message);
+		}
+	}
 }
 
 /* Label the group as this cluster's driver would have, so that new claims join it. */
@@ -183,11 +217,24 @@ static int adopt_class(const struct plan *p)
 	return group_change(p->group, labels, "");
 }
 
+void recovery_apply_class(struct recovery *r)
+{
+	struct app_group *g = r->plan.group;
+	struct storage_class class;
+
+	apply_volume_classes(&r->plan);
+	if (read_class(&r->plan, &class) == 0 && class_options_provide(g, &class) < 0)
+		ctl_note(
+			"cannot give group %s the options of its class: %s; set them with 'twinshore group set %s'",
+			g->name, failure.message, g->name);
+}
+
 void recovery_add_replicas(struct recovery *r)
 {
 	struct app_group *g = r->plan.group;
 	struct storage_class class;
 
+	apply_volume_classes(&r->plan);
 	cluster_progress(g->cluster, "adding the replicas of the StorageClass");
 	if (read_class(&r->plan, &class) == 0 && class_replicas_provide(g, &class) == 0)
 		return;

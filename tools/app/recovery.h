@@ -52,6 +52,8 @@ MUST_CHECK int recovery_claim(struct recovery *r, const char *phase, json_t *lab
 MUST_CHECK int recovery_complete(struct recovery *r);
 /* For a new group.  A failure is only reported, because the application can run without replicas. */
 void recovery_add_replicas(struct recovery *r);
+/* For a former standby, which keeps its replicas.  Likewise. */
+void recovery_apply_class(struct recovery *r);
 /* 1 if the application already runs here, 0 if not, or -1. */
 MUST_CHECK int recovery_is_complete(struct app_group *g);
 /* The end of a command that finds nothing to do. */

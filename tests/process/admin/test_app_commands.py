@@ -185,3 +185,23 @@ def test_an_application_moves():
         kubeconfigs(a)
         captures(a)
         moves(a, b)
+
+
+def test_one_failover_takes_all_applications_and_reports_each():
+    with Sites(tls=True) as sites:
+        sites.create("8MiB")
+        sites.ctl("east", "group", "create", "web", "--primary", "east", "--sync", "west")
+        a, b = Api(sites, "a", "east"), Api(sites, "b", "west")
+        for api in a, b:
+            api.log_in({"token": TOKEN})
+        for name, group in ("shop", "pg"), ("blog", "web"):
+            sites.wait("east", "in-sync", group)
+            a.answer("POST", "/api/v1/namespaces", {"kind": "Namespace", "metadata": {"name": name}})
+            a.add_secret("s0")
+            a.app("protect", name, f"--group={group}")
+        b.app("failover", "shop", "--all", error="either a namespace")
+        b.add_secret("s0")
+        reports = b.app("failover", "--all", error="Secret/s0 exists")["applications"]
+        assert {r["namespace"]: r["exit_code"] == 0 for r in reports} == {"shop": False, "blog": True}
+        assert [r["namespace"] for r in b.app("failover", "--all", "--overwrite")["applications"]] == ["shop"]
+        assert [(s["cluster"], s["state"]) for s in b.app("status")["applications"]] == [("b", "protected")] * 2
