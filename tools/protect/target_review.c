@@ -10,6 +10,9 @@
 
 #include "tools/backup/standby.h"
 
+#define LISTINGS_MAX 4
+#define RELIST_NS (500 * MS_NS)
+
 void outcome_note_backup(struct outcome *o, const struct backup_result *r)
 {
 	COPY(o->group, r->point.group);
@@ -20,6 +23,7 @@ struct review {
 	const char *group_id;
 	bool is_paired;
 	struct outcome found;
+	bool damaged;
 };
 
 static void review_point(void *arg, const struct backup_point *p)
@@ -30,11 +34,29 @@ static void review_point(void *arg, const struct backup_point *p)
 	    (!r->is_paired && strcmp(p->group_id, r->group_id) != 0))
 		return;
 	r->found.error[0] = '\0';
+	r->damaged = p->damaged;
 	if (p->damaged)
 		FORMAT(r->found.error, "the newest backup, %s, is damaged; create a new one",
 		       p->name);
 	else
 		r->found.point_s = p->time_s;
+}
+
+/* A prune that runs meanwhile deletes objects that we have listed, which looks like damage. */
+static int list_steadily(struct backup_repo *repo, const char *name, bool reread, struct review *r,
+			 struct ts_error *error)
+{
+	const struct review initial = *r;
+
+	for (int listings = 1;; listings++) {
+		int rc = backup_list_for(repo, name, r->group_id, !reread, review_point, r, error);
+
+		if (reread || listings == LISTINGS_MAX ||
+		    !(rc < 0 ? ts_error_is(error, "corrupt") : r->damaged))
+			return rc;
+		*r = initial;
+		sleep_ns(RELIST_NS);
+	}
 }
 
 int review_group(const struct context *c, struct backup_repo *repo, const struct group_view *g,
@@ -52,7 +74,7 @@ int review_group(const struct context *c, struct backup_repo *repo, const struct
 	free(tasks.items);
 	if (r.found.lsn == 0)
 		return 0;
-	if (backup_list_for(repo, name, g->id, !reread, review_point, &r, error) < 0) {
+	if (list_steadily(repo, name, reread, &r, error) < 0) {
 		if (!reread && !ts_error_is(error, "corrupt") && !ts_error_is(error, "missing"))
 			return -1; /* an outage says nothing about the backups */
 		outcome_set_error(&r.found, error->message);
