@@ -8,6 +8,7 @@ proto_sources = files(
   'block_version.c',
   'labels.c',
   'holders.c',
+  'writer_label.c',
   'label_terms.c',
   'record_extension.c',
   'quorum.c',

@@ -76,7 +76,8 @@ enum nbd_info {
 	NBD_INFO_NAME = 1,
 	NBD_INFO_DESCRIPTION = 2,
 	NBD_INFO_BLOCK_SIZE = 3,
-	NBD_INFO_TWINSHORE_GROUP = 0x5453 /* private: group UUID and epoch */
+	NBD_INFO_TWINSHORE_GROUP = 0x5453, /* private: group UUID and epoch */
+	NBD_INFO_TWINSHORE_RESUME = 0x5454 /* private, never sent: the session was admitted before */
 };
 
 /* Transmission flags of an export. */

@@ -138,6 +138,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_HEALTH (1ull << 60) /* sends and takes HEALTH */
 #define REPL_FEATURE_THREE_COPIES (1ull << 62) /* views of FSM version 8, and rules T1 to T7 */
 #define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
+#define REPL_FEATURE_WRITER (1ull << 41) /* records and honors the writer of an exclusive volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
 #define FRAME_HELLO_BYTES_MIN 96u

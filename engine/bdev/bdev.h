@@ -47,6 +47,12 @@ enum volume_io_kind {
 	VOLUME_STATUS
 };
 
+/* Who a client is across its connections. */
+struct volume_session {
+	struct uuid uuid; /* nil: a plain client, which is a new one with each connection */
+	bool resumes;	  /* the client says that it has been admitted before */
+};
+
 /*
  * A connected client.  While attached, `v` stays valid.  When the volume can no longer be served
  * under the epoch of the attachment (role change, deletion, suspend_max over), `revoked` fires
@@ -62,13 +68,14 @@ struct volume_client {
 	bool follows;		   /* set before attach: it names a session, as attach does */
 	bool fixed_sites;	   /* the same: but it does not ask where else to look */
 	char token[BDEV_TOKEN_BYTES + 1];  /* set before attach, from volume_info */
+	struct volume_session session;	   /* set before attach */
 	struct mono_ns replies_delayed_at; /* kept by the server: they waited for the network */
 	/* fields below are private to volume */
 	struct volume *volume;
 	struct list_link link;
 	uint64_t epoch;
 	uint32_t in_flight;
-	bool forsaken;
+	bool forsaken, awaits_admission;
 	struct {
 		uint64_t count, bytes;
 	} done[VOLUME_STATUS + 1];
@@ -172,7 +179,15 @@ struct bdev_ops {
 	bool (*list)(void *context, uint32_t index, struct volume_info *ret);
 	bool (*list_snapshots)(void *context, const char *name, uint32_t *cursor,
 			       struct volume_info *ret);
+	/* May be NULL.  Refuses a writer that another one has replaced, with a sentence. */
+	int (*writer_check)(const struct volume *v, const struct volume_session *session,
+			    char *message, uint32_t message_bytes);
 	int (*attach)(struct volume *v, struct volume_client *client);
+	/*
+	 * May be NULL.  Must return 0 before an attached client submits anything.  After -ERR_AGAIN,
+	 * the operation that waits for `revoked` is woken to call it again.
+	 */
+	int (*writer_admit)(struct volume_client *client, char *message, uint32_t message_bytes);
 	/* Nothing is in flight.  Fires `revoked` with -ERR_CANCELED if it has not fired. */
 	void (*detach)(struct volume_client *client);
 	/* The client's connection is broken, so requests that have not begun may be dropped. */

@@ -249,6 +249,7 @@ static void group_step(struct op *op)
 	export_reap(g);
 	group_track_suspension(g);
 	(void)fence_progress(g);
+	writer_progress(g);
 	g->c->o.ops->sweep(g);
 	group_set_history(g);
 	recovery_point_progress(g);

@@ -46,7 +46,10 @@ static void conn_seal(struct nbd_conn *c);
 static enum nbd_handshake_effect conn_options(struct nbd_conn *c);
 static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *out);
 static void conn_find_deltas(struct nbd_conn *c);
+static int conn_enter(struct nbd_conn *c, struct volume *v, char *message);
 static int conn_attach(struct nbd_conn *c, struct volume *v);
+static enum nbd_handshake_effect conn_admit(struct nbd_conn *c, struct cursor *out);
+static void conn_detach(struct nbd_conn *c);
 static bool conn_list(struct nbd_conn *c, struct cursor *out);
 static bool conn_is_quiet(const struct nbd_conn *c);
 static void conn_finish(struct nbd_conn *c);
@@ -425,6 +428,8 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 	struct volume *v = NULL;
 	int rc;
 
+	if (c->attached)
+		return conn_admit(c, out);
 	if (counted && c->world->census->looks >= NBD_LOOKS_MAX)
 		return NBD_HANDSHAKE_WAIT; /* C6 */
 	rc = c->world->bdev.ops->find(c->world->bdev.context, c->handshake.name,
@@ -456,12 +461,12 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 		if (nbd_handshake_asks_deltas(&c->handshake))
 			conn_find_deltas(c);
 		rc = nbd_handshake_enters(&c->handshake)
-			     ? nbd_session_enter(c, message, sizeof(message))
+			     ? conn_enter(c, v, message)
 			     : nbd_session_check(c, message, sizeof(message));
 		if (rc > 0)
 			return NBD_HANDSHAKE_WAIT;
-		if (rc == 0 && nbd_handshake_enters(&c->handshake))
-			rc = conn_attach(c, v);
+		if (c->attached)
+			return conn_admit(c, out);
 	}
 	if (rc == -ERR_PERMISSION && message[0] == '\0')
 		(void)snprintf(message, sizeof(message),
@@ -472,6 +477,38 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 	if (rc < 0)
 		return nbd_handshake_not_found(&c->handshake, rc, message, out);
 	return nbd_handshake_found(&c->handshake, &c->info, out);
+}
+
+/* Attach the client.  1: it has to wait for the end of another connection. */
+static int conn_enter(struct nbd_conn *c, struct volume *v, char *message)
+{
+	const struct nbd_session *s = &c->handshake.session;
+	const struct bdev_ops *ops = c->world->bdev.ops;
+	int rc = nbd_session_check(c, message, MESSAGE_BYTES);
+
+	c->client.session = (struct volume_session){
+		.uuid = s->uuid, .resumes = s->has_content || nbd_handshake_resumes(&c->handshake)};
+	if (rc == 0 && ops->writer_check != NULL && !c->info.read_only)
+		rc = ops->writer_check(v, &c->client.session, message, MESSAGE_BYTES);
+	if (rc == 0)
+		rc = nbd_session_enter(c, message, MESSAGE_BYTES);
+	return rc == 0 ? conn_attach(c, v) : rc;
+}
+
+/* The client is attached while it waits here, so that an exclusive volume admits no other. */
+static enum nbd_handshake_effect conn_admit(struct nbd_conn *c, struct cursor *out)
+{
+	const struct bdev_ops *ops = c->world->bdev.ops;
+	char message[MESSAGE_BYTES] = "";
+	int rc = ops->writer_admit != NULL ? ops->writer_admit(&c->client, message, sizeof(message))
+					   : 0;
+
+	if (rc == -ERR_AGAIN)
+		return NBD_HANDSHAKE_WAIT;
+	if (rc == 0)
+		return nbd_handshake_found(&c->handshake, &c->info, out);
+	conn_detach(c);
+	return nbd_handshake_not_found(&c->handshake, rc, message, out);
 }
 
 /* The export of a snapshot of the same volume. */

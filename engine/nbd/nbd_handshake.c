@@ -37,6 +37,7 @@
 #define MESSAGE_BYTES_MAX 256u
 #define DESCRIPTION_BYTES 96u
 #define INFOS_GROUP (1u << 31) /* stands for NBD_INFO_TWINSHORE_GROUP in infos */
+#define INFOS_RESUME (1u << 30) /* the same for NBD_INFO_TWINSHORE_RESUME */
 
 /* H4: five infos and the ACK, each with its header. */
 _Static_assert(6 * (NBD_REP_BYTES + 2) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
@@ -324,6 +325,8 @@ static enum nbd_handshake_effect option_info(struct nbd_handshake *h, const uint
 
 		if (info == NBD_INFO_TWINSHORE_GROUP)
 			h->infos |= INFOS_GROUP;
+		else if (info == NBD_INFO_TWINSHORE_RESUME)
+			h->infos |= INFOS_RESUME;
 		else if (info <= NBD_INFO_BLOCK_SIZE)
 			h->infos |= 1u << info; /* unknown ones are ignored */
 	}
@@ -445,6 +448,11 @@ bool nbd_handshake_enters(const struct nbd_handshake *h)
 {
 	assert(h->state == NBD_HANDSHAKE_FINDING);
 	return h->option == NBD_OPT_GO || h->option == NBD_OPT_EXPORT_NAME;
+}
+
+bool nbd_handshake_resumes(const struct nbd_handshake *h)
+{
+	return h->option == NBD_OPT_GO && (h->infos & INFOS_RESUME) != 0;
 }
 
 uint16_t nbd_export_flags(const struct nbd_handshake *h, const struct volume_info *info)

@@ -98,6 +98,7 @@ MUST_CHECK enum nbd_handshake_effect nbd_handshake_step(struct nbd_handshake *h,
 /* True if the client wants to use the export (EXPORT_NAME, GO), so it must be attached before
  * found; false if it only asks (INFO).  Legal after FIND. */
 bool nbd_handshake_enters(const struct nbd_handshake *h);
+bool nbd_handshake_resumes(const struct nbd_handshake *h); /* NBD_INFO_TWINSHORE_RESUME */
 
 /* Does the option ask for deltas?  Then, before found: which snapshots of `asked` have the volume. */
 bool nbd_handshake_asks_deltas(const struct nbd_handshake *h);

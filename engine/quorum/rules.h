@@ -68,6 +68,7 @@ enum rules_mutant {
 	RULES_MUTANT_RENAME_IN_USE, /* ops/request_rename.c: an export with clients is renamed */
 	RULES_MUTANT_UNSCHEDULED, /* volume/write_turn.c: no budgets, and the peer is blamed for the queue */
 	RULES_MUTANT_SNAPSHOT_IN_SPLIT, /* volume/group_io.c: a snapshot has part of a write */
+	RULES_MUTANT_KEEP_REPLACED, /* volume/writer.c: a replaced writer is admitted again */
 	RULES_MUTANT_COUNT
 };
 

@@ -226,6 +226,7 @@ struct group_ping_list {
 struct group_fence {
 	uint64_t labels_version; /* whose deny list has been enforced */
 	bool closing;		 /* fenced clients are still attached */
+	bool writers_wait;	 /* for their admission (volume/writer.c) */
 };
 
 /* Client operations and the records that carry them (engine/volume). */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The site's volumes as a back end of the NBD server.  The context is the conductor. */
 #include "engine/volume/group_io.h"
+#include "engine/volume/writer.h"
 
 static int find(void *context, const char *name, uint32_t name_bytes, struct volume **ret_volume,
 		char *message, uint32_t message_bytes)
@@ -39,7 +40,9 @@ struct bdev volume_bdev(struct conductor *c)
 		.client_info = volume_client_info,
 		.list = list,
 		.list_snapshots = list_snapshots,
+		.writer_check = writer_check,
 		.attach = volume_attach,
+		.writer_admit = writer_admit,
 		.detach = volume_detach,
 		.forsake = volume_forsake,
 		.submit = volume_submit,

@@ -619,7 +619,7 @@ void group_refresh_volumes(struct group *g)
 			demand_init(v);
 			list_push_back(&g->catalog.volumes, &v->link);
 		}
-		v->gone = v->fencing = false;
+		v->gone = v->fencing = v->writer_changing = false;
 		v->uuid = list[i].uuid;
 		v->bytes = list[i].bytes;
 		v->block_bytes = list[i].block_bytes;

@@ -44,6 +44,7 @@ struct volume {
 	struct volume_demand demand;
 	bool fencing;				 /* a change of its holder is not committed yet */
 	char fenced_token[BDEV_TOKEN_BYTES + 1]; /* while fencing: whom it revokes; "": all */
+	bool writer_changing;			 /* the same for its LABEL_WRITER */
 	uint64_t share;	       /* of the group that it has taken, in blocks (fair.c) */
 	bool gone;	       /* deleted: freed when its last client has left */
 	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
@@ -142,5 +143,8 @@ bool ping_confirms(const struct group *g,
 struct volume *volume_named(struct group *g, const char *name, uint32_t bytes); /* NULL: none */
 void volume_revoke(struct volume *v);
 void volume_revoke_all(struct group *g);
+
+/* writer.c */
+void writer_progress(struct group *g); /* wake the clients that wait for their admission */
 
 #endif

@@ -82,6 +82,81 @@ void exclusive_volume_has_one_client(struct sim *s)
 	expect_acks(s, SEC_NS, "of the only client");
 }
 
+static struct client *add_session(struct sim *s, const char *name)
+{
+	struct client_opts o = {.export = "g/x",
+				.address = {"tcp:a:10809", "tcp:b:10809"},
+				.address_count = 2,
+				.bytes = 1u << 20,
+				.depth = 2,
+				.think_ns = 20 * MS_NS,
+				.timeout_ns = 600 * SEC_NS,
+				.seed = s->w->seed,
+				.read_percent = 100,
+				.align = 4096,
+				.max_bytes = 4096,
+				.names_session = true};
+	struct client *c;
+
+	snprintf(o.name, sizeof(o.name), "%s", name);
+	c = client_new(s->w, &o);
+	client_start(c);
+	sim_run(s, 2 * SEC_NS, NULL);
+	if (client_stats(c)->connects != 1)
+		sim_fail(s, "%s was not admitted to a volume without a client", name);
+	return c;
+}
+
+/* The switchover ends the client's connection, and it finds no site afterwards. */
+static void lose_session(struct sim *s, struct client *c)
+{
+	client_set_addresses(c, (const char *const[]){"tcp:a:1"}, 1);
+	expect(s, 20 * SEC_NS, sim_is_in_sync, "the pair is in sync");
+	if (ask_role(s, is_open_at(s, 0) ? 0 : 1, REQUEST_SWITCHOVER) != 0)
+		sim_fail(s, "the switchover failed");
+}
+
+static uint64_t connects_on_return(struct sim *s, struct client *c)
+{
+	uint64_t before = client_stats(c)->connects;
+
+	client_set_addresses(c, (const char *const[]){"tcp:a:10809", "tcp:b:10809"}, 2);
+	sim_run(s, 3 * SEC_NS, NULL);
+	return client_stats(c)->connects - before;
+}
+
+void replaced_writer_stays_out(struct sim *s)
+{
+	struct conductor_request *q = calloc(1, sizeof(*q));
+	struct client *first, *second;
+
+	assert(q != NULL);
+	q->kind = REQUEST_VOLUME_CREATE;
+	snprintf(q->group, sizeof(q->group), "g");
+	snprintf(q->name, sizeof(q->name), "x");
+	*volume_args(q) = (struct volume_args){.bytes = 1u << 20,
+					       .block_bytes = 4096,
+					       .options = {.exclusive = true},
+					       .given = VOLUME_OPTION_BIT(EXCLUSIVE)};
+	(void)sim_request(s, q, "creating the exclusive volume");
+	free(q);
+	first = add_session(s, "first");
+	lose_session(s, first);
+	if (connects_on_return(s, first) != 1)
+		sim_fail(s, "the only writer could not reconnect");
+	lose_session(s, first);
+	second = add_session(s, "second");
+	lose_session(s, second);
+	if (connects_on_return(s, first) != 0)
+		sim_fail(s, "a replaced writer was admitted at the next primary");
+	else if (connects_on_return(s, second) != 1)
+		sim_fail(s, "the last writer could not reconnect");
+	world_crash(client_node(first), WORLD_CRASH_KILL);
+	world_crash(client_node(second), WORLD_CRASH_KILL);
+	client_free(&first);
+	client_free(&second);
+}
+
 static void ignore_completion(struct op *op)
 {
 }

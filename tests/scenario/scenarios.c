@@ -599,6 +599,7 @@ static const struct scenario scenarios[] = {
 	{"limited-volume-keeps-its-limit", limited_volume_keeps_its_limit, false},
 	{"rename-leaves-clients-alone", rename_leaves_clients_alone, false},
 	{"exclusive-volume-has-one-client", exclusive_volume_has_one_client, false},
+	{"replaced-writer-stays-out", replaced_writer_stays_out, false},
 	{"one-of-several-holders-is-revoked", one_of_several_holders_is_revoked, false},
 	{"only-reads-wait-for-a-stuck-disk", only_reads_wait_for_a_stuck_disk, false},
 	{"link-between-sites-is-cut", link_between_sites_is_cut, false},

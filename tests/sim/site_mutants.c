@@ -57,6 +57,7 @@ const char *const sim_mutant_names[] = {"none",
 					"rename-in-use",
 					"unscheduled",
 					"snapshot-in-split",
+					"keep-replaced",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -104,7 +105,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 53u
+#define RULES_MUTANTS 54u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

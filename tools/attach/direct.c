@@ -87,6 +87,7 @@ int direct_open(const struct env *env, const struct direct_opts *o, const struct
 	d->silent_ns = o->silent_ns;
 	op_init(&d->op, env->ready, direct_step);
 	line_init(&d->line, &d->env, &d->op, d->stage, "");
+	d->line.resumes = true;
 	op_wake(&d->op);
 	*ret_direct = d;
 	return 0;

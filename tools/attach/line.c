@@ -94,6 +94,8 @@ void line_open(struct line *l, const char *volume, const struct uuid *session, u
 	talk_for(&l->talk, l->purpose);
 	if (l->for_kernel)
 		talk_for_kernel(&l->talk);
+	if (l->resumes)
+		talk_as_resumed(&l->talk);
 	l->unwanted = false;
 	l->stage_at = l->stage_end = 0;
 	l->refusal = 0;

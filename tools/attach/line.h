@@ -35,7 +35,7 @@ struct tls;
 enum line_state { LINE_IDLE, LINE_CONNECT, LINE_TALK, LINE_READY, LINE_SERVE, LINE_ENDING };
 
 struct line {
-	/* fields may be read; only line.c writes them, but for `due`, `tls`, `for_kernel`, `purpose` and `reuse` */
+	/* fields may be read; only line.c writes them, but for `due`, `tls`, `for_kernel`, `purpose`, `reuse` and `resumes` */
 	struct op op;
 	const struct env *env;
 	struct op *owner;
@@ -44,6 +44,7 @@ struct line {
 	bool for_kernel; /* the owner's: it ends with line_take, not line_serve */
 	enum talk_purpose purpose; /* the owner's */
 	bool reuse;		   /* the owner's */
+	bool resumes;		   /* the owner's: the session has had the volume before */
 	enum line_state state;
 	struct mono_ns began; /* this state */
 	struct mono_ns due;   /* the owner's: IDLE, when to try again */

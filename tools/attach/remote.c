@@ -571,6 +571,7 @@ static void seek_on(struct remote *r, struct line *l)
 					 !line_set_address(l, address_of(r, i))))
 			return;
 		l->due.v = UINT64_MAX;
+		l->resumes = r->known;
 		line_open(l, r->export_name, &r->session, ++r->gen); /* R3 */
 	} else if (l->state == LINE_TALK && now.v - l->began.v > r->silent_ns) {
 		line_end(l, "the site is not responding");

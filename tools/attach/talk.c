@@ -50,6 +50,12 @@ void talk_for_kernel(struct talk *t)
 	t->for_kernel = true;
 }
 
+void talk_as_resumed(struct talk *t)
+{
+	assert(t->state == TALK_GREETING);
+	t->resumes = true;
+}
+
 void talk_for(struct talk *t, enum talk_purpose purpose)
 {
 	assert(t->state == TALK_GREETING);
@@ -80,16 +86,19 @@ static void ask_map(const struct talk *t, struct cursor *out)
 static void ask_go(const struct talk *t, struct cursor *out)
 {
 	char name[NAME_BYTES], session[UUID_TEXT_BYTES];
+	uint16_t infos = t->resumes ? 4 : 3;
 	int bytes;
 
 	uuid_format(&t->session, session);
 	bytes = snprintf(name, sizeof(name), "%s?session=%s&slot=%u&gen=%" PRIu64, t->volume,
 			 session, t->for_kernel ? 1u : 0u, t->gen);
 	assert(bytes > 0 && bytes < (int)sizeof(name));
-	nbd_put_option(out, NBD_OPT_GO, 4 + (uint32_t)bytes + 2 + 6);
+	nbd_put_option(out, NBD_OPT_GO, 4 + (uint32_t)bytes + 2 + 2u * infos);
 	put_u32_be(out, (uint32_t)bytes);
 	put_bytes(out, name, (uint32_t)bytes);
-	put_u16_be(out, 3);
+	put_u16_be(out, infos);
+	if (t->resumes)
+		put_u16_be(out, NBD_INFO_TWINSHORE_RESUME);
 	put_u16_be(out, NBD_INFO_TWINSHORE_GROUP);
 	put_u16_be(out, NBD_INFO_DESCRIPTION);
 	put_u16_be(out, NBD_INFO_BLOCK_SIZE);

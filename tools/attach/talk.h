@@ -50,7 +50,7 @@ struct talk {
 	struct uuid session;
 	uint64_t gen;
 	bool tls; /* nothing but STARTTLS is said in clear */
-	bool for_kernel;
+	bool for_kernel, resumes;
 	enum talk_purpose purpose;
 	bool has_sites;
 	struct endpoint_list sites;
@@ -69,6 +69,7 @@ void talk_init(struct talk *t, const char *volume, const struct uuid *session, u
 void talk_for_kernel(
 	struct talk *t); /* GREETING: the requests will be those of the kernel's driver */
 
+void talk_as_resumed(struct talk *t); /* GREETING: the session has had the volume before */
 void talk_for(struct talk *t, enum talk_purpose purpose); /* GREETING */
 
 /* Take what can be taken of `in`: the bytes used; 0: more are needed, or the talk is over. */

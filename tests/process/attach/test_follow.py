@@ -21,10 +21,10 @@ class Attachment:
     def __init__(self, c, *options):
         self.c, self.options, self.tags = c, options, []
         self.state, self.socket = c.path("client", "state"), c.path("client", "socket")
-        self.client = None
+        self.program, self.client = c.bin("twinshore"), None
 
     def command(self, *args):
-        done = subprocess.run([self.c.bin("twinshore"), "--json", *args, "--state", self.state],
+        done = subprocess.run([self.program, "--json", *args, "--state", self.state],
                               capture_output=True, text=True, timeout=90, check=False)
         return done.returncode, json.loads(done.stdout)
 

@@ -2,6 +2,9 @@
 test('proto-cursor',
      executable('proto_cursor_test', 'cursor_test.c', dependencies: [proto_dep, dep_check]),
      suite: 'unit', timeout: 60)
+test('proto-writer-label',
+     executable('proto_writer_label_test', 'writer_label_test.c', dependencies: [proto_dep, dep_check]),
+     suite: 'unit', timeout: 60)
 test('proto-record',
      executable('proto_record_test', 'record_test.c', dependencies: [proto_dep, dep_check]),
      suite: 'unit', timeout: 60)

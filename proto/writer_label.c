@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The value of LABEL_WRITER: the current writer, then the sessions that were replaced, newest first.
+ *
+ * A client that says that it resumes a session is refused unless it is the current writer, however
+ * long it was away.  Clients up to version 0.5.0 do not say so, and the bounded list catches those.
+ * Once a further client has written while the volume was not exclusive, the current writer is unknown.
+ */
+#include "proto/writer_label.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define PLAIN "-"
+#define UNKNOWN "*"
+
+_Static_assert((WRITER_REPLACED_MAX + 1) * UUID_TEXT_BYTES <= LABEL_VALUE_BYTES_MAX,
+	       "the writer and the replaced sessions fit in a label");
+
+static bool is_current(const char *label, const char *writer)
+{
+	return strcspn(label, " ") == strlen(writer) && strncmp(label, writer, strlen(writer)) == 0;
+}
+
+static const char *replaced_of(const char *label)
+{
+	return label + strcspn(label, " ");
+}
+
+bool writer_label_refuses(const char *label, const struct uuid *session, bool resumes)
+{
+	char writer[UUID_TEXT_BYTES];
+
+	if (label == NULL || uuid_is_nil(session))
+		return false;
+	uuid_format(session, writer);
+	return strstr(replaced_of(label), writer) != NULL ||
+	       (resumes && !is_current(label, writer) && !is_current(label, UNKNOWN));
+}
+
+bool writer_label_next(const char *label, const struct uuid *session, bool exclusive,
+		       char ret[LABEL_VALUE_BYTES_MAX + 1])
+{
+	const int list_bytes = WRITER_REPLACED_MAX * UUID_TEXT_BYTES;
+	const char *old = label != NULL ? label : UNKNOWN;
+	char writer[UUID_TEXT_BYTES] = PLAIN;
+
+	if (!uuid_is_nil(session))
+		uuid_format(session, writer);
+	if (is_current(old, writer) || (!exclusive && is_current(old, UNKNOWN)))
+		return false;
+	if (exclusive && !is_current(old, PLAIN) && !is_current(old, UNKNOWN))
+		snprintf(ret, LABEL_VALUE_BYTES_MAX + 1, "%s %.*s", writer, list_bytes - 1, old);
+	else
+		snprintf(ret, LABEL_VALUE_BYTES_MAX + 1, "%s%.*s", exclusive ? writer : UNKNOWN,
+			 list_bytes, replaced_of(old));
+	return true;
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The label that names the writer of an exclusive volume (proto/record.md); see writer_label.c. */
+#ifndef TS_PROTO_WRITER_LABEL_H
+#define TS_PROTO_WRITER_LABEL_H
+
+#include "proto/labels.h"
+
+#define LABEL_WRITER ".writer"
+#define WRITER_REPLACED_MAX 16u
+
+/*
+ * In both functions, `label` is NULL if the volume has none, and `session` is nil for a plain NBD
+ * client.  `resumes` says that the session has been admitted before.
+ */
+bool writer_label_refuses(const char *label, const struct uuid *session, bool resumes);
+/* The label once `session` is admitted.  Returns false if it need not change. */
+bool writer_label_next(const char *label, const struct uuid *session, bool exclusive,
+		       char ret[LABEL_VALUE_BYTES_MAX + 1]);
+
+#endif
