@@ -147,7 +147,7 @@ def test_long_commands_report_progress():
         c.restart("east")
         c.wait_state("east", "single", role="primary")
         east, archive = c.path("east", "admin"), c.path("east", "archive")
-        for args, pattern in ((["scrub"], r"scrub: .* of 16 MiB \(\d+%\)"),
+        for args, pattern in ((["scrub"], r"scrub: .* of 8 MiB \(\d+%\)"),
                               (["snapshot", "export", "pg@full", archive], r"export: .* of 8 MiB")):
             progress = typed(*args, "--progress", admin=east).stderr
             expect(f"{args} reports progress", re.search(pattern, progress), progress)
