@@ -150,10 +150,20 @@ uint32_t space_meta_need(const struct space *sp)
 	return (uint32_t)max_u64(spare_segments(sp), (missing + per_segment - 1) / per_segment);
 }
 
+/* Free segments that the small journal segments will take, beyond the empty chunks of data segments. */
+static uint64_t small_need(const struct space *sp)
+{
+	uint64_t missing = sub_or_zero(sp->chunks_busy + small_chunks(sp) - sp->small_count,
+				       (uint64_t)sp->home_count * sp->chunks_per_segment);
+
+	return (missing + sp->chunks_per_segment - 1) / sp->chunks_per_segment;
+}
+
 /* The number of segments that all journals together may hold now. */
 static uint32_t journal_limit(const struct space *sp)
 {
-	uint64_t available = sub_or_zero(sp->free_count + sp->journal_count, space_meta_need(sp));
+	uint64_t available = sub_or_zero(sp->free_count + sp->journal_count,
+					 space_meta_need(sp) + small_need(sp));
 	uint64_t want = max_u64(sp->share_segments, (uint64_t)JOURNAL_PER_REPLICA * sp->replicas);
 
 	available = available * max_u64(50, sp->share_percent) / 100;

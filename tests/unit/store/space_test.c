@@ -33,6 +33,22 @@ static void checkpoint(struct space *sp)
 		;
 }
 
+START_TEST(data_can_take_what_the_journals_of_many_replicas_leave)
+{
+	for (uint32_t replicas = 1; replicas <= 256; replicas++) {
+		struct space *sp = opened((64 * MIB) << _i);
+		uint64_t chunk;
+
+		space_set_replicas(sp, replicas);
+		while (space_capacity_bytes(sp) >= 4 * MIB) {
+			ck_assert_uint_ge(space_free_bytes(sp), MIB);
+			ck_assert_int_eq(space_chunk_take(sp, &chunk), 0);
+		}
+		space_close(&sp);
+	}
+}
+END_TEST
+
 START_TEST(superblock_segments_are_never_taken)
 {
 	struct space *sp = opened(128 * MIB);
@@ -588,6 +604,7 @@ int main(void)
 	tcase_add_test(c, chunks_come_lowest_first_and_side_by_side);
 	tcase_add_test(c, given_chunk_is_taken_again_only_after_a_durable_checkpoint);
 	tcase_add_test(c, journal_segment_given_during_a_capture_waits_for_the_next_checkpoint);
+	tcase_add_loop_test(c, data_can_take_what_the_journals_of_many_replicas_leave, 0, 3);
 	tcase_add_test(c, full_home_leaves_pages_and_journals_their_room);
 	tcase_add_test(c, tables_written_and_read_back_say_the_same);
 	tcase_add_test(c, marked_journal_segments_stay_and_others_are_refused);
