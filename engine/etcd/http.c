@@ -18,6 +18,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/uring/resolver_curl.h"
 
 #define CONNECTIONS_MAX 32L
 #define KEEPALIVE_S 2L
@@ -29,6 +30,7 @@ struct job {
 	struct http_call *call;
 	CURL *easy;
 	struct curl_slist *headers;
+	struct resolver_curl addresses;
 	char error[CURL_ERROR_SIZE];
 	size_t capacity;
 	bool too_big;
@@ -37,6 +39,7 @@ struct job {
 struct http {
 	struct http_port port;
 	CURLM *multi;
+	struct resolver *resolver;
 	char *endpoint[HTTP_ENDPOINTS_MAX];
 	uint32_t endpoint_count;
 	char *ca, *cert, *key;
@@ -70,11 +73,18 @@ int http_open(const struct http_opts *opts, struct http **ret_http)
 	h->cert = strdup(opts->cert);
 	h->key = strdup(opts->key);
 	h->multi = curl_multi_init();
-	if (!ok || h->ca == NULL || h->cert == NULL || h->key == NULL || h->multi == NULL) {
+	if (!ok || h->ca == NULL || h->cert == NULL || h->key == NULL || h->multi == NULL ||
+	    resolver_open(&h->resolver) < 0) {
 		http_close(&h);
 		return -ERR_NOMEM;
 	}
 	curl_multi_setopt(h->multi, CURLMOPT_MAXCONNECTS, CONNECTIONS_MAX);
+	for (uint32_t i = 0; i < h->endpoint_count; i++) { /* most are first needed in a failure */
+		struct address host;
+
+		if (resolver_curl_host(h->endpoint[i], &host))
+			(void)resolver_refresh(h->resolver, &host, NULL);
+	}
 	*ret_http = h;
 	return 0;
 }
@@ -95,6 +105,7 @@ void http_close(struct http **http)
 		curl_multi_cleanup(h->multi);
 	for (uint32_t i = 0; i < h->endpoint_count; i++)
 		free(h->endpoint[i]);
+	resolver_close(&h->resolver);
 	free(h->ca);
 	free(h->cert);
 	free(h->key);
@@ -149,6 +160,7 @@ static bool set_request(const struct http *h, struct job *job)
 	char url[512];
 
 	snprintf(url, sizeof(url), "%s%s", h->endpoint[call->endpoint], call->path);
+	resolver_curl_supply(h->resolver, easy, url, 0, &job->addresses);
 	return curl_easy_setopt(easy, CURLOPT_URL, url) == CURLE_OK &&
 	       curl_easy_setopt(easy, CURLOPT_POSTFIELDSIZE, (long)strlen(call->body)) ==
 		       CURLE_OK &&

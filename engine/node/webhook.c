@@ -21,6 +21,7 @@
 #include "engine/event/event_log.h"
 #include "engine/node/alerts.h"
 #include "engine/uring/file.h"
+#include "engine/uring/resolver_curl.h"
 #include "engine/uring/system_clock.h"
 #include "engine/uring/ticker.h"
 #include "engine/web/dashboard.h"
@@ -40,6 +41,7 @@ struct webhook {
 	struct ticker ticker;
 	const struct admin_server *admin;
 	const struct event_log *events;
+	struct resolver *resolver; /* may be NULL */
 	/* The site's thread has these. */
 	struct config_webhook settings;
 	struct wall_ns since;
@@ -222,9 +224,11 @@ static int is_stopping(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl
 static void perform(struct webhook *w, CURL *curl, const char *body, struct curl_slist *headers)
 {
 	char detail[CURL_ERROR_SIZE] = "";
+	struct resolver_curl addresses;
 	long status = 0;
 	CURLcode rc;
 
+	resolver_curl_supply(w->resolver, curl, w->target.url, RESOLVER_GRACE_NS, &addresses);
 	curl_easy_setopt(curl, CURLOPT_URL, w->target.url);
 	curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body);
 	curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
@@ -308,6 +312,7 @@ int webhook_configure(struct webhook **hook, struct uring_loop *loop,
 			free(w);
 			return -ERR_NOMEM;
 		}
+		(void)!resolver_open(&w->resolver);
 		w->admin = admin;
 		w->events = admin_options(admin)->shards->events;
 		snprintf(w->site, sizeof(w->site), "%s", admin_options(admin)->site);
@@ -331,6 +336,7 @@ void webhook_close(struct webhook **hook)
 {
 	if (*hook != NULL && ticker_stop(&(*hook)->ticker)) {
 		alerts_clear(&(*hook)->alerts);
+		resolver_close(&(*hook)->resolver);
 		free(*hook);
 	}
 	*hook = NULL;

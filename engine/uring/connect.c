@@ -5,19 +5,16 @@
  * Invariants.  K1  The user's request fires once, at the latest CONNECT_NS after it was submitted.
  *              K2  A connect_op is given back only when the ring, the timer and the resolver's
  *                  thread are done with it.
- * States.      RESOLVE -> TRY -> END.  RESOLVE only for names: getaddrinfo blocks, so a short-lived
- *              thread calls it and mails the answer.  TRY again for each address.
+ * States.      RESOLVE -> TRY -> END.  RESOLVE only for names, for as long as resolver.c advises.
+ *              TRY again for each address.
  * Ownership.   connect_ops are ours; the user's request is borrowed until it fires.
  * Failure.     Refused, no route: -ERR_UNREACHABLE; no such name: -ERR_UNRESOLVED;
  *              too late: -ERR_TIMEOUT.
- * Limits.      RESOLVERS_MAX look-ups at a time, more are -ERR_BUSY.
  */
 #include "engine/uring/connect.h"
 
 #include <errno.h>
 #include <liburing.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -33,11 +30,11 @@
 #include "engine/uring/loop.h"
 #include "engine/uring/mailbox.h"
 #include "engine/uring/req.h"
+#include "engine/uring/resolver.h"
 #include "engine/uring/socket.h"
 
 #define CONNECT_NS (5 * SEC_NS)
 #define TRY_NS (1200 * MS_NS) /* for an address that is not the last; allows one lost SYN */
-#define RESOLVERS_MAX 16u
 
 enum connect_phase { CONNECT_RESOLVE, CONNECT_TRY, CONNECT_END };
 enum connect_wait { WAIT_TIMER = 1, WAIT_TRY = 2 };
@@ -48,7 +45,7 @@ struct connector {
 	struct op mail_op;	 /* takes the resolvers' mail */
 	struct mailbox *mailbox; /* opened with the first name */
 	struct list connects;
-	uint32_t resolver_count;
+	struct resolver *resolver;
 };
 
 struct connect_op {
@@ -65,20 +62,18 @@ struct connect_op {
 	int rc; /* the last reason */
 	/* the resolver's */
 	struct mail mail;
-	pthread_t thread;
+	struct resolver_waiter waiter;
 	struct mailbox *home;
 	bool resolving;
 	struct address address;
-	struct address_socket sockets[ADDRESS_RESOLVED_MAX];
-	int socket_count; /* or what address_resolve said */
+	struct resolver_answer answer;
 	int socket_next;
 };
 
 static void mail_op_step(struct op *op);
 static void connect_op_step(struct op *op);
 static void connect_start(struct connect_op *c);
-static int resolver_start(struct connect_op *c);
-static void *resolver_main(void *arg);
+static int resolve_start(struct connect_op *c);
 static void try_next(struct connect_op *c);
 static void try_prep(struct uring_req *r, struct io_uring_sqe *sqe);
 static void try_done(struct uring_req *r, int res);
@@ -91,8 +86,10 @@ int connector_open(struct uring_loop *loop, struct connector **ret_connector)
 {
 	struct connector *k = calloc(1, sizeof(*k));
 
-	if (k == NULL)
+	if (k == NULL || resolver_open(&k->resolver) < 0) {
+		free(k);
 		return -ERR_NOMEM;
+	}
 	k->loop = loop;
 	k->env = uring_loop_env(loop);
 	list_init(&k->connects);
@@ -106,10 +103,9 @@ void connector_stop(struct connector *connector)
 		struct connect_op *c = container_of(n, struct connect_op, link);
 
 		c->user = NULL;
-		if (c->resolving) {
-			pthread_join(c->thread, NULL);
-			c->resolving = false;
-		}
+		if (c->resolving)
+			(void)resolver_cancel(connector->resolver, &c->waiter);
+		c->resolving = false;
 		if (c->in_ring && !c->canceling)
 			try_cancel(c);
 	}
@@ -128,6 +124,7 @@ void connector_close(struct connector **connector)
 		return;
 	LIST_FOR_EACH_SAFE(n, &k->connects)
 		connect_give(container_of(n, struct connect_op, link));
+	resolver_close(&k->resolver);
 	free(k);
 	*connector = NULL;
 }
@@ -170,12 +167,12 @@ static void connect_start(struct connect_op *c)
 	clock_timer_arm(k->env->clock, &c->timer);
 	c->phase = CONNECT_TRY;
 	if (c->address.numeric) {
-		c->socket_count = address_resolve(&c->address, false, c->sockets);
+		resolver_get(k->resolver, &c->address, &c->answer);
 		try_next(c);
 		return;
 	}
 	c->phase = CONNECT_RESOLVE;
-	c->rc = resolver_start(c);
+	c->rc = resolve_start(c);
 	if (c->rc < 0) {
 		connect_tell(c, c->rc);
 		op_wake(&c->op);
@@ -188,13 +185,16 @@ static void connect_op_step(struct op *op)
 
 	if ((op->waits & WAIT_TIMER) == 0 && c->user != NULL) {
 		c->late = true;
-		connect_tell(c, -ERR_TIMEOUT); /* K1 */
+		connect_tell(c, c->phase == CONNECT_RESOLVE ? -ERR_UNRESOLVED : -ERR_TIMEOUT); /* K1 */
 	}
 	for (;;) {
 		switch (c->phase) {
 		case CONNECT_RESOLVE:
+			if (c->resolving && (c->late || (op->waits & WAIT_TRY) == 0))
+				c->resolving = !resolver_cancel(c->connector->resolver, &c->waiter);
 			if (c->resolving)
 				return; /* wait: the resolver's mail */
+			resolver_get(c->connector->resolver, &c->address, &c->answer);
 			c->phase = c->user == NULL ? CONNECT_END : CONNECT_TRY;
 			if (c->phase == CONNECT_TRY)
 				try_next(c);
@@ -220,16 +220,22 @@ static void connect_op_step(struct op *op)
 
 /* --- names --- */
 
-static int resolver_start(struct connect_op *c)
+/* In the resolver's thread: touches nothing after the post. */
+static void resolve_done(struct resolver_waiter *waiter)
+{
+	struct connect_op *c = container_of(waiter, struct connect_op, waiter);
+
+	c->home->post(c->home, &c->mail);
+}
+
+static int resolve_start(struct connect_op *c)
 {
 	struct connector *k = c->connector;
-	sigset_t all, before;
-	int rc;
+	uint64_t wait_ns;
 
-	if (k->resolver_count >= RESOLVERS_MAX)
-		return -ERR_BUSY;
 	if (k->mailbox == NULL) {
-		rc = uring_mailbox_open(k->loop, &k->mailbox);
+		int rc = uring_mailbox_open(k->loop, &k->mailbox);
+
 		if (rc < 0)
 			return rc;
 		op_init(&k->mail_op, k->env->ready, mail_op_step);
@@ -237,25 +243,21 @@ static int resolver_start(struct connect_op *c)
 	}
 	c->home = k->mailbox;
 	list_link_init(&c->mail.link);
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	rc = pthread_create(&c->thread, NULL, resolver_main, c);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (rc != 0)
-		return -ERR_NOMEM;
-	c->resolving = true;
-	k->resolver_count++;
+	c->waiter.done = resolve_done;
+	wait_ns = resolver_refresh(k->resolver, &c->address, &c->waiter);
+	c->resolving = wait_ns > 0;
+	c->try_timer.deadline.v = clock_now(k->env->clock).v + wait_ns;
+	completion_arm(&c->try_timer.done, &c->op, WAIT_TRY);
+	clock_timer_arm(k->env->clock, &c->try_timer);
 	return 0;
 }
 
-/* In its own thread: touches the resolver's fields only, and nothing after the post. */
-static void *resolver_main(void *arg)
+void connector_prefetch(struct connector *connector, const char *text)
 {
-	struct connect_op *c = arg;
+	struct address address;
 
-	c->socket_count = address_resolve(&c->address, false, c->sockets);
-	c->home->post(c->home, &c->mail);
-	return NULL;
+	if (address_parse(text, &address) == 0)
+		(void)resolver_refresh(connector->resolver, &address, NULL);
 }
 
 static void mail_op_step(struct op *op)
@@ -269,9 +271,7 @@ static void mail_op_step(struct op *op)
 		struct connect_op *c = container_of(mail, struct connect_op, mail);
 
 		assert(c->resolving);
-		pthread_join(c->thread, NULL);
 		c->resolving = false;
-		k->resolver_count--;
 		op_wake(&c->op);
 	}
 	/* wait: mail */
@@ -284,7 +284,7 @@ static void try_set_deadline(struct connect_op *c)
 {
 	struct clock *clock = c->connector->env->clock;
 	uint64_t now = clock_now(clock).v, end = c->timer.deadline.v;
-	uint64_t left = (uint64_t)(c->socket_count - c->socket_next);
+	uint64_t left = (uint64_t)(c->answer.count - c->socket_next);
 	uint64_t share = end > now ? (end - now) / left : 0;
 
 	if (timer_armed(&c->try_timer))
@@ -297,10 +297,8 @@ static void try_set_deadline(struct connect_op *c)
 static void try_next(struct connect_op *c)
 {
 	assert(!c->in_ring);
-	if (c->socket_count < 0)
-		c->rc = c->socket_count;
-	while (c->socket_next < c->socket_count && !c->late) {
-		const struct address_socket *s = &c->sockets[c->socket_next];
+	while (c->socket_next < c->answer.count && !c->late) {
+		const struct address_socket *s = &c->answer.sockets[c->socket_next];
 		const struct sockaddr *sa = (const struct sockaddr *)(const void *)s->storage;
 
 		c->fd = socket(sa->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -315,14 +313,14 @@ static void try_next(struct connect_op *c)
 		c->rc = err_from_errno(errno);
 		c->socket_next++;
 	}
-	connect_tell(c, c->rc);
+	connect_tell(c, c->answer.count < 0 || c->answer.stale ? -ERR_UNRESOLVED : c->rc);
 	op_wake(&c->op);
 }
 
 static void try_prep(struct uring_req *r, struct io_uring_sqe *sqe)
 {
 	struct connect_op *c = container_of(r, struct connect_op, req);
-	const struct address_socket *s = &c->sockets[c->socket_next];
+	const struct address_socket *s = &c->answer.sockets[c->socket_next];
 
 	io_uring_prep_connect(sqe, c->fd, (const struct sockaddr *)(const void *)s->storage,
 			      (socklen_t)s->bytes);

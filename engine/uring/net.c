@@ -86,6 +86,11 @@ struct net *uring_net_port(struct uring_net *net)
 	return &net->net;
 }
 
+void uring_net_prefetch(struct net *net, const char *address)
+{
+	connector_prefetch(container_of(net, struct uring_net, net)->connector, address);
+}
+
 void uring_net_retry_listeners(struct net *net, struct rebind_list *retries)
 {
 	container_of(net, struct uring_net, net)->retries = retries;

@@ -26,6 +26,9 @@ struct net *uring_net_port(struct uring_net *net);
 /* Later listeners retry a TCP address that is busy or does not resolve.  `retries` is borrowed. */
 void uring_net_retry_listeners(struct net *net, struct rebind_list *retries);
 
+/* Resolve the name in this address now, for a connect that must not wait for a name server. */
+void uring_net_prefetch(struct net *net, const char *address);
+
 /* Where a listener really listens ("127.0.0.1:34567" after port 0). */
 void uring_listener_address(struct net_listener *listener, char *text, uint32_t bytes);
 

@@ -23,6 +23,7 @@
 #include "engine/nbd/nbd_server.h"
 #include "engine/port/clock.h"
 #include "engine/uring/loop.h"
+#include "engine/uring/net.h"
 #include "engine/uring/notify.h"
 #include "engine/uring/signals.h"
 #include "proto/nbd.h"
@@ -133,6 +134,8 @@ static void save(struct helper *h, const struct remote_view *view)
 	snprintf(a->reason, sizeof(a->reason), "%s", view->reason);
 	a->pauses = view->pauses;
 	a->learned = *view->learned;
+	for (uint32_t i = 0; i < ENDPOINT_SITES_MAX; i++) /* first needed in a failover */
+		uring_net_prefetch(h->env->net, a->learned.site[i].nbd);
 	if (view->known)
 		a->export = view->export;
 	if (attachment_save(h->opts->folder, a) < 0)

@@ -9,6 +9,7 @@
 #include "tools/kube/kube.h"
 
 #include "engine/base/size.h"
+#include "engine/uring/resolver_curl.h"
 #include "tools/common/http.h"
 
 #define TRANSFERS_MAX 16u
@@ -34,6 +35,8 @@ static void kube_close(void *item)
 
 	curl_multi_cleanup(k->multi);
 	curl_slist_free_all(k->connect_to);
+	resolver_close(&k->resolver);
+	free(k->addresses);
 	free(k);
 }
 
@@ -77,6 +80,8 @@ struct kube *kube_open(const char *kubeconfig, const char *context)
 	k->kinds = PACK("{}");
 	k->unserved = PACK("{}");
 	k->multi = curl_multi_init();
+	k->addresses = allocate(sizeof(*k->addresses));
+	(void)!resolver_open(&k->resolver); /* without one, libcurl resolves the name */
 	rc = k->access != NULL ? parse_server(k, url) : -1;
 	curl_url_cleanup(url);
 	return rc == 0 ? k : NULL;
@@ -104,6 +109,8 @@ CURL *kube_handle(const struct kube *k, const json_t *credentials, const char *p
 	curl_easy_setopt(curl, CURLOPT_URL, format("%s%s", k->url, path));
 	curl_easy_setopt(curl, CURLOPT_CONNECT_TO, k->connect_to);
 	curl_easy_setopt(curl, CURLOPT_PIPEWAIT, 1L);
+	if (k->connect_to == NULL && !is_set(proxy))
+		resolver_curl_supply(k->resolver, curl, k->url, RESOLVER_GRACE_NS, k->addresses);
 	if (starts_with(proxy, "socks5://")) /* as for kubectl, the proxy resolves the name */
 		proxy = format("socks5h%s", strchr(proxy, ':'));
 	if (is_set(proxy))

@@ -29,6 +29,8 @@ struct kube {
 	const char *url, *host, *prefix; /* the base URL, and its authority and path */
 	struct curl_slist *connect_to;
 	CURLM *multi;
+	struct resolver *resolver;
+	struct resolver_curl *addresses; /* of the server, for all transfers */
 	/* From kube_discover.  A kind is named as in "Secret" or "Deployment.apps". */
 	json_t *kinds; /* kind: {apiVersion, kind, resource, group, namespaced, restorable, versions} */
 	json_t *unserved; /* API group: why its kinds are unknown */

@@ -21,11 +21,11 @@ class Attachment:
     def __init__(self, c, *options):
         self.c, self.options, self.tags = c, options, []
         self.state, self.socket = c.path("client", "state"), c.path("client", "socket")
-        self.program, self.client = c.bin("twinshore"), None
+        self.program, self.before_exec, self.client = c.bin("twinshore"), None, None
 
     def command(self, *args):
         done = subprocess.run([self.program, "--json", *args, "--state", self.state],
-                              capture_output=True, text=True, timeout=90, check=False)
+                              capture_output=True, text=True, timeout=90, check=False, preexec_fn=self.before_exec)
         return done.returncode, json.loads(done.stdout)
 
     def attach(self, *more):

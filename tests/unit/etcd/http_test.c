@@ -15,7 +15,9 @@
 int getaddrinfo(const char *node, const char *service, const struct addrinfo *hints,
 		struct addrinfo **res)
 {
-	(void)node, (void)service, (void)hints, (void)res;
+	(void)node, (void)service, (void)res;
+	if ((hints->ai_flags & AI_NUMERICHOST) != 0)
+		return EAI_NONAME; /* that asks no server */
 	sleep(NAMES_SECONDS);
 	return EAI_AGAIN;
 }

@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With host names everywhere, silent name servers delay no reconnection and no failover."""
+import contextlib
+
+import pytest
+
+from attach.test_follow import Attachment
+from cluster import Cluster, wait_for
+from marks import needs_root
+from name_service import DOMAIN, NameServer, resolving_with
+from operations.client import WRITE
+
+pytestmark = needs_root()
+
+
+class Named(Cluster):
+    """Each member has a name server of its own."""
+
+    def __init__(self, servers, **options):
+        super().__init__(nbd_tcp=True, **options)
+        self.servers = {member: servers() for member in self.all}
+
+    def address(self, member, kind):
+        return f"{member}.{DOMAIN}:{self.port_of(member, kind)}"
+
+    def nbd(self, site):
+        return f"{site}.{DOMAIN}:{self.nbd_port(site)}"
+
+    def write_config(self, m, keys=None):
+        if m != "witness":
+            self.member_config[m] = {"nbd.advertise": self.nbd(m)}
+        self.before_exec[m] = resolving_with(self.path(m, "resolv.conf"), self.servers[m])
+        super().write_config(m, keys)
+
+
+@pytest.fixture
+def servers():
+    with contextlib.ExitStack() as stack:
+        yield lambda **options: stack.enter_context(contextlib.closing(NameServer(**options)))
+
+
+def attachment(c, *name_servers):
+    a = Attachment(c, "--site", c.nbd("east"))
+    a.before_exec = resolving_with(c.path("client", "resolv.conf"), *name_servers)
+    return contextlib.closing(a)
+
+
+def expect_failover(c, a):
+    c.in_sync()
+    a.client.send(WRITE, 0, 1, [7])
+    a.client.reply()
+    c.kill("east")
+    assert a.client.read(0, 1) == [7]
+    wait_for("west serves the helper", 30, lambda: a.listed()["site"].endswith(c.nbd("west")))
+
+
+def test_a_client_fails_over_to_a_learned_site_without_any_name_server(servers):
+    own = servers()
+    with Named(servers) as c:
+        c.create("8MiB")
+        with attachment(c, own) as a:
+            a.start()
+            wait_for("the helper has resolved the learned site", 30, lambda: "west" in own.answered)
+            for server in (own, *c.servers.values()):
+                server.silent = True
+            expect_failover(c, a)
+
+
+def test_a_client_starts_and_fails_over_with_only_its_second_name_server(servers):
+    with Named(servers) as c:
+        c.create("8MiB")
+        with attachment(c, servers(silent=True), servers()) as a:
+            expect_failover(c, a.start())
+
+
+def test_members_without_a_name_server_reach_one_that_has_restarted(servers):
+    with Named(servers) as c:
+        c.create("8MiB")
+        for restarted in c.all:
+            for member, server in c.servers.items():
+                server.silent = member != restarted
+            c.restart(restarted)
+            c.in_sync()
+            wait_for("every member is reachable", 60, lambda: all(
+                member["reachable"] for site in c.sites for member in c.status(site)["quorum"]["members"]))
