@@ -8,6 +8,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/state/group.h"
 #include "tests/scenario/words.h"
 
 static const struct members_answer *answer_at(struct sim *s, uint32_t site)
@@ -423,4 +424,21 @@ void copy_of_a_deleted_group_goes_by_hand(struct sim *s)
 		sim_fail(s, "b's copy may be the last one: %s", err_name(rc));
 	if (!s->failed && ((rc = delete_h_at_b(s, true)) != 0 || !h_is_gone_at_b(s)))
 		sim_fail(s, "b's copy cannot be deleted: %s", err_name(rc));
+}
+
+static bool b_claims(struct sim *s)
+{
+	const struct group *g = conductor_group(site_conductor(s->sites[1].site), &s->group);
+
+	return g != NULL && g->rules.proposed && g->rules.proposal.kind == VG_CLAIM;
+}
+
+/* J5: the claim is proposed, but its last voter never stores it. */
+void claim_is_not_committed(struct sim *s)
+{
+	sim_site_crash(&s->sites[0], WORLD_CRASH_POWER, FOREVER);
+	expect(s, 3 * SEC_NS, b_claims, "b claims the group");
+	sim_site_crash(&s->sites[2], WORLD_CRASH_POWER, FOREVER);
+	if (sim_run(s, 4 * SEC_NS, b_is_open))
+		sim_fail(s, "b serves although its claim was not committed");
 }

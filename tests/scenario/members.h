@@ -14,5 +14,6 @@ void group_deleted_while_a_site_is_away(struct sim *s);
 void copy_of_a_deleted_group_goes_by_hand(struct sim *s);
 void async_site_is_no_sync_site_again(struct sim *s);
 void first_primary_is_a_sync_site_again(struct sim *s);
+void claim_is_not_committed(struct sim *s);
 
 #endif

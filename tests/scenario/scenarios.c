@@ -573,6 +573,7 @@ static void failover_by_hand_to_an_in_sync_site(struct sim *s)
 
 static const struct scenario scenarios[] = {
 	{"witness-dies", witness_dies, false},
+	{"claim-is-not-committed", claim_is_not_committed, false},
 	{"witness-is-replaced", witness_is_replaced, false},
 	{"quorum-state-of-the-secondary-is-lost", quorum_state_of_the_secondary_is_lost, false},
 	{"quorum-forgets-the-group", quorum_forgets_the_group, .own = true},
