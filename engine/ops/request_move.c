@@ -11,6 +11,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/base/size.h"
 #include "engine/controller/cluster.h"
 #include "engine/controller/cluster_summary.h"
@@ -86,21 +87,38 @@ static int cancel(struct conductor_request *r, const struct vg_view *v)
 			    v->name, conductor_site_name(r->c, move->to));
 }
 
-/* A queued move can be replaced, and so can one that has made the unreachable `from` the only peer. */
+/* PL15: a later move of the same replica overrules a queued one.  Any move overrules rebalancing. */
+static bool may_displace(const struct conductor_request *r, const struct vg_view *v)
+{
+	const struct vg_relocation *old = &v->config.relocation, *wanted = &move_args(r)->record;
+
+	return old->from == wanted->from || !vg_is_sync(v, old->from) ||
+	       (old->kind == VG_RELOCATION_REBALANCE && wanted->kind == VG_RELOCATION_MOVE) ||
+	       SEEDED_BUG(r->c->o.mutant, PLAN_MUTANT_MOVE_DISPLACES);
+}
+
+/* A move that has made the unreachable `from` the only peer can be replaced too. */
 static int replace_record(struct conductor_request *r, const struct plan_cluster *plan,
 			  struct vg_view *next)
 {
 	const struct vg_relocation old = next->config.relocation;
 	const struct plan_site *from = plan_site(plan, move_args(r)->record.from);
+	bool queued = vg_site_index(next, old.to) < 0;
 
-	if (old.kind == VG_RELOCATION_NONE || vg_site_index(next, old.to) < 0)
+	if (old.kind == VG_RELOCATION_NONE || (queued && may_displace(r, next)))
 		return 0;
-	if (from != NULL && from->id == old.to && !from->connected && old.to != next->primary &&
-	    !vg_is_sync(next, old.from)) {
+	if (!queued && from != NULL && from->id == old.to && !from->connected &&
+	    old.to != next->primary && !vg_is_sync(next, old.from)) {
 		plan_retire(next, old.from);
 		return 0;
 	}
 	r->hint = "Wait for it, or cancel it with 'twinshore group move GROUP --cancel'.";
+	if (queued)
+		return request_fail(
+			r, -ERR_BUSY,
+			"cannot move group %s: a %s from %s is queued; repeat this command when it has completed",
+			next->name, plan_relocation_word(old.kind),
+			conductor_site_name(r->c, old.from));
 	return request_fail(r, -ERR_BUSY, "cannot move group %s: a %s to %s is in progress",
 			    next->name, plan_relocation_word(old.kind),
 			    conductor_site_name(r->c, old.to));
@@ -131,6 +149,25 @@ bool cluster_describe_sharing(struct conductor *c, const struct vg_view *v, uint
 	return true;
 }
 
+/* Repair goes first, and a rebuild would take the place of the move. */
+static void warn_of_lost_copy(struct move_args *a, const struct plan_cluster *plan,
+			      const struct vg_view *v)
+{
+	const struct plan_site *from = plan_site(plan, a->record.from);
+	const struct vg_peers others = vg_peers(v, a->record.from);
+
+	for (uint32_t i = 0; from != NULL && from->connected && i < others.count; i++) {
+		const struct plan_site *other = plan_site(plan, others.ids[i]);
+
+		if (other != NULL && !other->connected) {
+			warn(a,
+			     "the move waits for %s, which is unreachable, and is abandoned if that copy is rebuilt",
+			     other->name);
+			return;
+		}
+	}
+}
+
 static void add_warnings(struct conductor_request *r, const struct plan_cluster *plan,
 			 const struct vg_view *v, const struct plan_need *need)
 {
@@ -140,6 +177,7 @@ static void add_warnings(struct conductor_request *r, const struct plan_cluster 
 	char text[CLIENTS_TEXT_BYTES];
 
 	a->warning_count = 0;
+	warn_of_lost_copy(a, plan, v);
 	if (plan_site(plan, a->target) != NULL && plan_site(plan, a->target)->async)
 		warn(a,
 		     "%s is marked async, but its replica will be synchronous: every write will "

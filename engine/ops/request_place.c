@@ -151,6 +151,16 @@ int request_check_placed(struct conductor_request *r, const struct group *g,
 				    "cannot set --copies 1: group %s would have two synchronous "
 				    "replicas; add --remove SITE",
 				    g->name);
+	/* PL15: the relocation continues, and the number of copies is reached afterwards. */
+	if (config->copies != 0 && !names_sites) {
+		if (config->copies >= g->view.config.copies || move->kind == VG_RELOCATION_NONE)
+			return 0;
+		r->hint = "Wait for it, or cancel it with 'twinshore group move GROUP --cancel'. "
+			  "'--copies off' ends it and keeps all present replicas.";
+		return request_fail(r, -ERR_BUSY,
+				    "cannot reduce the copies of group %s: a %s is in progress",
+				    g->name, plan_relocation_word(move->kind));
+	}
 	if (sets_copies && (config->copies != g->view.config.copies || names_sites)) {
 		config->relocation = (struct vg_relocation){0}; /* its sites stay as they are now */
 		return 0;

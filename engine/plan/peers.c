@@ -5,6 +5,7 @@
  * A group has one relocation at a time, so relocation.c deals with one peer while the other stays in
  * sync.  Each choice takes the peer with the highest score, and the first of equals.
  */
+#include "engine/base/seeded_bug.h"
 #include "engine/plan/plan.h"
 
 typedef uint64_t score_fn(const struct plan_cluster *c, const struct plan_group *g, uint32_t site);
@@ -55,6 +56,9 @@ uint32_t plan_subject(const struct plan_cluster *c, const struct plan_group *g)
 
 	if (r->kind == VG_RELOCATION_ROLE && vg_is_peer(v, v->primary, r->to))
 		return r->to;
+	if (r->kind != VG_RELOCATION_NONE && vg_is_peer(v, v->primary, r->from) &&
+	    !replica_of(g, r->from)->available && !SEEDED_BUG(c->mutant, PLAN_MUTANT_MOVE_WAITS))
+		return r->from; /* PL15 */
 	if (r->kind == VG_RELOCATION_NONE && vg_sync_count(v) < v->config.copies)
 		return 0; /* the missing copy comes first */
 	return best_peer(c, g, urgency);

@@ -34,6 +34,8 @@ enum plan_mutant {
 	PLAN_MUTANT_EXCHANGE_SERVES,  /* R15: writes continue during the proposal */
 	PLAN_MUTANT_JOIN_INCOMPLETE,  /* PL11 */
 	PLAN_MUTANT_FORGET_DELETIONS, /* PL12: a new replica inherits no tombstones */
+	PLAN_MUTANT_MOVE_DISPLACES,   /* PL15: a move silently takes the place of a queued one */
+	PLAN_MUTANT_MOVE_WAITS,	      /* PL15: the move of a lost copy waits for another lost one */
 };
 
 enum site_mode { SITE_MODE_NORMAL, SITE_MODE_MAINTENANCE, SITE_MODE_DRAIN, SITE_MODES };
