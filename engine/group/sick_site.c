@@ -68,19 +68,36 @@ static bool could_take_over(const struct group *g, uint32_t site)
 	       !site_set_has(&g->send.paused, site);
 }
 
+/* A site in maintenance may be stopped at any time.  One that is being drained is the last choice. */
+static uint32_t target_rank(const struct group *g, uint32_t site)
+{
+	uint32_t willingness;
+
+	if (!could_take_over(g, site))
+		return 0;
+	willingness = SEEDED_BUG(g->c->o.mutant, HEALTH_MUTANT_ANY_MODE)
+			      ? 1
+			      : g->c->o.ops->role_willingness(g->c, site);
+	return willingness != 0 ? willingness + 2U * vg_in_isr(&g->view, site) : 0;
+}
+
 static enum sickness_response respond(struct group *g, uint32_t *ret_target)
 {
 	bool sick = g->c->health.disk.sick;
 	const struct link_health *h;
-	uint32_t target = 0;
+	uint32_t target = 0, best = 0;
 
 	*ret_target = 0;
 	if (g->open_phase != OPEN_DONE || vg_is_demoted(&g->view) || handover_is_running(g))
 		return SICKNESS_UNCONCERNED;
 	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++) {
+		uint32_t rank = target_rank(g, s->id);
+
 		sick = sick || health_of(g, s->id)->own.network_is_sick;
-		if (could_take_over(g, s->id) && (target == 0 || vg_in_isr(&g->view, s->id)))
+		if (rank != 0 && rank >= best) {
 			target = s->id;
+			best = rank;
+		}
 	}
 	if (target == 0 || SEEDED_BUG(g->c->o.mutant, HEALTH_MUTANT_STAY))
 		return sick ? SICKNESS_NO_TARGET : SICKNESS_OBSERVING;

@@ -99,6 +99,14 @@ static void ask_for_drop(struct group *g, uint32_t site, uint64_t timeout_ns)
 	g->wish.let_go_until.v = clock_now(g->c->env->clock).v + timeout_ns;
 }
 
+static uint32_t role_willingness(const struct conductor *c, uint32_t site)
+{
+	uint32_t seconds;
+	enum site_mode mode = cluster_mode(c, site, &seconds);
+
+	return mode == SITE_MODE_NORMAL ? 2 : mode == SITE_MODE_DRAIN;
+}
+
 static bool has_request(const struct group *g)
 {
 	LIST_FOR_EACH(n, &g->c->requests)
@@ -127,6 +135,7 @@ const struct ops_upcalls *ops_upcalls(void)
 		.note_changes = group_note_changes,
 		.serving_changed = serving_changed,
 		.claim_rank = cluster_claim_rank,
+		.role_willingness = role_willingness,
 		.suggest_scrub = scrubs_suggest,
 		.is_cloning = request_makes_clone,
 		.wake_requests = conductor_wake_requests,

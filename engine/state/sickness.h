@@ -12,6 +12,7 @@ enum health_mutant {
 	HEALTH_MUTANT_NO_REOPEN,		  /* a store that has timed out stays failed */
 	HEALTH_MUTANT_KEEP_SICK,		  /* the copy at a sick site is not replaced */
 	HEALTH_MUTANT_KEEP_FLAPPING,		  /* nor is that at a flapping site */
+	HEALTH_MUTANT_ANY_MODE,			  /* a site in maintenance takes the role */
 };
 
 enum sickness_kind {

@@ -41,6 +41,8 @@ struct ops_upcalls {
 	void (*note_changes)(struct group *g);
 	void (*serving_changed)(struct group *g); /* this site has begun or ceased to serve it */
 	uint32_t (*claim_rank)(const struct group *g); /* T3: 0 to 3; the highest should claim */
+	/* 0: in maintenance; 1: being drained; 2: in the normal mode. */
+	uint32_t (*role_willingness)(const struct conductor *c, uint32_t site);
 	void (*suggest_scrub)(struct group *g);
 	bool (*is_cloning)(const struct group *g); /* its CLONE record is not written yet */
 	/* For engine/volume and above. */

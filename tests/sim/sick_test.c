@@ -89,6 +89,25 @@ START_TEST(a_sick_primary_catches_up_a_dropped_peer_and_hands_over)
 }
 END_TEST
 
+static void set_mode(struct pool_node *n, enum site_mode mode)
+{
+	*mode_args(pool_request(&r->pool, REQUEST_SITE_MODE, "")) =
+		(struct mode_args){.mode = mode, .seconds = 3600};
+	run_must(n);
+}
+
+START_TEST(a_sick_primary_does_not_hand_over_to_a_site_in_maintenance)
+{
+	open_pair(0, POOL_RAFT, true);
+	set_mode(peer, SITE_MODE_MAINTENANCE);
+	fault_set(&faults, primary, FAULT_STALLING_DISK);
+	expect_role_kept(45);
+	set_mode(peer, SITE_MODE_NORMAL);
+	expect_primary_within(30, peer);
+	close_pair();
+}
+END_TEST
+
 START_TEST(nothing_moves_when_both_disks_stall)
 {
 	open_pair(_i, POOL_RAFT, true);
@@ -231,6 +250,7 @@ int main(void)
 	tcase_add_loop_test(t, loss_on_one_path_makes_no_site_sick, 0, 2);
 	tcase_add_loop_test(t, saturating_load_on_three_copies_drops_none_and_moves_no_role, 0, 3);
 	tcase_add_test(t, a_dropped_peer_with_a_stalling_disk_does_not_hold_up_the_clients);
+	tcase_add_test(t, a_sick_primary_does_not_hand_over_to_a_site_in_maintenance);
 	tcase_add_test(t, a_plain_client_keeps_the_role_in_place);
 	tcase_add_loop_test(t, stores_that_timed_out_are_reopened_with_a_growing_delay, 0,
 			    seeds / 4);
