@@ -68,7 +68,7 @@ int quorum_frame_decode(const uint8_t data[QUORUM_FRAME_BYTES], struct quorum_fr
 	if (magic != FRAME_MAGIC || zero != 0 || f.payload_bytes > QUORUM_PAYLOAD_BYTES_MAX ||
 	    get_u32(&c) != crc32c(data, QUORUM_FRAME_BYTES - 4))
 		return -ERR_CORRUPT;
-	if (f.type < QUORUM_HELLO || f.type > QUORUM_YIELD)
+	if (f.type < QUORUM_HELLO || f.type > QUORUM_RELAY)
 		return -ERR_VERSION;
 	*ret = f;
 	return 0;
@@ -176,6 +176,89 @@ int quorum_renew_decode(const void *data, uint32_t bytes, struct quorum_renew *r
 	r.index = get_u64(&c);
 	if (!cursor_ok(&c) || cursor_left(&c) != 0 || r.mark == 0)
 		return -ERR_CORRUPT;
+	*ret = r;
+	return 0;
+}
+
+uint32_t quorum_report_encode(const struct quorum_report *r, uint8_t ret[QUORUM_REPORT_BYTES_MAX])
+{
+	struct cursor c;
+	uint32_t count = 0;
+
+	for (uint32_t id = 1; id <= QUORUM_PEERS_MAX; id++)
+		count += r->sessions[id] != 0;
+	cursor_init(&c, ret, QUORUM_REPORT_BYTES_MAX);
+	put_u8(&c, r->disk_fault);
+	put_u8(&c, r->restart_fault);
+	put_u8(&c, (uint8_t)count);
+	for (uint8_t id = 1; id <= QUORUM_PEERS_MAX; id++) {
+		if (r->sessions[id] == 0)
+			continue;
+		put_u8(&c, id);
+		put_u32(&c, r->sessions[id]);
+	}
+	assert(cursor_ok(&c));
+	return (uint32_t)(c.at - ret);
+}
+
+int quorum_report_decode(const void *data, uint32_t bytes, struct quorum_report *ret)
+{
+	struct quorum_report r = {0};
+	struct cursor c;
+
+	cursor_init_read(&c, data, bytes);
+	r.disk_fault = get_u8(&c);
+	r.restart_fault = get_u8(&c);
+	for (uint32_t left = get_u8(&c); left > 0; left--) {
+		uint8_t id = get_u8(&c);
+
+		if (id == 0 || id > QUORUM_PEERS_MAX)
+			return -ERR_CORRUPT;
+		r.sessions[id] = get_u32(&c);
+	}
+	if (!cursor_ok(&c))
+		return -ERR_CORRUPT;
+	*ret = r;
+	return 0;
+}
+
+void quorum_relay_encode(const struct quorum_relay *r, uint8_t ret[QUORUM_RELAY_BYTES])
+{
+	struct cursor c;
+
+	cursor_init(&c, ret, QUORUM_RELAY_BYTES);
+	put_u32(&c, r->from);
+	put_u32(&c, r->to);
+	put_u32(&c, r->session);
+	put_u32(&c, r->type);
+	put_bytes(&c, r->from_disk.b, sizeof(r->from_disk.b));
+	put_bytes(&c, r->to_disk.b, sizeof(r->to_disk.b));
+	put_u64(&c, r->lsn);
+	put_u64(&c, r->seq);
+	assert(cursor_ok(&c) && cursor_left(&c) == 0);
+}
+
+int quorum_relay_decode(const void *data, uint32_t bytes, struct quorum_relay *ret)
+{
+	struct quorum_relay r;
+	struct cursor c;
+	uint32_t type;
+
+	cursor_init_read(&c, data, bytes);
+	r.from = get_u32(&c);
+	r.to = get_u32(&c);
+	r.session = get_u32(&c);
+	type = get_u32(&c);
+	get_bytes(&c, r.from_disk.b, sizeof(r.from_disk.b));
+	get_bytes(&c, r.to_disk.b, sizeof(r.to_disk.b));
+	r.lsn = get_u64(&c);
+	r.seq = get_u64(&c);
+	if (!cursor_ok(&c) || r.from == 0 || r.from > QUORUM_PEERS_MAX || r.to == 0 ||
+	    r.to > QUORUM_PEERS_MAX ||
+	    (type != QUORUM_PROPOSE && type != QUORUM_RAFT &&
+	     (type < QUORUM_LEAD || type > QUORUM_YIELD)))
+		return -ERR_CORRUPT;
+	r.type = (uint16_t)type;
 	*ret = r;
 	return 0;
 }

@@ -40,6 +40,8 @@ enum quorum_frame_type {
 	QUORUM_RENEW = 9,    /* to a member with QUORUM_FEATURE_SESSION; payload: a mark */
 	QUORUM_RENEWED = 10, /* its answer: the mark, and the last index of its log */
 	QUORUM_YIELD = 11,   /* the sender would rather not vote; no payload */
+	QUORUM_REPORT = 12,  /* to a member with QUORUM_FEATURE_RELAY */
+	QUORUM_RELAY = 13,   /* the same; payload: a struct quorum_relay, and that of another frame */
 };
 
 /* Of quorum_hello.features: */
@@ -49,6 +51,7 @@ enum quorum_frame_type {
 #define QUORUM_FEATURE_SESSION 8u /* takes RENEW */
 #define QUORUM_FEATURE_YIELD 16u  /* takes YIELD */
 #define QUORUM_FEATURE_RECOVERY 32u /* sends quorum_hello.standing, and joins a later generation */
+#define QUORUM_FEATURE_RELAY 64u    /* takes REPORT and RELAY */
 
 struct quorum_frame {
 	uint32_t payload_bytes;
@@ -115,6 +118,28 @@ struct quorum_renew {
 
 void quorum_renew_encode(const struct quorum_renew *r, uint8_t ret[QUORUM_RENEW_BYTES]);
 MUST_CHECK int quorum_renew_decode(const void *data, uint32_t bytes, struct quorum_renew *ret);
+
+/* ---- reports and relayed frames ---- */
+#define QUORUM_REPORT_BYTES_MAX (3u + 5u * QUORUM_PEERS_MAX)
+#define QUORUM_RELAY_BYTES 64u
+
+struct quorum_report {
+	uint8_t disk_fault, restart_fault;	 /* engine/quorum/faults.h */
+	uint32_t sessions[QUORUM_PEERS_MAX + 1]; /* the sender's numbers, by raft id; 0: none */
+};
+
+struct quorum_relay {
+	uint32_t from, to; /* raft ids */
+	uint32_t session;  /* of the relay with `to`, from its report */
+	uint16_t type;	   /* of the frame whose payload follows */
+	struct uuid from_disk, to_disk;
+	uint64_t lsn, seq; /* of `from` */
+};
+
+uint32_t quorum_report_encode(const struct quorum_report *r, uint8_t ret[QUORUM_REPORT_BYTES_MAX]);
+MUST_CHECK int quorum_report_decode(const void *data, uint32_t bytes, struct quorum_report *ret);
+void quorum_relay_encode(const struct quorum_relay *r, uint8_t ret[QUORUM_RELAY_BYTES]);
+MUST_CHECK int quorum_relay_decode(const void *data, uint32_t bytes, struct quorum_relay *ret);
 
 /* ---- invitation ---- */
 #define QUORUM_INVITE_BYTES_MAX 20480u
@@ -190,6 +215,7 @@ MUST_CHECK int quorum_raft_decode(const void *data, uint32_t bytes, struct quoru
 #define QUORUM_LOG_BLOCKS ((QUORUM_FILE_BYTES - (3u << 20)) / BLOCK_BYTES - 1u)
 
 /* Notes: what may be lost and decides nothing; two slots, written in turn without a flush. */
+#define QUORUM_PROBE_OFF (1ull << 17)
 #define QUORUM_NOTES_OFF(slot) ((slot) == 0 ? 1ull << 18 : 1ull << 19)
 #define QUORUM_NOTES_SLOT_BYTES (1u << 18)
 #define QUORUM_NOTES_HEAD_BYTES 64u

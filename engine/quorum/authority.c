@@ -467,6 +467,18 @@ bool authority_has_quorum(const struct authority *a)
 	return a->status.ready && a->status.rc == 0 && a->status.has_quorum;
 }
 
+bool authority_member_can_vote(const struct authority_status *s, const struct authority_member *m)
+{
+	return !m->joining && (m->reachable || m->id == s->self) &&
+	       m->disk_fault == DISK_FAULT_NONE;
+}
+
+void authority_set_restart_fault(struct authority *a, enum restart_fault fault)
+{
+	a->status.restart_fault = (uint8_t)fault;
+	authority_changed(a);
+}
+
 bool authority_has_lost(const struct authority *a, const struct uuid *vg)
 {
 	const struct authority_status *s = &a->status;
@@ -548,6 +560,7 @@ static bool take_mail(struct authority *a, const struct authority_mail *mail)
 	if (mail->kind == AUTHORITY_HEADS)
 		(void)heads_decode(a->heads, mail->views, mail->heads_bytes);
 	a->status = mail->status;
+	a->status.restart_fault = was.restart_fault;
 	if (a->status.foreign && !a->status.ready)
 		a->status.ready = was.ready || remembers(a);
 	else if (a->own != NULL && a->status.forming)

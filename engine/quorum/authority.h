@@ -20,6 +20,7 @@
 #include "engine/base/op.h"
 #include "engine/port/disk.h"
 #include "engine/port/mailbox.h"
+#include "engine/quorum/faults.h"
 #include "engine/quorum/heads.h"
 #include "engine/quorum/roster.h"
 #include "engine/quorum/view.h"
@@ -38,6 +39,7 @@ struct authority_member {
 	bool duplicated;      /* a copy of it is being refused; `note` names it */
 	bool joining;	      /* has no vote yet: it is catching up */
 	uint8_t loss_percent; /* on the path to it (engine/base/loss.h) */
+	uint8_t disk_fault, restart_fault; /* as it reports; the latter only of a witness */
 	uint64_t lsn;	      /* of its log, as last told */
 	uint32_t fsm_version; /* newest commands it can apply, as last told; 0: not heard yet */
 	struct mono_ns heard; /* last frame of it; 0: none since this member started */
@@ -89,6 +91,7 @@ struct members_answer {
 struct authority_follower {
 	uint16_t id;
 	bool reachable; /* known only to voters: followers have no links with each other */
+	uint8_t disk_fault;
 };
 
 #define AUTHORITY_LOST_MAX 32u
@@ -110,6 +113,7 @@ struct authority_status {
 	struct mono_ns leader_seen; /* on our clock; has_quorum's age */
 	bool read_only;		    /* foreign: it answers but rejects writes; `notice` says why */
 	bool forgot; /* foreign: it knew more once, so it renews no session until that is repaired */
+	uint8_t restart_fault; /* of this site (authority_set_restart_fault) */
 	uint32_t lost_count; /* groups that it has lost; those beyond AUTHORITY_LOST_MAX are not listed */
 	struct uuid lost[AUTHORITY_LOST_MAX];
 	bool lost_unknown; /* a group's record is unreadable, so the list may be incomplete */
@@ -304,5 +308,9 @@ int authority_check(const struct authority *a, const struct vg_cmd *cmd);
 const struct authority_status *authority_status(const struct authority *a);
 uint64_t authority_flushes(const struct authority *a); /* of all its files */
 bool authority_has_quorum(const struct authority *a);
+/* Whether a member of the built-in quorum would take part in the next decision. */
+bool authority_member_can_vote(const struct authority_status *s, const struct authority_member *m);
+/* Kept in the status, from which every shard reports it to the other sites. */
+void authority_set_restart_fault(struct authority *a, enum restart_fault fault);
 
 #endif

@@ -65,6 +65,7 @@ int member_open(struct env *env, struct disk *disk, const struct member_opts *op
 	m->election_ms = opts->election_ms != 0 ? opts->election_ms : 500;
 	m->snapshot_entries = opts->snapshot_entries != 0 ? opts->snapshot_entries : 512;
 	m->votes.configured_ms = opts->vote_timeout_ms != 0 ? opts->vote_timeout_ms : 60000;
+	m->probe.interval_ms = opts->probe_ms;
 	m->mutant = opts->mutant;
 	m->join = opts->join;
 	m->site = opts->site != 0 || opts->join || opts->engine == NULL ? opts->site : self;
@@ -246,6 +247,8 @@ static void member_step(struct op *op)
 		for (struct qlink_frame *f; (f = qlinks_take(m->links)) != NULL;) {
 			if (m->state == MEMBER_FORMING && f->type == QUORUM_INVITE)
 				member_join(m, f);
+			else if (f->type == QUORUM_REPORT)
+				member_report_take(m, f);
 			free(f); /* M3 */
 		}
 	if (m->state == MEMBER_FORMING && m->founding != NULL)
@@ -254,6 +257,8 @@ static void member_step(struct op *op)
 		member_form(m);
 	if (m->state == MEMBER_RUNNING)
 		member_run(m);
+	if (m->state == MEMBER_RUNNING)
+		member_report_run(m);
 	member_recover_run(m);
 	member_note_standing(m);
 	member_tell(m, AUTHORITY_STATUS, NULL, 0);
@@ -410,7 +415,10 @@ static void job_step(struct op *op)
 	if (op->waits != 0)
 		return; /* wait: the log */
 	qlinks_moved(m->links, qlog_lsn(m->qlog), qlog_seq(m->qlog));
-	if (job->req.done.rc < 0 || job->kind == JOB_META || job->kind == JOB_NOTES) {
+	member_probe_job_ended(m, job);
+	if (job->kind == JOB_PROBE) {
+		member_job_end(m, job);
+	} else if (job->req.done.rc < 0 || job->kind == JOB_META || job->kind == JOB_NOTES) {
 		if (job->req.done.rc < 0 && !m->stopping)
 			member_fail(m, job->req.done.rc, "writing the quorum's file"); /* M5 */
 		else if (job->kind == JOB_META)
@@ -450,7 +458,7 @@ uint32_t member_leader(const struct member *m)
 		return leader;
 	if (member_now_ms(m) > m->leader_heard_ms + 2ull * m->election_ms)
 		return 0;
-	return qlinks_peer(m->links, leader)->open ? leader : 0;
+	return member_is_connected(m, leader) ? leader : 0;
 }
 
 void member_fill_status(const struct member *m, struct authority_status *ret)
@@ -480,10 +488,12 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 	memcpy(ret->notice, m->notice, sizeof(ret->notice));
 	for (uint32_t i = 1; i <= m->count; i++) {
 		const struct qlink_peer *p = qlinks_peer(m->links, i);
+		const struct quorum_report *report = member_report_of(m, i);
 		struct authority_member *s = &ret->member[ret->member_count];
 
 		if (m->follower[i] && ret->follower_count < CLUSTER_SITES_MAX) {
 			ret->follower[ret->follower_count].id = (uint16_t)member_site_at(m, i);
+			ret->follower[ret->follower_count].disk_fault = report->disk_fault;
 			ret->follower[ret->follower_count++].reachable = i == m->self || p->open;
 		}
 		/* With all places taken, those that have a vote come first. */
@@ -494,6 +504,8 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 		s->id = i == m->self ? ret->self : member_public_id(m, i);
 		s->joining = m->voteless[i];
 		s->duplicated = p->duplicated;
+		s->disk_fault = report->disk_fault;
+		s->restart_fault = report->restart_fault;
 		s->loss_percent = loss_percent(&p->loss);
 		s->heard = i == m->self ? ret->leader_seen : p->heard;
 		memcpy(s->address, m->address[i], sizeof(s->address));

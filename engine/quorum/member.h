@@ -38,6 +38,7 @@ struct member_opts {
 	uint32_t heartbeat_ms;	   /* 0: 100 */
 	uint32_t election_ms;	   /* 0: 500 */
 	uint32_t vote_timeout_ms;  /* until an absent voter is replaced; 0: 60 s; or MEMBER_VOTES_STAY */
+	uint32_t probe_ms;	   /* between checks of the disk; 0: none */
 	uint32_t snapshot_entries; /* a snapshot is taken after as many; 0: 512 */
 	bool format; /* the file was just made: a wholly zero disk becomes an empty member */
 	struct mailbox *inbox;	/* of env, or NULL: no engine here */
@@ -62,6 +63,10 @@ enum {
 	MEMBER_MUTANT_RECOVER_TWICE,	 /* R19: a recovery ignores another one */
 	MEMBER_MUTANT_STALE_ANSWER,	 /* member_reconcile.c: an old reply unseats a newer disk */
 	MEMBER_MUTANT_DEMOTE_EARLY,	 /* member_reconcile.c: a vote goes before its successor's comes */
+	MEMBER_MUTANT_NO_RELAY,		 /* R21: only a direct session carries messages */
+	MEMBER_MUTANT_RELAY_STALE,	 /* R21: a rolled-back member is heard through a relay */
+	MEMBER_MUTANT_GROWTH_STAYS,	 /* R22: automatic growth is not recorded */
+	MEMBER_MUTANT_NO_PROBE,		 /* R23: an idle disk is not checked */
 };
 
 enum member_state {
@@ -104,6 +109,9 @@ bool member_contact(const struct member *m, uint32_t index, struct member_peer *
 
 /* The site id member_open would give to `name`: 1..n, or 0. */
 uint32_t member_id_of(const struct member_opts *opts, const char *name);
+
+/* A witness tells the other members. */
+void member_set_restart_fault(struct member *m, enum restart_fault fault);
 
 /* Woken on every change of status (a witness's own status line); NULL to end. */
 void member_watch(struct member *m, struct op *op);

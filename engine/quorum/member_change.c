@@ -129,12 +129,11 @@ void member_change_run(struct member *m)
 	if (!member_change_busy(m) || leader == 0 || now < c->lead_ms)
 		return;
 	c->lead_ms = now + AGAIN_MS; /* G1 */
-	if ((qlinks_peer(m->links, leader)->hello.features & QUORUM_FEATURE_MEMBERS) == 0)
+	if (qlinks_peer(m->links, leader)->open && !member_accepts(m, leader, QUORUM_FEATURE_MEMBERS))
 		answer(m, -ERR_VERSION, "%s runs an older version; upgrade it first",
 		       m->name[leader]);
 	else
-		(void)qlinks_send(m->links, leader, qlinks_peer(m->links, leader)->generation,
-				  QUORUM_LEAD, "", 0);
+		member_transmit(m, leader, QUORUM_LEAD, "", 0);
 }
 
 /* ---- the members in the log, changed and submitted ---- */
@@ -161,7 +160,7 @@ void member_submit(struct member *m, struct consensus_server *servers, uint32_t 
 
 static bool answers(const struct member *m, uint32_t id)
 {
-	return id == m->self || qlinks_peer(m->links, id)->open;
+	return member_is_connected(m, id);
 }
 
 /* G6 */
@@ -183,7 +182,7 @@ bool member_has_majority(const struct member *m, uint32_t out, uint32_t in)
 		if (m->name[i][0] == '\0' || i == out || (m->voteless[i] && i != in))
 			continue;
 		votes++;
-		there += answers(m, i);
+		there += answers(m, i) && member_report_of(m, i)->disk_fault == DISK_FAULT_NONE;
 	}
 	return there > votes / 2;
 }

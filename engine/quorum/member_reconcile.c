@@ -21,7 +21,7 @@
 
 static bool is_caught_up(const struct member *m, uint32_t seat)
 {
-	return seat != 0 && qlinks_peer(m->links, seat)->open &&
+	return seat != 0 && seat != m->self && member_is_connected(m, seat) &&
 	       consensus_match(m->consensus, seat) != 0;
 }
 
@@ -78,12 +78,13 @@ static bool awaits_successor(const struct member *m)
 	return false;
 }
 
-static void hand_over(struct member *m)
+void member_hand_over(struct member *m)
 {
 	for (uint32_t turn = 0; turn < m->count; turn++) {
 		uint32_t i = m->roster.handed_to = m->roster.handed_to % m->count + 1;
 
-		if (i != m->self && !m->voteless[i] && is_caught_up(m, i)) {
+		if (!m->voteless[i] && is_caught_up(m, i) &&
+		    member_report_of(m, i)->disk_fault == DISK_FAULT_NONE) {
 			member_carry_out(m, consensus_transfer(m->consensus, member_now_ms(m), i));
 			return;
 		}
@@ -132,7 +133,7 @@ static bool adjust_seats(struct member *m, bool may_demote)
 	if (changed)
 		member_submit(m, servers, count);
 	else if (m->roster.resigning)
-		hand_over(m);
+		member_hand_over(m);
 	return changed || m->roster.resigning;
 }
 

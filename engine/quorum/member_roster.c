@@ -255,9 +255,9 @@ static bool change_voter_count(struct member *m, struct roster *next)
 			roster_request_fail(q, -ERR_INVALID, "%s", obstacle);
 		return false;
 	}
-	q->changed |= differs;
-	if (differs || next->vacant) {
-		next->vacant = false;
+	q->changed |= differs || next->grown;
+	if (differs || next->vacant || next->grown) {
+		next->vacant = next->grown = false;
 		return true;
 	}
 	if (member_voter_count(m) == q->ask.voters && member_seats_are_applied(m))

@@ -20,8 +20,6 @@
 #define ROOM_RESERVE_BYTES (64u << 10) /* of the log, for what cannot be put off */
 #define TRANSFER_TICKS 2u
 #define SAVE_TICKS 60u
-#define STRAY_TICKS 2u
-#define LEAD_AGAIN_TICKS 10u
 #define TIMER_MIN_MS 5u
 
 static int put_meta(struct member *m, uint64_t term, uint64_t vote);
@@ -49,8 +47,8 @@ void member_run(struct member *m)
 		LIST_FOR_EACH(n, &m->held) {
 			struct held_message *h = container_of(n, struct held_message, link);
 
-			qlinks_send(m->links, h->to, h->generation, QUORUM_RAFT, h->payload,
-				    h->bytes);
+			if (member_path(m, h->to) == h->path)
+				member_transmit(m, h->to, QUORUM_RAFT, h->payload, h->bytes);
 		}
 		member_drop_held(m);
 	}
@@ -88,12 +86,17 @@ void member_run_tick(struct member *m)
 
 	m->ticks++;
 	member_seats_tick(m);
+	member_probe_tick(m);
+	member_relay_tick(m);
 	member_heads_tick(m);
 	member_votes_tick(m);
 	if (!can_step(m))
 		return;
-	if (p != NULL && p->open && !m->voteless[m->preferred] && !member_change_busy(m) &&
-	    m->preferred != m->self && m->ticks % TRANSFER_TICKS == 0) {
+	if (m->probe.fault != DISK_FAULT_NONE && consensus_role(m->consensus) == CONSENSUS_LEADER) {
+		member_hand_over(m);
+	} else if (p != NULL && p->open && !m->voteless[m->preferred] && !member_change_busy(m) &&
+		   member_report_of(m, m->preferred)->disk_fault == DISK_FAULT_NONE &&
+		   m->preferred != m->self && m->ticks % TRANSFER_TICKS == 0) {
 		if (p->generation == m->preferred_generation &&
 		    consensus_role(m->consensus) == CONSENSUS_LEADER)
 			member_carry_out(m, consensus_transfer(m->consensus, member_now_ms(m),
@@ -185,19 +188,18 @@ static void send_messages(struct member *m, const struct consensus_effects *fx)
 {
 	for (uint32_t i = 0; i < fx->message_count; i++) {
 		struct consensus_message *out = &fx->messages[i];
-		const struct qlink_peer *p;
 		struct held_message *h;
+		uint64_t path;
 
 		if (out->to == 0 || out->to > QUORUM_PEERS_MAX ||
 		    (m->joining &&
 		     (out->payload[0] == QUORUM_VOTE || out->payload[0] == QUORUM_VOTE_RESULT)))
 			continue; /* W3 of member_seats.c */
-		p = qlinks_peer(m->links, out->to);
-		if (!p->open || !traffic_admit_message(m, out->to, out->payload, out->bytes))
+		path = member_path(m, out->to);
+		if (path == 0 || !traffic_admit_message(m, out->to, out->payload, out->bytes))
 			continue;
 		if (!m->meta_busy) {
-			qlinks_send(m->links, out->to, p->generation, QUORUM_RAFT, out->payload,
-				    out->bytes);
+			member_transmit(m, out->to, QUORUM_RAFT, out->payload, out->bytes);
 			continue;
 		}
 		h = malloc(sizeof(*h));
@@ -205,7 +207,7 @@ static void send_messages(struct member *m, const struct consensus_effects *fx)
 			continue; /* as if lost */
 		*h = (struct held_message){.to = out->to,
 					   .bytes = out->bytes,
-					   .generation = p->generation,
+					   .path = path,
 					   .payload = out->payload};
 		out->payload = NULL;
 		list_link_init(&h->link);
@@ -266,32 +268,10 @@ static int job_result(struct member *m, struct disk_job *job)
 	case JOB_META:
 	case JOB_FORM:
 	case JOB_NOTES:
+	case JOB_PROBE:
 		break;
 	}
 	return -ERR_FAILED;
-}
-
-/*
- * A voter that keeps asking for votes cannot hear our leader, although its proposals may still arrive
- * there.  It would never learn their outcome, so a member that reaches both asks to lead.  With a
- * witness this is not needed, because the witness leads and is a party to no group.
- */
-static void note_vote_request(struct member *m, uint32_t from)
-{
-	uint32_t leader = consensus_leader(m->consensus);
-
-	if (m->preferred != 0 || leader == 0 || leader == m->self || leader == from ||
-	    m->joining || m->voteless[from] || m->voteless[m->self])
-		return;
-	if (m->stray_at == 0 || m->ticks > m->stray_at + STRAY_TICKS)
-		m->stray_since = m->ticks;
-	m->stray_at = m->ticks;
-	if (m->ticks < m->stray_since + STRAY_TICKS ||
-	    (m->lead_asked_at != 0 && m->ticks < m->lead_asked_at + LEAD_AGAIN_TICKS))
-		return;
-	m->lead_asked_at = m->ticks;
-	(void)qlinks_send(m->links, leader, qlinks_peer(m->links, leader)->generation, QUORUM_LEAD,
-			  "", 0);
 }
 
 /* What a member could not read must never be in the log. */
@@ -317,9 +297,11 @@ static bool take_frame(struct member *m)
 
 	if (f == NULL)
 		return false;
+	if (f->type == QUORUM_RELAY && !member_relay_take(m, f)) {
+		free(f);
+		return true;
+	}
 	if (f->type == QUORUM_RAFT) {
-		if (f->bytes > 0 && f->payload[0] == QUORUM_VOTE)
-			note_vote_request(m, f->from);
 		if (f->bytes > 0 && (f->payload[0] == QUORUM_APPEND || f->payload[0] == QUORUM_INSTALL))
 			m->leader_heard_ms = member_now_ms(m);
 		if (qlog_has_room(m->qlog, f->bytes + ROOM_RESERVE_BYTES)) {
@@ -338,6 +320,8 @@ static bool take_frame(struct member *m)
 		member_session_take(m, f);
 	} else if (f->type == QUORUM_YIELD) {
 		member_votes_yield(m, f->from);
+	} else if (f->type == QUORUM_REPORT) {
+		member_report_take(m, f);
 	} else if (f->type == QUORUM_HEADS) {
 		member_heads_take(m, f->payload, f->bytes);
 	} else if (f->bytes <= FSM_BATCH_BYTES_MAX && is_valid_entry(f->payload, f->bytes)) {
@@ -369,8 +353,7 @@ static bool take_proposal(struct member *m)
 		if (rc == -ERR_NOT_PRIMARY)
 			return false; /* being handed over: the next leader will be told */
 	} else if (p->bytes > 0) {
-		qlinks_send(m->links, leader, qlinks_peer(m->links, leader)->generation,
-			    QUORUM_PROPOSE, p->data, p->bytes);
+		member_transmit(m, leader, QUORUM_PROPOSE, p->data, p->bytes);
 	}
 	list_remove(&p->mail.link);
 	m->proposal_count--;

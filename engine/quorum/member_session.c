@@ -33,14 +33,9 @@ void member_session_ask(struct member *m, uint64_t mark)
 	s->answered[m->self] = true;
 	s->index = consensus_last_index(m->consensus);
 	quorum_renew_encode(&(struct quorum_renew){.mark = mark}, payload);
-	for (uint32_t i = 1; i <= m->count; i++) {
-		const struct qlink_peer *p = i == m->self ? NULL : qlinks_peer(m->links, i);
-
-		if (p != NULL && p->open && !m->follower[i] &&
-		    (p->hello.features & QUORUM_FEATURE_SESSION) != 0)
-			(void)qlinks_send(m->links, i, p->generation, QUORUM_RENEW, payload,
-					  sizeof(payload));
-	}
+	for (uint32_t i = 1; i <= m->count; i++)
+		if (!m->follower[i] && member_accepts(m, i, QUORUM_FEATURE_SESSION))
+			member_transmit(m, i, QUORUM_RENEW, payload, sizeof(payload));
 }
 
 void member_session_take(struct member *m, const struct qlink_frame *f)
@@ -55,8 +50,7 @@ void member_session_take(struct member *m, const struct qlink_frame *f)
 		r.index = consensus_last_index(m->consensus);
 		quorum_renew_encode(&r, payload);
 		if (!m->joining)
-			(void)qlinks_send(m->links, f->from, f->generation, QUORUM_RENEWED, payload,
-					  sizeof(payload));
+			member_transmit(m, f->from, QUORUM_RENEWED, payload, sizeof(payload));
 		return;
 	}
 	if (r.mark != s->mark)

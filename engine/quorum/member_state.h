@@ -17,7 +17,7 @@
 #include "engine/quorum/voters.h"
 
 enum { MEMBER_BIT_LOAD = 1, MEMBER_BIT_TIMER = 2, MEMBER_BIT_TICK = 4 };
-enum disk_job_kind { JOB_META, JOB_APPEND, JOB_INSTALL, JOB_SNAPSHOT, JOB_FORM, JOB_NOTES };
+enum disk_job_kind { JOB_META, JOB_APPEND, JOB_INSTALL, JOB_SNAPSHOT, JOB_FORM, JOB_NOTES, JOB_PROBE };
 
 /* One request to the log; its own op, so that any number can be in flight. */
 struct disk_job {
@@ -33,7 +33,7 @@ struct disk_job {
 struct held_message {
 	struct list_link link;
 	uint32_t to, bytes;
-	uint64_t generation;
+	uint64_t path; /* member_path */
 	uint8_t *payload;
 };
 
@@ -82,6 +82,28 @@ struct member_votes {
 	bool due;
 };
 
+/* member_relay.c */
+struct member_relay {
+	struct quorum_report own;
+	uint64_t version; /* of `own` */
+	struct relay_peer {
+		struct quorum_report report;
+		uint64_t report_session, sent_version;
+		/* From the frames that it has sent through a relay. */
+		struct uuid disk;
+		struct quorum_position latest, earlier;
+		uint32_t heard_ticks;
+	} peers[QUORUM_PEERS_MAX + 1];
+};
+
+/* member_probe.c */
+struct member_probe {
+	uint32_t interval_ms, idle_ms, waited_ticks;
+	bool busy;
+	enum disk_fault fault;
+	enum restart_fault restart_fault;
+};
+
 struct member {
 	struct env *env;
 	struct op op;
@@ -105,6 +127,8 @@ struct member {
 	uint32_t leaderless_ticks;
 	struct member_roster roster;
 	struct member_votes votes;
+	struct member_relay relay;
+	struct member_probe probe;
 	struct member_survey *survey;	  /* member_recover.c; NULL: none is under way */
 	struct member_founding *founding; /* member_generation.c; the same */
 	struct quorum_standing standing;
@@ -151,8 +175,6 @@ struct member {
 	struct member_traffic traffic;
 	uint64_t preferred_generation; /* its session at the last tick */
 	uint32_t ticks;
-	uint32_t stray_since, stray_at; /* ticks of the first and last vote request under a live leader */
-	uint32_t lead_asked_at;
 	struct quorum_position saved[QUORUM_PEERS_MAX];
 
 	struct heads *heads;
@@ -234,6 +256,25 @@ void member_roster_run(struct member *m);
 
 /* member_reconcile.c */
 void member_reconcile(struct member *m);
+void member_hand_over(struct member *m); /* the lead, to the next voter that can take it */
+
+/* member_relay.c */
+/* Identifies the session, or the two, that a message would take now; 0: there is no way. */
+uint64_t member_path(const struct member *m, uint32_t to);
+bool member_accepts(const struct member *m, uint32_t to, uint32_t feature); /* and has a path */
+void member_transmit(struct member *m, uint32_t to, uint16_t type, const void *payload, uint32_t bytes);
+/* It has a session with us, or has just been heard through a relay. */
+bool member_is_connected(const struct member *m, uint32_t seat);
+/* Returns true if `f` has become the frame that it carried for us. */
+bool member_relay_take(struct member *m, struct qlink_frame *f);
+void member_relay_tick(struct member *m);
+const struct quorum_report *member_report_of(const struct member *m, uint32_t seat); /* or zeroes */
+void member_report_take(struct member *m, const struct qlink_frame *f);
+void member_report_run(struct member *m);
+
+/* member_probe.c */
+void member_probe_tick(struct member *m);
+void member_probe_job_ended(struct member *m, const struct disk_job *job);
 
 /* member_recover.c */
 void member_recover_run(struct member *m);

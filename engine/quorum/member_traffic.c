@@ -25,9 +25,7 @@
 
 static uint64_t session_key(const struct member *m, uint32_t peer)
 {
-	uint64_t generation = peer != 0 ? qlinks_peer(m->links, peer)->generation : 0;
-
-	return consensus_term(m->consensus) << 32 ^ generation;
+	return consensus_term(m->consensus) << 32 ^ (peer != 0 ? member_path(m, peer) : 0);
 }
 
 static bool is_in_transit(const struct member *m, const struct in_transit *t, uint64_t key)

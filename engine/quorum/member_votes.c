@@ -36,14 +36,17 @@ static uint64_t timeout_ms(const struct member *m)
 	return max_u64(ms, TIMEOUT_MIN_MS);
 }
 
-/* A member with a stalled disk stays connected, but the leader sees its log fall behind. */
+/* A member of an earlier version reports no disk fault, but the leader sees its log fall behind. */
 static bool is_present(const struct member *m, uint32_t seat)
 {
+	if (member_report_of(m, seat)->disk_fault != DISK_FAULT_NONE)
+		return false;
 	if (seat == m->self || m->identity.peer[seat].idle)
 		return true;
-	return qlinks_peer(m->links, seat)->open &&
-	       (consensus_role(m->consensus) != CONSENSUS_LEADER ||
-		consensus_match(m->consensus, seat) >= m->votes.commit);
+	if (consensus_role(m->consensus) != CONSENSUS_LEADER)
+		return member_path(m, seat) != 0;
+	return member_is_connected(m, seat) &&
+	       consensus_match(m->consensus, seat) >= m->votes.commit;
 }
 
 bool member_is_lost(const struct member *m, uint32_t seat)
@@ -79,6 +82,7 @@ void member_voter_facts(const struct member *m, const struct roster *r, struct v
 			continue;
 		ret->witnesses++;
 		ret->witness_lost |= member_is_lost(m, i);
+		ret->witness_unstable |= health_of(m, i) != VOTER_STABLE;
 	}
 }
 
@@ -119,12 +123,9 @@ void member_votes_tick(struct member *m)
 void member_votes_yield(struct member *m, uint32_t seat)
 {
 	m->votes.seats[seat].yields_until_ms = member_now_ms(m) + YIELD_MS;
-	for (uint32_t i = 1; seat == m->self && i <= m->count; i++) {
-		const struct qlink_peer *p = qlinks_peer(m->links, i);
-
-		if (p->open && (p->hello.features & QUORUM_FEATURE_YIELD) != 0)
-			(void)qlinks_send(m->links, i, p->generation, QUORUM_YIELD, "", 0);
-	}
+	for (uint32_t i = 1; seat == m->self && i <= m->count; i++)
+		if (!m->identity.peer[i].idle && member_accepts(m, i, QUORUM_FEATURE_YIELD))
+			member_transmit(m, i, QUORUM_YIELD, "", 0);
 }
 
 static bool pass_vote(struct member *m, const struct roster *now)
@@ -145,9 +146,14 @@ static bool pass_vote(struct member *m, const struct roster *now)
 	if (change.cause == VOTE_WITNESS_LOST)
 		log_warn(m->env->log, "quorum",
 			 "giving votes to two more sites: the witness has not been responding");
+	else if (change.cause == VOTE_WITNESS_BACK)
+		log_info(m->env->log, "quorum",
+			 "returning to three voters: the witness is back or replaced");
 	else
 		log_warn(m->env->log, "quorum", "passing the vote of %s to %s: %s",
 			 change.from->name, change.to->name, causes[change.cause]);
+	if (SEEDED_BUG(m->mutant, MEMBER_MUTANT_GROWTH_STAYS))
+		next.grown = false;
 	next.version++;
 	member_roster_propose(m, &next);
 	return true;

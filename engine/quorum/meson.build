@@ -11,6 +11,7 @@ quorum_sources = files(
   'member_form.c',
   'member_heads.c', 'member_reconcile.c', 'member_roster.c',
   'member_run.c', 'member_session.c', 'member_traffic.c', 'member_votes.c',
+  'member_probe.c', 'member_relay.c', 'faults.c',
   'memlog.c',
   'membership.c', 'move.c', 'promotion.c',
   'qlink.c',

@@ -581,7 +581,8 @@ static bool conn_frame(struct qconn *c)
 	} else if (c->frame.type == QUORUM_PROPOSE || c->frame.type == QUORUM_RAFT ||
 		   c->frame.type == QUORUM_HEADS || c->frame.type == QUORUM_LEAD ||
 		   c->frame.type == QUORUM_RENEW || c->frame.type == QUORUM_RENEWED ||
-		   c->frame.type == QUORUM_YIELD) {
+		   c->frame.type == QUORUM_YIELD || c->frame.type == QUORUM_REPORT ||
+		   c->frame.type == QUORUM_RELAY) {
 		in->from = c->peer;
 		in->generation = c->generation;
 		list_push_back(&l->inbox, &in->link);
@@ -615,7 +616,7 @@ static void conn_say_hello(struct qconn *c)
 				 .site = me->site};
 	uint8_t payload[QUORUM_HELLO_BYTES];
 
-	h.features |= QUORUM_FEATURE_RECOVERY;
+	h.features |= QUORUM_FEATURE_RECOVERY | QUORUM_FEATURE_RELAY;
 	if (me->standing != NULL)
 		h.standing = *me->standing;
 	if (c->links->opts.is_site)

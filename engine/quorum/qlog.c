@@ -36,6 +36,7 @@ static bool meta_go(struct qlog *q, struct qlog_req *r);
 static bool append_go(struct qlog *q, struct qlog_req *r);
 static bool snapshot_go(struct qlog *q, struct qlog_req *r);
 static bool notes_go(struct qlog *q, struct qlog_req *r);
+static bool probe_go(struct qlog *q);
 static void snapshot_head(struct qlog *q, struct qlog_req *r);
 static void request_end(struct qlog *q, int rc);
 static void submit(struct qlog *q, struct qlog_req *req, uint8_t kind);
@@ -167,6 +168,12 @@ int qlog_write_notes(struct qlog *q, struct qlog_req *req, const void *data, uin
 	return 0;
 }
 
+void qlog_probe(struct qlog *q, struct qlog_req *req)
+{
+	req->buf = NULL;
+	submit(q, req, REQ_PROBE);
+}
+
 uint64_t qlog_lsn(const struct qlog *q)
 {
 	return q->lsn;
@@ -229,6 +236,10 @@ static void qlog_go(struct qlog *q)
 			if (q->busy == NULL)
 				return; /* wait: a request */
 		}
+		if (q->busy->kind == REQ_PROBE && q->io[0].done.rc < 0) {
+			request_end(q, q->io[0].done.rc); /* all that was promised is flushed already */
+			continue;
+		}
 		if (q->failed || q->io[0].done.rc < 0 || q->io[1].done.rc < 0) {
 			int rc = q->failed ? -ERR_FAILED : -ERR_IO;
 
@@ -242,6 +253,8 @@ static void qlog_go(struct qlog *q)
 			done = append_go(q, q->busy);
 		else if (q->busy->kind == REQ_NOTES)
 			done = notes_go(q, q->busy);
+		else if (q->busy->kind == REQ_PROBE)
+			done = probe_go(q);
 		else
 			done = snapshot_go(q, q->busy);
 		if (!done)
@@ -383,6 +396,22 @@ static bool notes_go(struct qlog *q, struct qlog_req *r)
 	return false;
 }
 
+/* The block is not zero, because a filesystem may store zeroes without space. */
+static bool probe_go(struct qlog *q)
+{
+	switch (q->phase++) {
+	case 0:
+		memset(q->block, 0xff, BLOCK_BYTES);
+		qlog_io(q, 0, DISK_WRITE, QUORUM_PROBE_OFF, q->block, BLOCK_BYTES);
+		return false;
+	case 1:
+		qlog_io(q, 0, DISK_FLUSH, 0, NULL, 0);
+		return false;
+	default:
+		return true;
+	}
+}
+
 /*
  * The head is the last batch that starts at or below keep_after + 1: every later one starts above,
  * so replay from it is whole.  (The first that holds an entry above keep_after would not do: a later
@@ -413,7 +442,7 @@ static void snapshot_head(struct qlog *q, struct qlog_req *r)
 void qlog_io(struct qlog *q, uint32_t which, enum disk_kind kind, uint64_t off, void *data,
 	     uint64_t bytes)
 {
-	q->flushes += kind == DISK_FLUSH;
+	q->flushes += kind == DISK_FLUSH && (q->busy == NULL || q->busy->kind != REQ_PROBE);
 	completion_arm(&q->io[which].done, &q->op, 1u << which);
 	disk_io(q->disk, &q->io[which], kind, 0, off, data, bytes);
 }

@@ -95,6 +95,9 @@ MUST_CHECK int qlog_write_snapshot(struct qlog *q, struct qlog_req *req,
 MUST_CHECK int qlog_write_notes(struct qlog *q, struct qlog_req *req, const void *data,
 				uint32_t bytes);
 
+/* Write and flush a block that holds nothing.  A failure has the disk's error, and does not poison the log. */
+void qlog_probe(struct qlog *q, struct qlog_req *req);
+
 uint64_t qlog_lsn(const struct qlog *q);     /* last durable batch */
 uint64_t qlog_flushes(const struct qlog *q); /* since it was opened */
 uint64_t qlog_seq(const struct qlog *q);     /* last durable metadata write */

@@ -7,7 +7,7 @@
 
 #define BATCHES_MAX QUORUM_LOG_BLOCKS
 
-enum { REQ_META, REQ_APPEND, REQ_SNAPSHOT, REQ_NOTES };
+enum { REQ_META, REQ_APPEND, REQ_SNAPSHOT, REQ_NOTES, REQ_PROBE };
 
 struct qlog_batch {
 	uint64_t lsn, first_index;

@@ -144,7 +144,7 @@ uint32_t roster_encode(const struct roster *r, uint8_t out[ROSTER_BYTES_MAX])
 	cursor_init(&c, out, ROSTER_BYTES_MAX);
 	put_u32(&c, ROSTER_MAGIC);
 	put_u64(&c, r->version);
-	put_u64(&c, r->request);
+	put_u64(&c, r->request | (r->grown ? ROSTER_GROWN_BIT : 0));
 	put_u32(&c, r->next_id);
 	put_u32(&c, r->used_ids);
 	put_u8(&c, (uint8_t)r->count);
@@ -200,6 +200,8 @@ int roster_decode(const void *data, uint32_t bytes, struct roster *ret)
 	ok = get_u32(&c) == ROSTER_MAGIC;
 	ret->version = get_u64(&c);
 	ret->request = get_u64(&c);
+	ret->grown = (ret->request & ROSTER_GROWN_BIT) != 0;
+	ret->request &= ~ROSTER_GROWN_BIT;
 	ret->next_id = get_u32(&c);
 	ret->used_ids = get_u32(&c);
 	ret->count = get_u8(&c);

@@ -24,7 +24,8 @@
 #define ROSTER_REMOVED_MAX 64U
 #define ROSTER_ADDRESS_BYTES 128U
 #define ROSTER_NAME_BYTES (SITE_NAME_BYTES_MAX + 1)
-#define ROSTER_GENERATION_SHIFT 32U /* the upper bits of a version count the recoveries */
+#define ROSTER_GENERATION_SHIFT 32U	     /* the upper bits of a version count the recoveries */
+#define ROSTER_GROWN_BIT (UINT64_C(1) << 47) /* `grown` is stored in this bit of `request` */
 #define ROSTER_BYTES_MAX 24576U
 
 #define ROSTER_REMOVED_TEXT                                                                     \
@@ -56,6 +57,7 @@ struct roster {
 	uint32_t next_id;  /* at least ROSTER_FIRST_ID */
 	uint32_t used_ids; /* a bit for each id below ROSTER_FIRST_ID that was ever in use */
 	bool vacant;	   /* a voter was removed, and the leader has not chosen a successor yet */
+	bool grown;	   /* the voters beyond three were added for a lost witness (R22) */
 	char vacant_zone[ROSTER_NAME_BYTES];
 	uint32_t count, removed_count;
 	struct roster_site sites[CLUSTER_SITES_MAX];

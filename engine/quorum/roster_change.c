@@ -112,7 +112,7 @@ void roster_request_start(struct roster_request *q, const struct members_ask *as
 	q->ask = *ask;
 	q->answer.ticket = ask->ticket;
 	q->until_ms = now_ms + ask->timeout_ms;
-	q->tag = (uint64_t)self << 48 ^ now_ms << 8 ^ ask->ticket;
+	q->tag = ((uint64_t)self << 48 ^ now_ms << 8 ^ ask->ticket) & ~ROSTER_GROWN_BIT;
 }
 
 bool roster_request_confirm(struct roster_request *q, const struct roster *now, struct roster *next)

@@ -7,6 +7,7 @@
  * only yields keeps its vote rather than make the majority depend on one zone.  A witness or an
  * asynchronous voter breaks ties from a third place, which no other site can do, so it is never
  * replaced.  If it is lost, the quorum grows to five instead, and can again lose one more voter.
+ * The roster records that growth, and it is undone when a tie-breaker has been stable again (R22).
  */
 #include "engine/quorum/voters.h"
 
@@ -131,10 +132,49 @@ static struct roster_site *successor_for(struct roster *r, const struct voter_fa
 	return zone_votes(r, to) < votes || zone_votes(r, to) < spare_votes(r, f) ? to : NULL;
 }
 
+const char *voters_weak_zone(const struct roster *r, uint32_t witnesses)
+{
+	struct voter_facts f = {.witnesses = witnesses};
+	struct roster fewer = *r;
+
+	for (uint32_t i = 0; i < r->count; i++)
+		f.health[i] = VOTER_READY;
+	if (r->grown || voters_count(r, &f) <= VOTERS_MIN ||
+	    voters_resize(&fewer, &f, VOTERS_MIN) != NULL || !survives_any_zone(&fewer, &f))
+		return NULL;
+	for (uint32_t i = 0; i < r->count; i++)
+		if (zone_votes(r, &r->sites[i]) > spare_votes(r, &f))
+			return r->sites[i].zone;
+	return NULL;
+}
+
+static enum vote_cause follow_tie_breakers(struct roster *r, const struct voter_facts *f)
+{
+	uint32_t count = voters_count(r, f), tie_breakers = f->witnesses;
+	bool lost = f->witness_lost, unstable = f->witness_lost || f->witness_unstable;
+
+	for (uint32_t i = 0; i < r->count; i++) {
+		if (!r->sites[i].voter || !r->sites[i].async)
+			continue;
+		tie_breakers++;
+		lost |= f->health[i] == VOTER_LOST;
+		unstable |= f->health[i] != VOTER_STABLE;
+	}
+	if (lost && count == VOTERS_MIN && voters_resize(r, f, VOTERS_LARGE) == NULL) {
+		r->grown = true;
+		return VOTE_WITNESS_LOST;
+	}
+	/* An administrator may be halfway through replacing the witness, or moving a vote. */
+	if (!r->grown || unstable || count > VOTERS_LARGE || (tie_breakers == 0 && count % 2 == 0))
+		return VOTE_UNCHANGED;
+	if (count > VOTERS_MIN && voters_resize(r, f, VOTERS_MIN) != NULL)
+		return VOTE_UNCHANGED;
+	r->grown = false;
+	return VOTE_WITNESS_BACK;
+}
+
 struct vote_change voters_repair(struct roster *r, const struct voter_facts *f)
 {
-	bool witness_lost = f->witness_lost;
-
 	/* With an even number, an administrator may be halfway through moving a vote. */
 	enum vote_cause last = voters_count(r, f) % 2 == 1 ? VOTE_SPREAD : VOTE_YIELDED;
 
@@ -150,11 +190,5 @@ struct vote_change voters_repair(struct roster *r, const struct voter_facts *f)
 			return (struct vote_change){cause, s, to};
 		}
 	}
-	for (uint32_t i = 0; i < r->count; i++)
-		witness_lost |=
-			r->sites[i].voter && r->sites[i].async && f->health[i] == VOTER_LOST;
-	if (witness_lost && voters_count(r, f) == VOTERS_MIN &&
-	    voters_resize(r, f, VOTERS_LARGE) == NULL)
-		return (struct vote_change){.cause = VOTE_WITNESS_LOST};
-	return (struct vote_change){.cause = VOTE_UNCHANGED};
+	return (struct vote_change){.cause = follow_tie_breakers(r, f)};
 }

@@ -8,7 +8,8 @@
  * After every event we check I8 (tests/unit/quorum/cluster.c), that a session includes everything
  * committed before it was requested (R17), and that ids are permanent and no group has a removed
  * site (R16).  When the faults end, every site must follow the log and three members must vote.
- * Two races that random faults seldom produce are then staged.
+ * Races that random faults seldom produce are then staged, and so are lasting cuts of single links
+ * to voters (R21) and a witness that is down or cannot write (R22, R23).
  * Finally, voters are destroyed in turn, and their votes must pass on without a command.
  */
 #include <stdio.h>
@@ -28,6 +29,8 @@
 #define STORM_MS 30000U
 #define VOTE_TIMEOUT_MS 3000U
 #define STAGE_MS 1500U
+#define PROBE_MS 2000U
+#define DECISION_MS 7000U
 #define RECOVERY_MS 40000U
 
 enum kind {
@@ -39,6 +42,8 @@ enum kind {
 	VOTERS_LOST,
 	STALE_ANSWERS,
 	LATE_SUCCESSORS,
+	LINKS_CUT,
+	GROWTHS,
 	REFUSED,
 	SESSIONS,
 	INSTALLS,
@@ -54,20 +59,34 @@ static struct runner_kind kinds[KINDS] = {
 	[VOTERS_LOST] = {"voters replaced without a command", 0, true},
 	[STALE_ANSWERS] = {"leaders re-elected with an old answer", 0, true},
 	[LATE_SUCCESSORS] = {"votes moved to an unreachable site", 0, true},
+	[LINKS_CUT] = {"single links to voters cut", 0, true},
+	[GROWTHS] = {"growths to five voters undone", 0, true},
 	[REFUSED] = {"removed sites turned away", 0, true},
 	[SESSIONS] = {"sessions of followers", 0, true},
 	[INSTALLS] = {"snapshots installed", 0, true},
 };
 
-static const char *const mutants[] = {"none",	    "removal-unchecked", "followers-count",
-				      "votes-stay", "stale-answer",	 "demote-early",
+static const char *const mutants[] = {"none",
+				      "removal-unchecked",
+				      "followers-count",
+				      "votes-stay",
+				      "stale-answer",
+				      "demote-early",
+				      "no-relay",
+				      "relay-stale",
+				      "growth-stays",
+				      "no-probe",
 				      NULL};
 static const uint32_t mutant_codes[] = {0,
 					MEMBER_MUTANT_REMOVAL_UNCHECKED,
 					MEMBER_MUTANT_FOLLOWERS_COUNT,
 					MEMBER_MUTANT_VOTES_STAY,
 					MEMBER_MUTANT_STALE_ANSWER,
-					MEMBER_MUTANT_DEMOTE_EARLY};
+					MEMBER_MUTANT_DEMOTE_EARLY,
+					MEMBER_MUTANT_NO_RELAY,
+					MEMBER_MUTANT_RELAY_STALE,
+					MEMBER_MUTANT_GROWTH_STAYS,
+					MEMBER_MUTANT_NO_PROBE};
 
 struct machine {
 	struct roster_seed seed; /* with the roster that its daemon would have saved */
@@ -572,26 +591,147 @@ static void stage(struct sim *s, void (*race)(struct sim *s, uint32_t follower))
 	await_recovery(s);
 }
 
-/* Growth to five voters took the last followers, so the one destroyed voter is not replaced. */
-static bool has_no_successor(struct sim *s)
+/* --- links --- */
+
+static bool is_voter(struct sim *s, uint32_t node)
 {
 	const struct member *leader = leader_of(s);
-	const struct roster *r = leader != NULL ? fsm_roster(leader->fsm) : NULL;
-	uint32_t voting = 0;
+	uint32_t seat = member_seat_named(leader, s->c.names[node]);
 
-	if (r == NULL || !s->m[FOUNDERS - 1].is_witness || r->count != VOTERS_LARGE - 1 ||
-	    !consensus_is_settled(leader->consensus))
-		return false;
-	for (uint32_t node = 0; node < NODES; node++) {
-		uint32_t seat = member_seat_named(leader, s->c.names[node]);
-
-		voting += seat != 0 && !leader->voteless[seat] && follows(s, node, leader);
-	}
-	return voting == VOTERS_LARGE - 1;
+	return seat != 0 && !leader->voteless[seat];
 }
 
-/* The other machines keep failing during each transfer. */
-static void lose_voters(struct sim *s)
+/* The proposal is refused when it is applied, but takes an entry of the log. */
+static void expect_decision(struct sim *s, uint32_t node)
+{
+	const struct member *m = s->c.n[node].member;
+	uint64_t before = s->c.highest, mark = s->now_ms;
+	struct vg_cmd cmd = {VG_DELETE, .vg = {{0xff}}, .from = 1};
+
+	for (uint64_t end = s->now_ms + DECISION_MS; s->c.fault[0] == '\0'; run_for(s, 100)) {
+		if (consensus_applied(m->consensus) > before && m->session.renewed >= mark)
+			return;
+		if (s->now_ms > end)
+			fail(s, "R21: %s reaches a majority, but learns no decision",
+			     s->c.names[node]);
+		cmd.cfg = s->now_ms;
+		(void)authority_propose(s->c.n[node].authority, &cmd, 1);
+		authority_renew(s->c.n[node].authority, s->now_ms);
+	}
+}
+
+/* Each member loses its link to at most one of the three voters, in one or both directions. */
+static void stage_cut_links(struct sim *s, uint32_t follower)
+{
+	bool has_cut[NODES] = {false};
+
+	for (uint32_t turn = 0; turn < NODES; turn++) {
+		uint32_t node = turn == 0 ? follower : pick(s, NODES), way = pick(s, 4);
+		uint32_t voter = turn < 2 ? (uint32_t)cluster_leader(&s->c) : pick(s, NODES);
+
+		if (node == voter || has_cut[node] || !is_voter(s, voter) ||
+		    (has_cut[voter] && is_voter(s, node)))
+			continue;
+		has_cut[node] = true;
+		has_cut[voter] |= is_voter(s, node);
+		world_cut(s->c.n[node].node, s->c.n[voter].node, way != 0);
+		world_cut(s->c.n[voter].node, s->c.n[node].node, way != 1);
+		kinds[LINKS_CUT].count++;
+	}
+	for (uint32_t node = 0; node < NODES; node++)
+		if (is_running(s, node) && s->m[node].id != 0)
+			expect_decision(s, node);
+	for (uint32_t node = 0; node < NODES; node++)
+		cut(s, node, UINT32_MAX, false);
+}
+
+/* Only the leader knows that a follower's disk has gone back, and it is the one without a link. */
+static void stage_stale_relay(struct sim *s, uint32_t follower)
+{
+	uint32_t leader = (uint32_t)cluster_leader(&s->c);
+	const struct member *m = s->c.n[leader].member;
+	uint8_t **image;
+
+	cut(s, follower, ~(1U << leader), true);
+	run_for(s, STAGE_MS);
+	image = sim_disk_save(s->c.n[follower].disk);
+	expect_decision(s, (uint32_t)find_site(s, true));
+	run_for(s, STAGE_MS);
+	cluster_crash(&s->c, follower, WORLD_CRASH_POWER);
+	sim_disk_load_take(s->c.n[follower].disk, &image);
+	recover(s, follower);
+	cut(s, follower, 1U << leader, true);
+	run_for(s, 2 * STAGE_MS);
+	if (member_is_connected(m, member_seat_named(m, s->c.names[follower])))
+		fail(s, "R21: %s has lost entries, and is heard through a relay",
+		     s->c.names[follower]);
+	wipe(s, follower);
+}
+
+/* --- the witness --- */
+
+static uint32_t count_in_zone(struct sim *s, const char *zone, bool voters_only)
+{
+	const struct roster *r = fsm_roster(leader_of(s)->fsm);
+	uint32_t count = 0;
+
+	for (const struct roster_site *x = r->sites; x < r->sites + r->count; x++)
+		count += strcmp(x->zone, zone) == 0 && (x->voter || !voters_only);
+	return count;
+}
+
+static void expect_disk_fault(struct sim *s, const char *name)
+{
+	for (uint32_t node = 0; node < NODES; node++) {
+		const struct authority_status *q;
+
+		if (!is_running(s, node) || s->m[node].id == 0)
+			continue;
+		q = authority_status(s->c.n[node].authority);
+		for (uint32_t i = 0; i < q->member_count; i++)
+			if (strcmp(q->member[i].name, name) == 0 &&
+			    authority_member_can_vote(q, &q->member[i]))
+				fail(s, "R23: %s counts on %s, which cannot write",
+				     s->c.names[node], name);
+	}
+}
+
+/* Whatever happens meanwhile, the layout ends with three voters, and survives the loss of a zone. */
+static void stage_witness_fault(struct sim *s, uint32_t follower)
+{
+	uint32_t witness = FOUNDERS - 1, hangs = pick(s, 2);
+	struct sim_disk *disk = s->c.n[witness].disk;
+	bool grows = count_in_zone(s, "z0", false) >= 2 && count_in_zone(s, "z1", false) >= 2;
+
+	if (!s->m[witness].is_witness)
+		return;
+	run_for(s, 2 * STAGE_MS);
+	if (hangs)
+		disk->faults.stuck = true;
+	else
+		cluster_crash(&s->c, witness, WORLD_CRASH_POWER);
+	run_for(s, DECISION_MS);
+	expect_disk_fault(s, s->c.names[witness]);
+	run_for(s, DECISION_MS);
+	if (grows && (leader_of(s) == NULL || member_voter_count(leader_of(s)) != VOTERS_LARGE))
+		fail(s, "R22: the quorum has not grown without its witness");
+	if (grows && s->c.fault[0] == '\0' && pick(s, 2) == 0) {
+		s->step.kind = MEMBERS_SITE_REMOVE;
+		s->step.node = (uint32_t)find_site(s, true);
+		run_for(s, pick(s, DECISION_MS));
+	}
+	kinds[GROWTHS].count += grows;
+	sim_disk_unstick(disk);
+	recover(s, witness);
+	await_recovery(s);
+	run_for(s, DECISION_MS);
+	await_recovery(s);
+	if (grows && s->c.fault[0] == '\0' &&
+	    (count_in_zone(s, "z0", true) != 1 || count_in_zone(s, "z1", true) != 1))
+		fail(s, "R22: the votes no longer survive the loss of a zone");
+}
+
+static void shorten_vote_timeout(struct sim *s)
 {
 	for (uint32_t node = 0; node < NODES; node++) {
 		if (s->c.n[node].member != NULL)
@@ -599,19 +739,20 @@ static void lose_voters(struct sim *s)
 		s->m[node].back_ms = s->now_ms;
 	}
 	s->c.opts.vote_timeout_ms = VOTE_TIMEOUT_MS;
+	await_recovery(s);
+}
+
+/* The other machines keep failing during each transfer. */
+static void lose_voters(struct sim *s)
+{
 	for (uint64_t begin = s->now_ms; s->c.fault[0] == '\0'; tick(s)) {
 		int node;
 
 		if (s->now_ms < begin + 2ULL * VOTE_TIMEOUT_MS && pick(s, 100) == 0)
 			injure(s);
-		if (s->now_ms > begin + RECOVERY_MS) {
-			if (!has_no_successor(s))
-				give_up(s, "the vote of a destroyed site");
-			return;
-		}
-		/* The quorum has grown if the witness was away for long enough. */
-		if (!has_voters(s, FOUNDERS) &&
-		    !(s->m[FOUNDERS - 1].is_witness && has_voters(s, VOTERS_LARGE)))
+		if (s->now_ms > begin + RECOVERY_MS)
+			give_up(s, "the vote of a destroyed site");
+		if (!has_voters(s, FOUNDERS))
 			continue;
 		node = find_site(s, true);
 		if (node < 0 || find_site(s, false) < 0)
@@ -636,6 +777,7 @@ static void run(const struct runner_opts *o, uint64_t seed, struct runner_result
 	s->c.opts.mutant = mutant_codes[o->mutant];
 	s->c.opts.preferred = seed % 3 != 0 ? "q3" : NULL;
 	s->c.opts.snapshot_entries = seed % 2 == 0 ? 8 + pick(s, 60) : 0;
+	s->c.opts.probe_ms = PROBE_MS;
 	s->check_raft = s->c.world->check;
 	s->c.world->check = check;
 	s->c.world->check_ctx = s;
@@ -649,6 +791,10 @@ static void run(const struct runner_opts *o, uint64_t seed, struct runner_result
 	await_recovery(s);
 	stage(s, stage_stale_answer);
 	stage(s, stage_late_successor);
+	stage(s, stage_cut_links);
+	stage(s, stage_stale_relay);
+	shorten_vote_timeout(s);
+	stage(s, stage_witness_fault);
 	lose_voters(s);
 	ret->failed = s->c.fault[0] != '\0';
 	snprintf(ret->what, sizeof(ret->what), "%s", s->c.fault);

@@ -331,7 +331,42 @@ START_TEST(a_member_that_cannot_hear_the_leader_learns_the_outcome_of_its_propos
 	ck_assert_ptr_nonnull(authority_view_by_name(c.n[leader].authority, "db"));
 	ck_assert_ptr_nonnull(authority_view_by_name(c.n[deaf].authority, "db"));
 	cluster_run_ms(&c, 30000);
-	ck_assert_int_eq(cluster_leader(&c), (leader + 2) % 3); /* and it stays there */
+	ck_assert_int_eq(cluster_leader(&c), leader); /* the third member relays */
+	ck_assert_str_eq(c.fault, "");
+	cluster_close(&c);
+}
+END_TEST
+
+START_TEST(an_idle_member_that_cannot_write_is_known_to_all_and_does_not_lead)
+{
+	static const struct sim_disk_faults faults[] = {
+		[DISK_FAULT_STALLED] = {.stuck = true},
+		[DISK_FAULT_FULL] = {.fail_nth = 1, .fail_count = 99, .fail_rc = -ERR_FULL},
+		[DISK_FAULT_FAILED] = {.fail_nth = 1, .fail_count = 99, .fail_rc = -ERR_IO}};
+	const struct authority_status *q;
+	struct cluster c;
+
+	cluster_open(&c, 4, 3);
+	c.opts.preferred = "q3";
+	c.opts.probe_ms = 2000;
+	for (uint32_t i = 0; i < 3; i++)
+		cluster_boot(&c, i);
+	cluster_run_ms(&c, 12000);
+	q = authority_status(c.n[0].authority);
+	ck_assert(cluster_leader(&c) == 2 && authority_member_can_vote(q, &q->member[2]));
+	c.n[2].disk->faults = faults[_i];
+	while (q->member[2].disk_fault == DISK_FAULT_NONE && c.world->now < 20 * SEC_NS)
+		cluster_run_ms(&c, 1);
+	ck_assert_int_eq(q->member[2].disk_fault, _i);
+	ck_assert(q->member[2].reachable && !authority_member_can_vote(q, &q->member[2]));
+	if (_i == DISK_FAULT_STALLED) {
+		cluster_run_ms(&c, 10000);
+		ck_assert(q->has_quorum && q->leader != 3);
+	}
+	c.n[2].disk->faults = (struct sim_disk_faults){.stuck = true};
+	sim_disk_unstick(c.n[2].disk);
+	cluster_run_ms(&c, 10000);
+	ck_assert(cluster_leader(&c) == 2 && authority_member_can_vote(q, &q->member[2]));
 	ck_assert_str_eq(c.fault, "");
 	cluster_close(&c);
 }
@@ -676,6 +711,8 @@ int main(void)
 	tcase_add_loop_test(t, a_member_that_cannot_hear_the_leader_learns_the_outcome_of_its_proposal,
 			    0, 4);
 	tcase_add_test(t, a_rolled_back_member_is_refused);
+	tcase_add_loop_test(t, an_idle_member_that_cannot_write_is_known_to_all_and_does_not_lead,
+			    DISK_FAULT_STALLED, DISK_FAULT_FAILED + 1);
 	tcase_add_test(t, an_emptied_member_takes_part_in_nothing);
 	tcase_add_test(t, a_vote_leaves_only_when_it_is_durable);
 	tcase_add_test(t, members_stop_cleanly);

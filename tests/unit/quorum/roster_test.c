@@ -231,6 +231,61 @@ START_TEST(five_voters_keep_the_spread_over_zones)
 }
 END_TEST
 
+START_TEST(automatic_growth_ends_when_a_witness_is_stable_again)
+{
+	struct voter_facts facts = lay_out("A4B4a4b4");
+
+	facts.witness_lost = facts.witness_unstable = true;
+	ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_WITNESS_LOST);
+	facts.witness_lost = false;
+	ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_UNCHANGED);
+	facts.witness_unstable = false;
+	facts.witnesses = 0; /* it is being replaced */
+	ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_UNCHANGED);
+	facts.witnesses = 1;
+	facts.health[0] = facts.health[2] = VOTER_ABSENT; /* zone b would get the majority */
+	ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_UNCHANGED);
+	facts.health[2] = VOTER_READY;
+	ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_WITNESS_BACK);
+	ck_assert_str_eq(votes(), "aBAb");
+	ck_assert(!now.grown);
+	facts = lay_out("A4B4A4B4"); /* chosen, or grown under an earlier version */
+	ck_assert_int_eq(voters_repair(&now, &facts).cause, VOTE_UNCHANGED);
+}
+END_TEST
+
+START_TEST(growth_is_recorded_in_a_field_that_earlier_versions_preserve)
+{
+	uint8_t plain[ROSTER_BYTES_MAX], grown[ROSTER_BYTES_MAX];
+	uint32_t bytes;
+
+	ck_assert_int_eq(ask(MEMBERS_SITE_ADD, "north"), 0);
+	bytes = roster_encode(&now, plain);
+	now.grown = true;
+	ck_assert_uint_eq(roster_encode(&now, grown), bytes);
+	ck_assert_int_eq(roster_decode(grown, bytes, &next), 0);
+	ck_assert(next.grown && next.request == now.request);
+	plain[17] |= 0x80; /* in the tag of the last request */
+	ck_assert_mem_eq(plain, grown, bytes);
+}
+END_TEST
+
+START_TEST(a_zone_is_weak_only_if_three_voters_would_survive_its_loss)
+{
+	(void)lay_out("A4B4B4");
+	ck_assert_str_eq(voters_weak_zone(&now, 1), "b");
+	ck_assert_ptr_null(voters_weak_zone(&now, 0));
+	now.grown = true;
+	ck_assert_ptr_null(voters_weak_zone(&now, 1));
+	(void)lay_out("A4B4B4B4");
+	ck_assert_str_eq(voters_weak_zone(&now, 1), "b");
+	(void)lay_out("A4A4B4B4");
+	ck_assert_ptr_null(voters_weak_zone(&now, 1));
+	(void)lay_out("B4B4B4B4");
+	ck_assert_ptr_null(voters_weak_zone(&now, 1));
+}
+END_TEST
+
 START_TEST(a_saved_roster_restores_only_its_own_cluster)
 {
 	ck_assert_int_eq(ask(MEMBERS_SITE_ADD, "north"), 0);
@@ -342,6 +397,9 @@ int main(void)
 	tcase_add_test(t, a_removal_is_not_refused_by_state_that_may_be_outdated);
 	tcase_add_test(t, a_vote_goes_to_the_same_zone_or_to_the_one_with_fewest);
 	tcase_add_test(t, five_voters_keep_the_spread_over_zones);
+	tcase_add_test(t, automatic_growth_ends_when_a_witness_is_stable_again);
+	tcase_add_test(t, growth_is_recorded_in_a_field_that_earlier_versions_preserve);
+	tcase_add_test(t, a_zone_is_weak_only_if_three_voters_would_survive_its_loss);
 	tcase_add_test(t, a_saved_roster_restores_only_its_own_cluster);
 	tcase_add_test(t, a_view_with_new_ids_keeps_its_pair_and_its_retired_sites);
 	tcase_add_test(t, the_most_groups_are_saved_and_sent_in_a_snapshot);

@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Service and redundancy that the layout promises (rules R21 and PL15).
+ *
+ * Eight sites in two zones hold a pair and a group with three copies, which are never rebuilt without a
+ * command.  A site is lost while single links to voters are cut, and its groups must continue.  Changes
+ * of placement are then requested on top of each other, and each one that is accepted must be carried
+ * out.  Odd seeds use the built-in quorum, and even ones etcd.
+ */
+#include <stdio.h>
+
+#include "engine/base/err.h"
+#include "engine/quorum/member_state.h"
+#include "tests/sim/cluster_run.h"
+#include "tests/sim/runner.h"
+#include "tests/sim/site_etcd.h"
+
+#define SITES 8U
+#define VOTERS 2U /* the first sites */
+#define FAILOVER_MS 8000U
+#define MOVE_MS 60000U
+
+enum { FAILOVERS, REFUSED, BOTH_LOST, KINDS };
+static struct runner_kind kinds[KINDS] = {{"failovers with links to voters cut", 0, true},
+					  {"overlapping requests refused", 0, true},
+					  {"losses of both secondaries", 0, true}};
+
+static const char *const mutants[] = {"none", "no-relay", "move-displaces", "move-waits", NULL};
+static const uint32_t plan_mutants[] = {0, 0, PLAN_MUTANT_MOVE_DISPLACES, PLAN_MUTANT_MOVE_WAITS};
+
+static bool is_voter(const struct cluster_run *r, const struct pool_node *n)
+{
+	return r->pool.etcd == NULL && n < r->pool.nodes + VOTERS;
+}
+
+static struct pool_node *member_at(struct cluster_run *r, const struct run_group *g, uint32_t index)
+{
+	return pool_site(&r->pool, g->view.site[index % g->view.site_count].id);
+}
+
+static void expect_writes(struct cluster_run *r, const struct run_group *g, const char *when)
+{
+	const struct client_stats *stats = client_stats(g->client);
+	uint64_t since = r->pool.w->now + 100 * MS_NS;
+
+	for (uint32_t ms = 0; ms < FAILOVER_MS && stats->last_write_ack < since; ms += 100)
+		pool_run(&r->pool, 100 * MS_NS);
+	if (stats->last_write_ack < since)
+		pool_fail(&r->pool, "%s is not served %s", g->name, when);
+}
+
+/* Returns false if the request was refused because of another one. */
+static bool submit_change(struct cluster_run *r, const struct run_group *g)
+{
+	int rc = pool_submit(run_primary(r, g));
+
+	if (rc < 0 && rc != -ERR_BUSY)
+		pool_fail(&r->pool, "%s: %s", r->pool.request.kind->name, r->pool.request.text);
+	kinds[REFUSED].count += rc == -ERR_BUSY;
+	return rc == 0;
+}
+
+static bool move_from(struct cluster_run *r, const struct run_group *g, const struct pool_node *n)
+{
+	struct move_args *a = move_args(pool_request(&r->pool, REQUEST_GROUP_MOVE, g->name));
+
+	snprintf(a->from, sizeof(a->from), "%s", n->name);
+	return submit_change(r, g);
+}
+
+static bool set_copies(struct cluster_run *r, const struct run_group *g, uint8_t copies)
+{
+	*group_args(pool_request(&r->pool, REQUEST_GROUP_SET, g->name)) = (struct group_args){
+		.config = {.copies = copies, .rebuild_after_s = VG_REBUILD_NEVER},
+		.given = OPTION_BIT(GROUP_OPTION_COPIES) | OPTION_BIT(GROUP_OPTION_REBUILD_AFTER)};
+	return submit_change(r, g);
+}
+
+static void expect_gone(struct cluster_run *r, const struct run_group *g, const struct pool_node *n)
+{
+	for (uint32_t ms = 0; vg_site_index(&g->view, n->id) >= 0; ms += 100) {
+		if (ms > MOVE_MS)
+			run_report_stuck(r, g, "an accepted move is carried out");
+		if (!pool_run(&r->pool, 100 * MS_NS))
+			return;
+	}
+}
+
+/* --- phases --- */
+
+/* Each site keeps two of the three voters: a whole zone loses the witness, or any sites lose one. */
+static void site_is_lost_while_links_are_cut(struct cluster_run *r, struct run_group *g)
+{
+	struct pool_node *witness = &r->pool.nodes[SITES];
+	struct pool_node *victim = member_at(r, g, run_draw(r, g->view.site_count));
+	bool whole_zone = run_draw(r, 3) != 0;
+
+	if (r->pool.etcd != NULL)
+		return;
+	FOR_EACH_SITE(n, r) {
+		uint32_t voter = run_draw(r, VOTERS + 2);
+
+		if (whole_zone || is_voter(r, victim))
+			run_cut(n, witness, strcmp(n->zone, victim->zone) != 0);
+		else if (!is_voter(r, n))
+			run_cut(n, voter < VOTERS ? &r->pool.nodes[voter] : witness, true);
+	}
+	pool_run(&r->pool, run_draw(r, 4000) * MS_NS);
+	pool_crash(victim, WORLD_CRASH_POWER, 0);
+	expect_writes(r, g, "although its sites reach the voters");
+	kinds[FAILOVERS].count++;
+}
+
+static void two_replicas_are_moved(struct cluster_run *r, struct run_group *g)
+{
+	uint32_t index = run_draw(r, g->view.site_count);
+	const struct pool_node *first = member_at(r, g, index),
+			       *second = member_at(r, g, index + 1);
+	bool accepted = move_from(r, g, first);
+
+	pool_run(&r->pool, run_draw(r, 2) * run_draw(r, 300) * MS_NS);
+	if (move_from(r, g, second))
+		expect_gone(r, g, second);
+	if (accepted)
+		expect_gone(r, g, first);
+}
+
+static void both_secondaries_are_lost(struct cluster_run *r, struct run_group *g)
+{
+	const struct vg_peers peers = vg_peers(&g->view, g->view.primary);
+	uint32_t order = run_draw(r, 2);
+	struct pool_node *lost[2];
+	bool accepted;
+
+	if (peers.count < 2)
+		return;
+	for (uint32_t i = 0; i < 2; i++)
+		lost[i] = pool_site(&r->pool, peers.ids[i ^ order]);
+	if (is_voter(r, lost[0]) && is_voter(r, lost[1]))
+		return;
+	pool_crash(lost[1], WORLD_CRASH_POWER, 0);
+	pool_run(&r->pool, run_draw(r, 3) * SEC_NS);
+	pool_crash(lost[0], WORLD_CRASH_POWER, 0);
+	pool_run(&r->pool, 8 * SEC_NS);
+	if (!move_from(r, g, lost[0]))
+		pool_fail(&r->pool, "the first move was refused: %s", r->pool.request.text);
+	accepted = move_from(r, g, lost[1]);
+	expect_gone(r, g, lost[0]);
+	if (!accepted && !move_from(r, g, lost[1]))
+		pool_fail(&r->pool, "the repeated move was refused: %s", r->pool.request.text);
+	expect_gone(r, g, lost[1]);
+	expect_writes(r, g, "after both moves");
+	kinds[BOTH_LOST].count++;
+}
+
+static void copies_change_during_a_move(struct cluster_run *r, struct run_group *g)
+{
+	const struct pool_node *from = member_at(r, g, run_draw(r, g->view.site_count));
+	uint8_t copies = g->view.config.copies;
+
+	if (!move_from(r, g, from))
+		return;
+	pool_run(&r->pool, run_draw(r, 400) * MS_NS);
+	(void)set_copies(r, g, copies == 2 ? 3 : 2);
+	expect_gone(r, g, from);
+	if (run_await(r, run_has_copies, "the group has the new number of copies"))
+		(void)set_copies(r, g, copies);
+}
+
+/* --- a run --- */
+
+static void add_group(struct cluster_run *r, uint8_t copies, uint8_t min_isr)
+{
+	struct run_group *g = run_create_copies(r, r->pool.nodes, copies, min_isr);
+
+	if (!run_await(r, run_has_copies, "the new group has its copies"))
+		return;
+	run_create_volume(r, g, "v");
+	run_start_client(r, g);
+	(void)set_copies(r, g, copies);
+}
+
+static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
+{
+	static void (*const phases[])(struct cluster_run *, struct run_group *) = {
+		site_is_lost_while_links_are_cut, two_replicas_are_moved, both_secondaries_are_lost,
+		copies_change_during_a_move};
+	struct cluster_run *r = run_open(seed, seed % 2 != 0 ? POOL_RAFT : POOL_ETCD, SITES, 16,
+					 plan_mutants[opts->mutant]);
+
+	if (r->pool.etcd != NULL)
+		sim_etcd_set_reliable(r->pool.etcd, true);
+	FOR_EACH_NODE(n, r)
+		if (opts->mutant == 1 && n->member != NULL)
+			n->member->mutant = MEMBER_MUTANT_NO_RELAY;
+	add_group(r, 2, 1);
+	add_group(r, 3, (uint8_t)(1 + run_draw(r, 2)));
+	for (uint32_t i = 0; i < 2 * ARRAY_COUNT(phases) && run_heal(r); i++) {
+		pool_say(&r->pool, "phase %u", i / 2);
+		if (pool_run(&r->pool, 4 * SEC_NS)) /* the witness takes the lead again */
+			phases[i / 2](r, &r->groups[i % 2]);
+	}
+	run_heal(r);
+	*ret = (struct runner_result){
+		.failed = r->pool.failed, .hash = r->pool.w->hash, .sim_ns = r->pool.w->now};
+	memcpy(ret->what, r->pool.what, sizeof(ret->what));
+	run_close(r);
+}
+
+int main(int argc, char **argv)
+{
+	struct runner r = {.name = "sim_availability",
+			   .mutants = mutants,
+			   .kinds = kinds,
+			   .kind_count = KINDS,
+			   .kinds_from = 2,
+			   .run = run};
+
+	return runner_main(&r, argc, argv);
+}
