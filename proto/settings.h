@@ -14,6 +14,7 @@
 #define SETTING_ALLOW \
 	"allow." /* + the client, which the daemon replaces by a hash: document (the entry) */
 #define SETTING_WEBHOOK "webhook" /* document (the name of the format), url, token, ca */
+#define SETTING_KEEP_DELETED "default.keep-deleted" /* document (seconds) */
 
 #define SETTING_NAME_BYTES 80U
 #define SETTING_FIELDS_MAX 8U
@@ -39,6 +40,21 @@ static inline ProtobufCBinaryData setting_field(const Adm__Setting *s, const cha
 		if (strcmp(s->fields[i]->name, name) == 0 && s->fields[i]->value.len != 0)
 			return s->fields[i]->value;
 	return (ProtobufCBinaryData){0, none};
+}
+
+/* False unless the setting's document is a number of at most nine digits. */
+static inline bool setting_seconds(const Adm__Setting *s, uint32_t *ret)
+{
+	ProtobufCBinaryData value = setting_field(s, "document");
+	uint32_t seconds = 0;
+
+	for (size_t i = 0; i < value.len; i++) {
+		if (i == 9 || value.data[i] < '0' || value.data[i] > '9')
+			return false;
+		seconds = seconds * 10 + (uint32_t)(value.data[i] - '0');
+	}
+	*ret = seconds;
+	return value.len != 0;
 }
 
 /* A withdrawn revocation list stays in the set, so that neither it nor an older one returns in a merge. */

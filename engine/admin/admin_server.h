@@ -11,9 +11,9 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/op.h"
-#include "engine/diagnosis/diagnosis.h"
 #include "engine/base/role.h"
 #include "engine/base/types.h"
+#include "engine/diagnosis/diagnosis.h"
 #include "engine/port/env.h"
 
 #define ADMIN_SESSIONS_MAX 64u /* on the Unix socket, and for each certificate name */
@@ -60,7 +60,8 @@ struct admin_server_opts {
 	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes,
 			       enum cause *ret_cause);
 	void *listeners;
-	struct settings_port *settings;	    /* may be NULL */
+	struct settings_port *settings; /* may be NULL */
+	uint32_t keep_deleted_s;	/* for a shard, which has no `settings`: the value there */
 	const struct agent_settings *agent; /* may be NULL */
 };
 

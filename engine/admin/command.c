@@ -12,6 +12,7 @@
 #include "engine/admin/frame.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/session.h"
+#include "engine/admin/settings.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/base/assert.h"
@@ -308,6 +309,7 @@ static void change_submit(struct session *s, const Adm__Request *m, bool accepte
 	if (r->deadline_ms > TIMEOUT_MS_MAX && !r->kind->local)
 		r->deadline_ms = TIMEOUT_MS_MAX;
 	r->from_client = true;
+	r->cluster_keep_deleted_s = settings_keep_deleted_s(s->server);
 	snprintf(r->standby_token, sizeof(r->standby_token), "%s", m->standby_token);
 	s->state = SESSION_CHANGE;
 	completion_arm(&r->done, &s->channel.op, SESSION_WAIT_REQUEST);

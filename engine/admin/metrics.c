@@ -220,8 +220,8 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 				 : id == METRIC_GROUP_LIVE     ? g->usage.live_bytes
 				 : id == METRIC_GROUP_QUOTA    ? g->usage.quota_bytes
 				 : id == METRIC_GROUP_WRITABLE ? g->usage.writable_bytes
-				 : id == METRIC_SNAPSHOTS    ? g->snapshot_count
-							     : g->fold.v;
+				 : id == METRIC_SNAPSHOTS      ? g->snapshot_count
+							       : g->fold.v;
 
 		text_add(t, "%s{group=\"%s\"} %llu\n", name, g->name, (unsigned long long)value);
 	}
@@ -239,7 +239,8 @@ static void groups_collect(const struct admin_server *s, void *arg)
 			m->shard_done = true;
 			return;
 		}
-		for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups); id++)
+		for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups) && !g.deleted;
+		     id++)
 			if (id == METRIC_PROBLEM)
 				problem_samples_of_group(&m->groups[id], metrics[id].name, s, &g);
 			else
@@ -436,7 +437,8 @@ static void scrape_begin(struct metrics_scrape *m, const struct admin_server *s)
 		metric_head(&m->groups[id], (enum metric_id)id);
 	problem_samples_of_site(&m->groups[METRIC_PROBLEM], metrics[METRIC_PROBLEM].name, s);
 	for (uint32_t cursor = 0; admin_stranded(s, &cursor, &g);) {
-		problem_samples_of_group(&m->groups[METRIC_PROBLEM], metrics[METRIC_PROBLEM].name, s, &g);
+		problem_samples_of_group(&m->groups[METRIC_PROBLEM], metrics[METRIC_PROBLEM].name,
+					 s, &g);
 		group_samples(&m->groups[METRIC_GROUP_ROLE], NULL, &g, METRIC_GROUP_ROLE);
 		group_samples(&m->groups[METRIC_GROUP_STATE], NULL, &g, METRIC_GROUP_STATE);
 	}

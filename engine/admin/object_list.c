@@ -15,8 +15,10 @@
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/ops/catalog.h"
 #include "engine/ops/request_label.h"
+#include "proto/deleted.h"
 #include "proto/holders.h"
 
 #define BEFORE_ALL_NAMES " "
@@ -104,13 +106,32 @@ static uint32_t load_volumes(struct listing *l)
 	return count < 0 ? 0 : (uint32_t)count;
 }
 
+static void add_deletion(struct listing *l, Adm__Object *m, struct deletion d, uint32_t volumes)
+{
+	m->deletion = arena_message(&l->arena, &adm__deletion__descriptor);
+	if (m->deletion == NULL)
+		return;
+	m->deletion->name = arena_text(&l->arena, d.name);
+	m->deletion->time_ns = d.time.v;
+	m->deletion->expires = d.deadline_s != UINT64_MAX;
+	m->deletion->seconds_left =
+		m->deletion->expires ? sub_or_zero(d.deadline_s, l->catalog.retention_clock_s + 1)
+				     : 0;
+	for (uint32_t i = 0; i < volumes; i++)
+		m->deletion->used += l->volumes[i].used_bytes;
+}
+
 static void list_group(struct listing *l)
 {
-	Adm__Object *m = add_object(l, l->catalog.name, NULL);
+	bool deleted = is_deleted_group_name(l->catalog.name, &l->catalog.uuid);
+	Adm__Object *m = deleted == l->query->deleted ? add_object(l, l->catalog.name, NULL) : NULL;
 
 	if (m == NULL)
 		return;
 	m->volume_count = load_volumes(l);
+	if (deleted)
+		add_deletion(l, m, deletion_of_group(catalog_labels(&l->catalog), l->catalog.name),
+			     m->volume_count);
 	m->snapshot_count = catalog_snapshot_count(&l->catalog, l->query->with_deferred);
 }
 
@@ -216,14 +237,40 @@ static void add_snapshot(struct listing *l, const struct snapshot_status *info)
 		m->members[m->n_members++] = volume_message(l, l->volumes[i].name, &l->volumes[i]);
 }
 
+static void add_deleted_volume(struct listing *l, const struct snapshot_status *info,
+			       struct deletion d)
+{
+	Adm__Object *m = NULL;
+	int count = catalog_members(&l->catalog, &info->uuid, l->volumes);
+
+	l->failed |= count < 0;
+	if (count == 1 &&
+	    label_set_get(catalog_labels(&l->catalog), &info->uuid, LABEL_UNDELETED_AS) == NULL)
+		m = add_object(l, info->name, &l->volumes[0].uuid);
+	if (m == NULL)
+		return;
+	m->lsn = info->lsn.v;
+	m->volume = volume_message(l, d.name, &l->volumes[0]);
+	add_deletion(l, m, d, 1);
+}
+
 static void list_snapshots(struct listing *l)
 {
 	struct snapshot_status *all;
 	int count = catalog_snapshots(&l->catalog, l->query->name, &all);
 
 	l->failed |= count < 0;
-	for (int i = 0; i < count; i++)
-		add_snapshot(l, &all[i]);
+	for (int i = 0; i < count; i++) {
+		struct deletion d;
+		bool deleted = deletion_parse(
+			label_set_get(catalog_labels(&l->catalog), &all[i].uuid, LABEL_DELETED),
+			&d);
+
+		if (deleted && l->query->deleted)
+			add_deleted_volume(l, &all[i], d);
+		else if (!deleted && !l->query->deleted)
+			add_snapshot(l, &all[i]);
+	}
 	free(all);
 }
 
@@ -231,7 +278,7 @@ static void list_snapshots(struct listing *l)
 static bool group_ok(struct session *s, const Adm__ObjectList *q)
 {
 	struct conductor *c = s->server->o.conductor;
-	struct group_catalog g = {0};
+	struct group_catalog g = {.with_deleted = true};
 	bool found = false;
 
 	while (!found && conductor_catalog_next(c, &g))
@@ -259,7 +306,7 @@ static void collect_shard(const struct admin_server *s, void *arg)
 	const Adm__ObjectList *q = l->query;
 	char *next = l->next[l->shard];
 
-	l->catalog = (struct group_catalog){0};
+	l->catalog = (struct group_catalog){.with_deleted = q->deleted};
 	while (!l->more && conductor_catalog_next(s->o.conductor, &l->catalog)) {
 		if (l->catalog.replica == NULL || strcmp(l->catalog.name, next) < 0 ||
 		    (q->group[0] != '\0' && strcmp(l->catalog.name, q->group) != 0))
@@ -270,7 +317,7 @@ static void collect_shard(const struct admin_server *s, void *arg)
 		}
 		if (q->kind == ADM__OBJECT_KIND__GROUP)
 			list_group(l);
-		else if (q->kind == ADM__OBJECT_KIND__VOLUME)
+		else if (q->kind == ADM__OBJECT_KIND__VOLUME && !q->deleted)
 			list_volumes(l);
 		else
 			list_snapshots(l);

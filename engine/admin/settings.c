@@ -8,6 +8,7 @@
 #include "engine/admin/settings.h"
 
 #include "engine/admin/frame.h"
+#include "engine/admin/server_state.h"
 #include "engine/admin/session.h"
 #include "engine/base/err.h"
 #include "proto/settings.h"
@@ -17,6 +18,17 @@ static struct settings_port *port_of(struct session *s)
 	if (s->server->o.settings == NULL)
 		session_refuse(s, -ERR_UNSUPPORTED, "", "this process has no cluster settings");
 	return s->server->o.settings;
+}
+
+uint32_t settings_keep_deleted_s(const struct admin_server *server)
+{
+	struct settings_port *port = server->o.settings;
+	uint32_t seconds = 0;
+
+	if (port == NULL)
+		return server->o.keep_deleted_s;
+	(void)setting_seconds(setting_find(port->get(port), SETTING_KEEP_DELETED), &seconds);
+	return seconds;
 }
 
 static void answer(struct session *s, Adm__Settings *settings)

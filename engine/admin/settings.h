@@ -18,4 +18,8 @@ struct settings_port {
 	uint32_t (*sites)(struct settings_port *p, Adm__SettingsSite ret[CLUSTER_SITES_MAX]);
 };
 
+struct admin_server;
+/* The cluster's --keep-deleted, or 0.  The site's thread must be the caller, or wait for it. */
+uint32_t settings_keep_deleted_s(const struct admin_server *server);
+
 #endif

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "engine/admin/server_state.h"
+#include "engine/admin/settings.h"
 #include "engine/nbd/nbd_server.h"
 #include "engine/ops/clients.h"
 
@@ -36,7 +37,8 @@ void admin_view(const struct admin_server *s, uint32_t shard, const struct shard
 					    .conductor = v->conductor,
 					    .store = v->store,
 					    .authority = v->authority,
-					    .nbd = v->nbd};
+					    .nbd = v->nbd,
+					    .keep_deleted_s = settings_keep_deleted_s(s)};
 }
 
 static void visit_here(struct shard_view *v, void *arg)

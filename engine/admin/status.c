@@ -17,6 +17,7 @@
 #include "engine/admin/problems.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
+#include "engine/admin/settings.h"
 #include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
@@ -157,7 +158,9 @@ Adm__Quorum *status_quorum(struct arena *a, const struct admin_server *s)
 					   : q->alone ? "site"
 					   : q->told  ? "others"
 						      : "members");
-	return quorum_members(a, q, m) && quorum_followers(a, s->o.authority, m) && !a->failed ? m : NULL;
+	return quorum_members(a, q, m) && quorum_followers(a, s->o.authority, m) && !a->failed
+		       ? m
+		       : NULL;
 }
 
 static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
@@ -339,6 +342,8 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->history_lsn = g->history_lsn.v;
 	m->history_time_ns = g->history_time.v;
 	m->orphan = g->orphan;
+	m->keep_deleted_seconds =
+		g->has_keep_deleted ? g->keep_deleted_s : settings_keep_deleted_s(s);
 	m->taken = g->taken;
 	m->demoted = g->demoted;
 	m->split_brain = g->split_brain;
@@ -441,7 +446,9 @@ bool status_head(struct arena *a, const struct admin_server *s, Adm__StatusReply
 	    !status_stores(a, s, m, &d) || a->failed)
 		return false;
 	codes_fill(m);
-	diagnose_site(m, m->certificate_end_ns != 0 ? clock_wall(s->env->clock) : (struct wall_ns){0}, &d);
+	diagnose_site(m,
+		      m->certificate_end_ns != 0 ? clock_wall(s->env->clock) : (struct wall_ns){0},
+		      &d);
 	problems_append(a, &d, &m->n_problems, &m->problems);
 	return !a->failed;
 }
@@ -469,10 +476,13 @@ static bool part_wants(struct part *p, const char *name)
 
 static void part_insert(struct part *p, const struct admin_server *s, const struct group_status *g)
 {
-	Adm__Group *group = status_group(p->arena, s, g);
 	Adm__StatusReply *m = p->reply;
+	Adm__Group *group;
 	size_t at;
 
+	if (g->deleted && p->only[0] == '\0')
+		return;
+	group = status_group(p->arena, s, g);
 	p->failed = group == NULL;
 	m->n_groups += m->n_groups < STATUS_GROUPS_PER_PART;
 	for (at = m->n_groups - 1; at > 0 && strcmp(m->groups[at - 1]->name, g->name) > 0; at--)

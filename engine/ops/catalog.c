@@ -8,6 +8,7 @@
 #include "engine/base/err.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
+#include "proto/deleted.h"
 
 struct snapshot_status snapshot_status_of(const struct snapshot_info *info)
 {
@@ -44,8 +45,9 @@ uint32_t catalog_snapshot_count(const struct group_catalog *catalog, bool with_d
 	uint32_t count = replica_snapshots(catalog->replica, NULL, 0);
 	struct snapshot_info info;
 
-	for (uint32_t i = 0; i < set->count && !with_deferred; i++)
-		if (strcmp(set->items[i]->key, LABEL_DEFERRED) == 0 &&
+	for (uint32_t i = 0; i < set->count; i++)
+		if (((!with_deferred && strcmp(set->items[i]->key, LABEL_DEFERRED) == 0) ||
+		     strcmp(set->items[i]->key, LABEL_DELETED) == 0) &&
 		    replica_snapshot_by_uuid(catalog->replica, &set->items[i]->owner, &info) == 0)
 			count--;
 	return count;
@@ -92,7 +94,8 @@ int catalog_members(const struct group_catalog *catalog, const struct uuid *snap
 		ret[i] = (struct volume_status){.uuid = v[i].uuid,
 						.bytes = v[i].bytes,
 						.used_bytes = v[i].used_bytes,
-						.block_bytes = v[i].block_bytes};
+						.block_bytes = v[i].block_bytes,
+						.options = v[i].options};
 		memcpy(ret[i].name, v[i].name, sizeof(v[i].name));
 	}
 	free(v);

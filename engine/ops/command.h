@@ -46,6 +46,8 @@ struct conductor_request {
 	struct label_terms terms;
 	bool replies_with_object;
 	bool force;
+	bool purge;			 /* a deletion ignores --keep-deleted */
+	uint32_t cluster_keep_deleted_s; /* the cluster's setting */
 	struct admin_principal caller;
 	bool from_client;	/* it came through the admin API */
 	char standby_token[24]; /* as in the admin request */

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/request_object.h"
+#include "engine/ops/deleted.h"
 
 bool conductor_catalog_is_complete(const struct conductor *c)
 {
@@ -18,6 +18,7 @@ bool conductor_catalog_is_complete(const struct conductor *c)
 bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)
 {
 	struct group *g = catalog->group;
+	bool with_deleted = catalog->with_deleted;
 
 	do {
 		struct list_link *link =
@@ -26,7 +27,7 @@ bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)
 		if (link == NULL)
 			return false;
 		g = container_of(link, struct group, link);
-	} while (g->known.dropped);
+	} while (g->known.dropped || (!with_deleted && group_is_deleted(g)));
 	*catalog = (struct group_catalog){
 		.group = g,
 		.name = g->name,
@@ -35,6 +36,8 @@ bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)
 		.replica = group_replica(g),
 		.is_primary = g->view.primary == c->o.site,
 		.current = group_is_current(g),
+		.with_deleted = with_deleted,
+		.retention_clock_s = with_deleted ? deleted_clock_s(g) : 0,
 	};
 	return true;
 }

@@ -16,7 +16,9 @@ struct group_catalog {
 	struct uuid uuid;
 	const struct replica *replica; /* NULL: the group has no data at this site */
 	bool is_primary;
-	bool current; /* no other site can have changed it */
+	bool current;		    /* no other site can have changed it */
+	bool with_deleted;	    /* in: visit deleted groups too */
+	uint64_t retention_clock_s; /* with with_deleted; see proto/deleted.h */
 };
 
 /* Iterate in name order, from a zeroed *catalog; false at the end. */

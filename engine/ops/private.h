@@ -82,6 +82,13 @@ MUST_CHECK int request_check_move(struct conductor_request *r, const struct grou
 /* The refusal of any other change to a demoted group. */
 MUST_CHECK int request_refuse_demoted(struct conductor_request *r, const struct group *g);
 
+/* request_rename.c */
+/* Refuse to do `action` while a site of the group could not follow a rename. */
+MUST_CHECK int rename_check_sites(struct conductor_request *r, const struct group *g,
+				  const char *action);
+/* Propose the name when that is due, and enter REQ_ASKED.  -ERR_AGAIN or a refusal. */
+MUST_CHECK int rename_propose(struct conductor_request *r, const struct group *g, const char *to);
+
 /* request_snap.c */
 bool request_makes_clone(const struct group *g); /* its CLONE record is not written yet */
 

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/deleted.h"
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_group.h"
@@ -156,9 +157,10 @@ int request_too_many_groups(struct conductor_request *r, const char *name)
 		return -ERR_AGAIN; /* wait: the roster is recorded */
 	r->hint = older != NULL ? "Upgrade every member of the quorum to raise the limit."
 				: "Delete a group, or put several volumes in one.";
-	return request_fail(r, -ERR_FULL,
-			    "cannot create group %s: the cluster has reached its limit on groups, %u",
-			    name, authority_view_count(a));
+	return request_fail(
+		r, -ERR_FULL,
+		"cannot create group %s: the cluster has reached its limit on groups, %u", name,
+		authority_view_count(a));
 }
 
 int request_needs(struct conductor_request *r, uint32_t version)
@@ -200,6 +202,8 @@ int request_group_refusal(struct conductor_request *r, const struct group *g, co
 	    (r->kind != REQUEST_GROUP_DELETE || handover_is_running(g)))
 		return request_refuse_demoted(r, g);
 	rc = g->open_phase == OPEN_DONE ? standby_admit(r, g) : -ERR_AGAIN;
+	if (rc == 0)
+		rc = deleted_admit(r, g);
 	return rc < 0 ? rc : redundancy_admit(r, g);
 }
 

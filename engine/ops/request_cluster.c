@@ -19,6 +19,7 @@
 #include "engine/ops/request.h"
 #include "engine/ops/request_cluster.h"
 #include "engine/ops/unique_data.h"
+#include "proto/deleted.h"
 
 #define REPLY_BYTES_MAX (1000u << 10)
 #define NOTE_OMITTED "see its status"
@@ -438,6 +439,15 @@ static int compare_rows(const void *a, const void *b)
 		      ((const struct group_row *)b)->view->name);
 }
 
+/* A deleted group has no service to report or to interrupt, but its replicas are moved like others. */
+static bool is_listed(const struct cluster_args *a, const struct vg_view *v)
+{
+	if (a->only_group[0] != '\0')
+		return strcmp(a->only_group, v->name) == 0;
+	return !is_deleted_group_name(v->name, &v->vg) ||
+	       !(a->check_health || a->no_wait || a->stop_site[0] != '\0');
+}
+
 static void fill_rows(struct answer *x, const struct cluster_args *a, uint32_t capacity)
 {
 	const struct vg_view *v;
@@ -445,7 +455,7 @@ static void fill_rows(struct answer *x, const struct cluster_args *a, uint32_t c
 	for (uint32_t i = 0; !a->no_groups && x->row_count < capacity &&
 			     (v = authority_view_at(x->c->site.authority, i)) != NULL;
 	     i++)
-		if (a->only_group[0] == '\0' || strcmp(a->only_group, v->name) == 0)
+		if (is_listed(a, v))
 			x->rows[x->row_count++] = (struct group_row){.view = v, .listed = true};
 	qsort(x->rows, x->row_count, sizeof(*x->rows), compare_rows);
 	for (uint32_t i = 0; i < x->row_count; i++) {

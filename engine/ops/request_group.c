@@ -8,6 +8,7 @@
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
 #include "engine/ops/clients.h"
+#include "engine/ops/deleted.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request_object.h"
@@ -173,10 +174,11 @@ static int request_group_is_empty(struct conductor_request *r, struct group *g)
 	uint32_t clients = clients_describe(g, (struct client_filter){true, true}, who);
 	struct snapshot_info info;
 
-	for (uint32_t i = 0; snapshots > 0 && replica_snapshot_at(replica, i, &info) &&
-			     info.deferred && !snapshot_is_needed(&info);
-	     i++)
-		snapshots--; /* it is about to be deleted anyway */
+	for (uint32_t i = 0; replica != NULL && replica_snapshot_at(replica, i, &info); i++)
+		if (info.deferred && !snapshot_is_needed(&info))
+			snapshots--; /* it is about to be deleted anyway */
+	if (request_keeps_group(r, g))
+		snapshots -= deleted_volume_count(replica); /* they stay in it */
 	if (g->catalog.volume_count == 0 && snapshots == 0)
 		return 0;
 	return request_fail(r, -ERR_IN_USE,
@@ -226,6 +228,8 @@ static int request_group_change(struct conductor_request *r)
 		if (rc < 0)
 			return rc;
 	}
+	if (r->kind == REQUEST_GROUP_DELETE && s->phase == REQ_NEW && request_keeps_group(r, g))
+		return request_keep_group(r, g);
 	s->uuid = g->uuid;
 	if (r->kind == REQUEST_GROUP_SET) {
 		struct vg_config want = config_wanted(group_args(r), &g->view.config);
@@ -292,11 +296,23 @@ static int request_group_delete(struct conductor_request *r)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has another UUID", g->name);
 	if (request_check_holds(r, g, NULL) < 0)
 		return -ERR_IN_USE;
+	if (group_args(r)->keeps && request_state(r)->phase != REQ_NEW) {
+		g = conductor_group(r->c, &request_state(r)->uuid);
+		if (g != NULL && !g->known.dropped && group_replica(g) != NULL)
+			return request_keep_group(r, g);
+		return authority_view(r->c->site.authority, &request_state(r)->uuid) == NULL
+			       ? 0 /* it has been purged already */
+			       : -ERR_AGAIN;
+	}
 	if (request_state(r)->phase == REQ_NEW && g != NULL &&
 	    (group_is_orphan(g) || (g->open_epoch == 0 && group_is_forgotten(g))))
 		return request_orphan_delete(r, g);
 	if (g != NULL && lost_group_is_unserved(g))
 		return lost_group_delete(r, g);
+	if (g != NULL && group_is_deleted(g) && !r->purge && request_state(r)->phase == REQ_NEW)
+		return request_fail(r, -ERR_NOT_FOUND,
+				    "group %s is deleted already; see 'twinshore deleted list'",
+				    g->name);
 	return request_group_change(r);
 }
 
@@ -306,6 +322,7 @@ bool command_group_delete(struct conductor_request *r, const Adm__GroupDelete *m
 {
 	r->kind = REQUEST_GROUP_DELETE;
 	r->force = m->force;
+	r->purge = m->purge;
 	return m->uuid[0] == '\0' || uuid_parse(m->uuid, &group_args(r)->uuid) == 0 ||
 	       request_refuse(r, -ERR_INVALID, "", "'%.80s' is not a UUID", m->uuid);
 }

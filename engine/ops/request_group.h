@@ -18,6 +18,7 @@ struct group_args {
 	struct mono_ns asked; /* create: for the reports of the sites */
 	struct vg_config config;
 	uint64_t given;	  /* the options of `config` that were specified */
+	bool keeps;	  /* delete: it has begun to keep the group for undelete */
 	struct uuid uuid; /* delete; nil: any group of that name */
 };
 REQUEST_ARGUMENTS(group_args);

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/deleted.h"
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request_object.h"
 #include "engine/ops/request_snap.h"
@@ -230,8 +231,14 @@ int provision_volume(struct conductor_request *r, struct group *g, struct record
 	d.extension.origin = s->origin;
 	d.extended = rc == 1 || volume_options_set(&d.extension.options);
 	origin_format(&volume_args(r)->origin, origin);
-	if (origin[0] != '\0')
+	if (r->kind == REQUEST_VOLUME_UNDELETE) {
+		snprintf(origin, sizeof(origin), "%s %s", UUID_TEXT(&s->origin.volume),
+			 volume_args(r)->deleted_name);
+		draft_label(&d, LABEL_UNDELETED_FROM, origin);
+		deleted_draft_inheritance(&d, group_replica(g), &s->snapshot, &rec->uuid);
+	} else if (origin[0] != '\0') {
 		draft_label(&d, LABEL_ORIGIN, origin);
+	}
 	rc = draft_terms(r, g, &d);
 	return rc < 0 ? rc : draft_finish(r, g, &d, REQ_ASKED);
 }

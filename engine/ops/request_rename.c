@@ -79,15 +79,18 @@ static int check_unused(struct conductor_request *r, struct group *g, const stru
 		r->hint = "Detach the clients, rename it, and attach them under the new name.";
 		return refuse(r, -ERR_IN_USE, text);
 	}
-	for (uint32_t i = 0; i < g->view.site_count; i++) {
-		if (!site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_RENAME))
-			continue;
-		snprintf(
-			text, sizeof(text),
-			"site %s runs an older version that does not support this; upgrade it first",
-			conductor_site_name(g->c, g->view.site[i].id));
-		return refuse(r, -ERR_VERSION, text);
-	}
+	snprintf(text, sizeof(text), "rename %s to %s", rename_args(r)->from, rename_args(r)->to);
+	return rename_check_sites(r, g, text);
+}
+
+int rename_check_sites(struct conductor_request *r, const struct group *g, const char *action)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_RENAME))
+			return request_fail(
+				r, -ERR_VERSION,
+				"cannot %s: site %s runs an older version that does not support this; upgrade it first",
+				action, conductor_site_name(g->c, g->view.site[i].id));
 	return 0;
 }
 
@@ -108,27 +111,27 @@ static int finish(struct conductor_request *r, struct group *g)
 	return 0;
 }
 
-static int rename_group(struct conductor_request *r, struct group *g)
+/* NULL while the group has yet to follow its view. */
+static const struct vg_view *view_to_rename(const struct group *g, const char *to)
 {
-	struct authority *authority = r->c->site.authority;
-	const struct vg_view *v = authority_view(authority, &g->uuid);
+	const struct vg_view *v = authority_view(g->c->site.authority, &g->uuid);
+
+	return v != NULL && strcmp(v->name, to) != 0 &&
+			       vg_is_primary(v, g->c->o.site, g->c->incarnation)
+		       ? v
+		       : NULL;
+}
+
+int rename_propose(struct conductor_request *r, const struct group *g, const char *to)
+{
+	const struct vg_view *v = view_to_rename(g, to);
 	struct request_state *s = request_state(r);
 	uint64_t now = clock_now(r->c->env->clock).v;
-	const char *to = rename_args(r)->to;
 	struct vg_cmd cmd;
 	int rc;
 
-	if (v == NULL || strcmp(v->name, to) == 0 ||
-	    !vg_is_primary(v, r->c->o.site, r->c->incarnation))
-		return -ERR_AGAIN; /* wait: the group follows its view */
-	if (group_name_is_taken(r->c, to, &g->uuid))
-		return refuse(r, -ERR_EXISTS, "a group of that name exists");
-	if (group_name_is_qualified(to, &g->uuid))
-		return refuse(r, -ERR_INVALID,
-			      "a name that ends with the start of the group's UUID is reserved");
-	rc = check_unused(r, g, NULL);
-	if (rc < 0 || now < s->again.v)
-		return rc < 0 ? rc : -ERR_AGAIN;
+	if (v == NULL || now < s->again.v)
+		return -ERR_AGAIN;
 	cmd = (struct vg_cmd){.kind = VG_ADOPT,
 			      .vg = v->vg,
 			      .cfg = v->cfg,
@@ -143,9 +146,25 @@ static int rename_group(struct conductor_request *r, struct group *g)
 	if (rc < 0)
 		return rc;
 	s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
-	if (authority_propose(authority, &cmd, 1) == 0)
+	if (authority_propose(r->c->site.authority, &cmd, 1) == 0)
 		s->phase = REQ_ASKED;
 	return -ERR_AGAIN;
+}
+
+static int rename_group(struct conductor_request *r, struct group *g)
+{
+	const char *to = rename_args(r)->to;
+	int rc;
+
+	if (view_to_rename(g, to) == NULL)
+		return -ERR_AGAIN;
+	if (group_name_is_taken(r->c, to, &g->uuid))
+		return refuse(r, -ERR_EXISTS, "a group of that name exists");
+	if (group_name_is_qualified(to, &g->uuid))
+		return refuse(r, -ERR_INVALID,
+			      "a name that ends with the start of the group's UUID is reserved");
+	rc = check_unused(r, g, NULL);
+	return rc < 0 ? rc : rename_propose(r, g, to);
 }
 
 static void draft_name(struct record_draft *d, const struct group *g, const struct uuid *owner,

@@ -7,6 +7,7 @@
 
 #include "engine/base/err.h"
 #include "engine/ops/clients.h"
+#include "engine/ops/deleted.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_object.h"
 #include "proto/holders.h"
@@ -161,6 +162,9 @@ static int request_volume(struct conductor_request *r)
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot delete volume %s/%s: it has clients attached: %s",
 				    g->name, rec.name, who);
+	if (rec.op == RECORD_VOLUME_DELETE && !r->purge && r->standby_token[0] == '\0' &&
+	    deleted_keep_s(group_replica(g), r->cluster_keep_deleted_s) != 0)
+		return request_keep_volume(r, g, &rec);
 	return request_write(r, g, RECORD_VOLUME, body, record_volume_encode(&rec, body),
 			     REQ_ASKED);
 }
@@ -220,6 +224,7 @@ bool command_volume_resize(struct conductor_request *r, const Adm__VolumeResize 
 bool command_volume_delete(struct conductor_request *r, const Adm__VolumeDelete *m)
 {
 	r->kind = REQUEST_VOLUME_DELETE;
+	r->purge = m->purge;
 	snprintf(volume_args(r)->holder, sizeof(volume_args(r)->holder), "%s", m->holder);
 	return request_take_name(r, "volume", m->name, r->name);
 }

@@ -11,6 +11,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/ops/request_volume.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/record_snap.h"
 
@@ -81,7 +82,10 @@ static int admit(struct conductor_request *r, const struct group *g, const char 
 int snapshot_admit(struct conductor_request *r, const struct group *g, const char *name,
 		   const uint8_t *members)
 {
-	return admit(r, g, name, member_count(members), reservation_bytes(g, members));
+	bool is_last = r != NULL && r->kind == REQUEST_VOLUME_DELETE; /* no write follows it */
+
+	return admit(r, g, name, member_count(members),
+		     is_last ? 0 : reservation_bytes(g, members));
 }
 
 int snapshot_admit_rollback(struct conductor_request *r, const struct group *g,

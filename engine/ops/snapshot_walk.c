@@ -13,7 +13,9 @@
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
+#include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
+#include "proto/deleted.h"
 
 _Static_assert(DELTA_RUNS_MAX <= WALK_RUNS_MAX, "a delta fits a part");
 
@@ -133,8 +135,9 @@ static int next_snapshot(struct snapshot_walk *l, struct walk_part *ret)
 	struct snapshot_info *info = &l->infos[l->at];
 
 	while (l->phase == LOOK_LIST && l->at < l->count &&
-	       (r == NULL || replica_snapshot_by_uuid(r, &info->uuid, info) < 0))
-		info = &l->infos[++l->at]; /* deleted meanwhile */
+	       (r == NULL || replica_snapshot_by_uuid(r, &info->uuid, info) < 0 ||
+		replica_label(r, &info->uuid, LABEL_DELETED) != NULL))
+		info = &l->infos[++l->at]; /* deleted meanwhile, or a deleted volume */
 	ret->last = l->at == l->count;
 	if (ret->last)
 		return 1;

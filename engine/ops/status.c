@@ -15,8 +15,9 @@
 #include "engine/base/log.h"
 #include "engine/base/plural.h"
 #include "engine/diagnosis/group.h"
-#include "engine/ops/isr_cause.h"
+#include "engine/ops/deleted.h"
 #include "engine/ops/former_copy.h"
+#include "engine/ops/isr_cause.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/private.h"
 #include "engine/ops/redundancy.h"
@@ -173,7 +174,8 @@ void group_note_changes(struct group *g)
 		snprintf(from, sizeof(from), "%llu", (unsigned long long)g->ops->report.epoch_was);
 		snprintf(to, sizeof(to), "%llu", (unsigned long long)g->view.epoch);
 		conductor_event(c, EVENT_EPOCH, g, from, to, 0, 0, "granted to site %s%s%s",
-				conductor_site_name(c, g->view.primary), moved ? EVENT_REPLACING : "",
+				conductor_site_name(c, g->view.primary),
+				moved ? EVENT_REPLACING : "",
 				moved ? conductor_site_name(c, was) : "");
 		g->ops->report.primary_was = g->view.primary;
 		g->ops->report.epoch_was = g->view.epoch;
@@ -391,7 +393,9 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->content_generation =
 		r != NULL ? group_content_generation(g, r) : g->view.content_generation;
 	room_group_usage(g, &s->usage);
-	s->snapshot_count = r != NULL ? replica_snapshots(r, NULL, 0) : 0;
+	s->snapshot_count = r != NULL ? replica_snapshots(r, NULL, 0) - deleted_volume_count(r) : 0;
+	s->keep_deleted_s = deleted_keep_s(r, 0);
+	s->has_keep_deleted = r != NULL && replica_label(r, NULL, LABEL_KEEP_DELETED) != NULL;
 	s->taken = (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_PLANNED)) == VG_FLAG_TAKEN;
 	s->orphan = !g->known.view_seen && currency_is_established(c) &&
 		    !authority_status(c->site.authority)->told;
@@ -426,6 +430,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->sickness = group_sickness(g);
 	s->failover_ns = g->ops->report.failover_ns;
 	s->volume_count = g->catalog.volume_count;
+	s->deleted = group_is_deleted(g) && !s->orphan && s->state != GROUP_REMOVED;
 	group_guarantee(g, s);
 	outlook_fill(g, s);
 	damage_status(g, s);
@@ -448,9 +453,12 @@ static const char *site_name(const void *conductor, uint32_t id)
 static void group_diagnose(struct group *g, struct group_status *s, struct diagnosis *d)
 {
 	const struct conductor *c = g->c;
-	const struct group_facts facts = {s, authority_status(c->site.authority),
+	const struct group_facts facts = {s,
+					  authority_status(c->site.authority),
 					  authority_has_quorum(c->site.authority),
-					  site_name(c, c->o.site), site_name, c};
+					  site_name(c, c->o.site),
+					  site_name,
+					  c};
 
 	group_fill(g, s);
 	diagnose_group(&facts, d);

@@ -6,9 +6,7 @@
  */
 #include "engine/ops/sweep.h"
 
-#include "engine/ops/request_object.h"
-#include "engine/store/admission.h"
-#include "proto/protect.h"
+#include "engine/ops/deleted.h"
 
 #define OWNERS_PER_RECORD (RECORD_LABEL_BYTES_MAX / LABEL_OVERHEAD_BYTES)
 #define RESCAN_NS (60 * SEC_NS) /* history expires without a change of labels */
@@ -23,15 +21,19 @@ static bool is_requested(const struct group *g, const struct uuid *snapshot)
 	return false;
 }
 
-/* The last copy of a deleted volume yields to writes.  They wait for that while we note that one exists. */
-static bool last_copy_yields(struct group *g)
+bool sweep_must_spare(const struct group *g, const struct snapshot_info *info)
 {
-	struct group_usage usage;
+	return snapshot_is_needed(info) || ships_need(g, info) || is_requested(g, &info->uuid);
+}
 
-	room_note_reclaimable(g->c);
-	room_group_usage(g, &usage);
-	return usage.store_full || usage.peer_full ||
-	       (store_room(g->c->store) == STORE_ROOM_LITTLE && !store_is_freeing(g->c->store));
+bool sweep_delete_snapshot(struct group *g, const struct snapshot_info *info)
+{
+	struct record_snap rec = {.op = RECORD_SNAP_DELETE, .uuid = info->uuid};
+	uint8_t body[RECORD_BODY_BYTES_MAX];
+	struct lsn end;
+
+	return group_append_control(g, RECORD_SNAP, body, record_snap_encode(&rec, body), &end) ==
+	       0;
 }
 
 /* Each of these returns true if it appended a record. */
@@ -40,26 +42,17 @@ static bool sweep_snapshot(struct group *g, const struct replica *replica)
 	const struct label_set *set = replica_labels(replica);
 
 	for (uint32_t i = 0; i < set->count; i++) {
-		struct record_snap rec = {.op = RECORD_SNAP_DELETE, .uuid = set->items[i]->owner};
-		bool last_copy = strcmp(set->items[i]->key, PROTECT_LAST_COPY) == 0;
-		uint8_t body[RECORD_BODY_BYTES_MAX];
 		struct snapshot_info info;
-		struct lsn end;
 
-		if ((strcmp(set->items[i]->key, LABEL_DEFERRED) != 0 && !last_copy) ||
-		    replica_snapshot_by_uuid(replica, &rec.uuid, &info) < 0 ||
-		    snapshot_is_needed(&info) || ships_need(g, &info) ||
-		    is_requested(g, &rec.uuid) || (last_copy && !last_copy_yields(g)))
+		if (strcmp(set->items[i]->key, LABEL_DEFERRED) != 0 ||
+		    replica_snapshot_by_uuid(replica, &set->items[i]->owner, &info) < 0 ||
+		    sweep_must_spare(g, &info))
 			continue;
-		if (group_append_control(g, RECORD_SNAP, body, record_snap_encode(&rec, body),
-					 &end) < 0)
+		if (!sweep_delete_snapshot(g, &info))
 			return false;
-		conductor_event(
-			g->c, EVENT_SNAPSHOT, g, info.name, "deleted", 0, 0,
-			"deleting snapshot %s@%s: %s", g->name, info.name,
-			last_copy
-				? "it is the last copy of a deleted volume, but writes need its space"
-				: "it is no longer in use");
+		conductor_event(g->c, EVENT_SNAPSHOT, g, info.name, "deleted", 0, 0,
+				"deleting snapshot %s@%s: it is no longer in use", g->name,
+				info.name);
 		return true;
 	}
 	return false;
@@ -89,18 +82,26 @@ static bool sweep_labels(struct group *g, const struct replica *replica, uint64_
 	return draft_append(NULL, g, &d, &end) == 0;
 }
 
+bool sweep_may_write(const struct group *g)
+{
+	return g->open_phase == OPEN_DONE && g->eff.admit && !g->known.dropped &&
+	       !group_is_rolling_back(g) && !vg_is_demoted(&g->view);
+}
+
 void sweep_progress(struct group *g)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
+	bool serves = sweep_may_write(g);
 	const struct replica *replica;
 
-	if (now < g->ops->sweep.next.v || g->open_phase != OPEN_DONE || !g->eff.admit ||
-	    g->catalog.volumes_at.v != UINT64_MAX || group_is_rolling_back(g) ||
-	    vg_is_demoted(&g->view))
+	deleted_step(g);
+	if (now < g->ops->sweep.next.v || (serves && g->catalog.volumes_at.v != UINT64_MAX))
 		return;
-	replica = group_replica(g);
-	if (replica != NULL && replica_labels(replica)->count > 0 &&
-	    (sweep_snapshot(g, replica) || sweep_labels(g, replica, now)))
+	replica = g->known.dropped ? NULL : group_replica(g);
+	if (replica != NULL &&
+	    (reclaim_progress(g) || (serves && replica_labels(replica)->count > 0 &&
+				     (deleted_maintain(g) || sweep_snapshot(g, replica) ||
+				      sweep_labels(g, replica, now)))))
 		op_wake(&g->op);
 	else
 		g->ops->sweep.next.v = now + SEC_NS;

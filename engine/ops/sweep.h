@@ -1,18 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Background deletion of deferred snapshots and of the labels of deleted volumes. */
+/* Background deletion of deferred snapshots, of unowned labels, and of what was kept after a deletion. */
 #ifndef TS_VOLUME_SWEEP_H
 #define TS_VOLUME_SWEEP_H
 
 #include "engine/base/types.h"
 
 struct group;
+struct snapshot_info;
 
 struct group_sweep {
 	struct mono_ns next; /* 0: at the group's next step */
 	struct mono_ns labels_next;
 	uint64_t labels_version; /* in which no unowned labels were found */
+	/* deleted.c: the retention clock of this primary */
+	uint64_t clock_epoch, clock_base_s;
+	struct mono_ns clock_since;
+	/* reclaim.c */
+	bool can_yield;
+	struct wall_ns oldest;				  /* with can_yield */
+	uint64_t inventory_labels_version, inventory_cfg; /* from which those two were taken */
+	uint64_t purge_cfg; /* of the view whose deletion was announced */
 };
 
 void sweep_progress(struct group *g);
+bool sweep_may_write(const struct group *g); /* this site serves it, and accepts changes */
+/* A hold, a reader, a clone, a shipment or a request needs it. */
+bool sweep_must_spare(const struct group *g, const struct snapshot_info *info);
+bool sweep_delete_snapshot(struct group *g, const struct snapshot_info *info); /* false: not now */
+
+/* reclaim.c: once a second, for a group with a replica here.  True if it appended a record. */
+bool reclaim_progress(struct group *g);
 
 #endif

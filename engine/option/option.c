@@ -232,6 +232,8 @@ int option_parse(const struct option_row *o, const char *text, void *values,
 	}
 	if (o->type == OPTION_CHOICE)
 		return parse_choice(o, text, values, remark);
+	if (strstr(o->syntax, "|default") != NULL && strcmp(text, "default") == 0)
+		return 0;
 	if (o->type == OPTION_BOOL && bool_parse(text, &on) < 0)
 		return OPTION_REMARK(-ERR_INVALID, "expected on or off");
 	if (o->type == OPTION_SECONDS && o->field[1].bytes != 0)

@@ -77,7 +77,7 @@ struct option_table {
 struct group_options {
 	struct vg_config config;
 	uint64_t quota_bytes;
-	uint32_t rto_s;
+	uint32_t rto_s, keep_deleted_s;
 };
 
 enum {

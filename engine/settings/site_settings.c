@@ -23,6 +23,7 @@
 #include "engine/site/directory.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/ticker.h"
+#include "proto/deleted.h"
 #include "proto/standby.h"
 
 #define TICK_S 5U
@@ -356,6 +357,21 @@ static int check_allow(const struct site_settings *s, const Adm__Setting *settin
 	return 0;
 }
 
+static int check_keep_deleted(const Adm__Setting *setting, char name[SETTING_NAME_BYTES],
+			      char *cause)
+{
+	uint32_t seconds;
+
+	snprintf(name, SETTING_NAME_BYTES, SETTING_KEEP_DELETED);
+	if (setting->n_fields == 0 ||
+	    (setting->n_fields == 1 && setting_seconds(setting, &seconds) &&
+	     seconds <= KEEP_DELETED_MAX_S))
+		return 0;
+	return REFUSE(cause, -ERR_INVALID,
+		      "the only field must be 'document', with at most %u seconds",
+		      KEEP_DELETED_MAX_S);
+}
+
 /* Gives the name under which the setting is stored. */
 static int check_change(const struct site_settings *s, const Adm__SettingChange *m,
 			struct pem_text cas, char name[SETTING_NAME_BYTES], char *cause)
@@ -370,6 +386,8 @@ static int check_change(const struct site_settings *s, const Adm__SettingChange 
 			s->o.config->name);
 	if (cas.data == NULL)
 		return REFUSE(cause, -ERR_IO, "cannot read %.200s", s->o.config->tls_ca);
+	if (strcmp(setting->name, SETTING_KEEP_DELETED) == 0)
+		return check_keep_deleted(setting, name, cause);
 	if (setting_is(setting, SETTING_ALLOW))
 		return check_allow(s, setting, name, cause);
 	if (setting_is(setting, SETTING_CRL) && setting->n_fields != 0)

@@ -16,6 +16,7 @@
 
 #include "engine/quorum/authority.h"
 #include "engine/store/snapshot_catalog.h"
+#include "proto/deleted.h"
 
 static uint32_t name_index(const struct conductor *c, const char *name)
 {
@@ -99,7 +100,8 @@ void group_name_store(struct group *g)
 	if (!currency_is_established(c) || c->stopping || c->store_failed || r == NULL ||
 	    v == NULL || strcmp(g->name, v->name) != 0 ||
 	    strcmp(group_local_status(g).name, v->name) == 0 ||
-	    group_name_is_qualified(v->name, &g->uuid))
+	    (group_name_is_qualified(v->name, &g->uuid) &&
+	     !is_deleted_group_name(v->name, &g->uuid)))
 		return;
 	replica_set_name(r, v->name);
 	snapshot_sync_mark_dirty(g);

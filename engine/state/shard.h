@@ -96,6 +96,8 @@ struct room {
 	struct mono_ns freeing; /* when space was last being freed */
 	struct mono_ns
 		reclaimable_until; /* a snapshot that yields to writes was seen just before */
+	struct mono_ns reclaimed;  /* when such data was last given up */
+	uint64_t reclaimed_bytes;  /* since the last pause */
 	uint64_t reported_bytes, polled_bytes;
 	uint32_t reports_due;
 	struct mono_ns reported;

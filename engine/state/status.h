@@ -220,6 +220,9 @@ struct group_status {
 	struct site_set in_sync, ack_sites;
 	struct lsn head, commit, stable, fold; /* stable: durable wherever it has to be */
 	struct vg_config config;
+	bool deleted;	       /* it is kept for undelete, and left out of listings */
+	bool has_keep_deleted; /* otherwise the cluster's setting applies */
+	uint32_t keep_deleted_s;
 	uint64_t content_generation;
 	const char *checksum;	   /* of new writes */
 	uint32_t checksum_held_by; /* a site that prevents the switch to XXH3, or 0 */

@@ -22,6 +22,7 @@
 #include "engine/base/log.h"
 #include "engine/store/snapshot_catalog.h"
 #include "engine/volume/io.h"
+#include "proto/deleted.h"
 
 #define W_OPENED 1u
 #define W_READ 2u /* of an operation: volume.c */
@@ -106,7 +107,8 @@ int export_find(struct group *g, const char *name, uint32_t bytes, struct volume
 	}
 	if (snap_bytes <= NAME_BYTES_MAX)
 		memcpy(snap_name, at + 1, snap_bytes);
-	if (r == NULL || replica_snapshot_by_name(r, snap_name, &info) < 0) {
+	if (r == NULL || replica_snapshot_by_name(r, snap_name, &info) < 0 ||
+	    replica_label(r, &info.uuid, LABEL_DELETED) != NULL) {
 		snprintf(message, message_bytes, "group %s has no such snapshot at site %s",
 			 g->name, conductor_site_name(g->c, g->c->o.site));
 		return -ERR_NOT_FOUND;
@@ -139,16 +141,38 @@ static void export_describe(const struct group *g, const struct snapshot_info *s
 	currency_access(g, ret);
 }
 
+/* The index among the volumes of all snapshots, newest first, from one that omits deleted volumes. */
+static uint32_t skip_deleted(const struct replica *r, uint32_t index)
+{
+	uint32_t newer = 0, skipped = 0; /* volumes that are listed, and that are not */
+	struct snapshot_info s;
+
+	if (replica_label(r, NULL, LABEL_RETENTION_CLOCK) == NULL)
+		return index;
+	for (uint32_t i = 0; replica_snapshot_at(r, i, &s); i++)
+		newer += replica_label(r, &s.uuid, LABEL_DELETED) == NULL ? s.volume_count : 0;
+	for (uint32_t i = 0; replica_snapshot_at(r, i, &s); i++) {
+		if (replica_label(r, &s.uuid, LABEL_DELETED) == NULL)
+			newer -= s.volume_count;
+		else if (newer <= index)
+			skipped += s.volume_count;
+	}
+	return index + skipped;
+}
+
 bool export_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 {
 	if (c->stopping)
 		return false;
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
-		struct replica *r = g->known.dropped ? NULL : replica_find(c->store, &g->uuid);
+		struct replica *r = g->known.dropped || is_deleted_group_name(g->name, &g->uuid)
+					    ? NULL
+					    : replica_find(c->store, &g->uuid);
 		struct replica_volume v;
 		struct snapshot_info s;
 
+		index = r != NULL ? skip_deleted(r, index) : index;
 		if (r != NULL && replica_snapshot_volume_at(r, &index, &s, &v)) {
 			export_describe(g, &s, &v, ret);
 			return true;
@@ -167,9 +191,11 @@ bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *curs
 	struct replica_volume v;
 	struct snapshot_info s;
 
-	if (r == NULL ||
-	    !replica_snapshot_next_with(r, volume, (uint32_t)strcspn(volume, "@"), cursor, &s, &v))
-		return false;
+	do {
+		if (r == NULL || !replica_snapshot_next_with(
+					 r, volume, (uint32_t)strcspn(volume, "@"), cursor, &s, &v))
+			return false;
+	} while (replica_label(r, &s.uuid, LABEL_DELETED) != NULL);
 	export_describe(g, &s, &v, ret);
 	return true;
 }
@@ -273,6 +299,7 @@ static bool export_is_over(const struct export *e)
 	const struct group *g = e->v.g;
 
 	return g->c->stopping || g->c->store_failed || g->known.dropped ||
+	       is_deleted_group_name(g->name, &g->uuid) ||
 	       replica_find(g->c->store, &g->uuid) == NULL;
 }
 

@@ -134,6 +134,12 @@ void room_poll(struct conductor *c);
 bool room_peers_may_be_freeing(const struct conductor *c);
 /* A snapshot can be deleted for space, so for a moment writes wait instead of failing. */
 void room_note_reclaimable(struct conductor *c);
+/* This store, or that of a synchronous peer of the group, is about to refuse writes. */
+bool room_is_short(const struct group *g);
+/* About so many bytes were given up for writes. */
+void room_note_reclaimed(struct conductor *c, uint64_t bytes);
+/* What was given up last may not show as free space yet. */
+bool room_awaits_reclaimed(const struct conductor *c);
 void room_group_usage(const struct group *g, struct group_usage *ret);
 uint64_t room_quota_bytes(const struct replica *replica); /* 0: none */
 

@@ -11,11 +11,13 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/volume/io.h"
-#include <stdlib.h>
 #include "engine/volume/stall_report.h"
+#include <stdlib.h>
 #define PEER_WAIT_NS (10 * SEC_NS)
 #define PEER_FREEING_NS (2 * SEC_NS)
 #define RECLAIM_NS (3 * SEC_NS) /* longer than the interval of ops/sweep.c */
+#define RECLAIM_PAUSE_NS SEC_NS
+#define RECLAIM_PAUSE_MAX_NS (5 * SEC_NS) /* a busy store is always freeing something */
 #define BETTER_NS (500 * MS_NS) /* an improvement is reported when it has lasted this long */
 #define ROOM_WORD_FULL 3u	/* after enum store_room */
 #define ROOM_WORDS 4u
@@ -36,7 +38,8 @@ static struct peer_space *required_peer(const struct group *g)
 		struct peer_space *s = peer_space_of(g, p->site, true);
 
 		if (s != NULL && (vg_in_isr(&g->view, p->site) || vg_isr_count(&g->view) == 1) &&
-		    (found == NULL || (peer_space_credit(s) < peer_space_credit(found)) == needs_all))
+		    (found == NULL ||
+		     (peer_space_credit(s) < peer_space_credit(found)) == needs_all))
 			found = s;
 	}
 	return found;
@@ -107,10 +110,42 @@ void room_note_reclaimable(struct conductor *c)
 	c->room.reclaimable_until.v = clock_now(c->env->clock).v + RECLAIM_NS;
 }
 
+bool room_is_short(const struct group *g)
+{
+	struct group_usage usage;
+
+	room_group_usage(g, &usage);
+	FOR_EACH_SYNC_PEER(p, g) {
+		const struct peer_space *s = peer_space_of(g, p->site, true);
+
+		if (s != NULL && vg_in_isr(&g->view, p->site) && s->writable_bytes < FULL_BYTES)
+			return true;
+	}
+	return usage.store_full || usage.peer_full ||
+	       (store_room(g->c->store) == STORE_ROOM_LITTLE && !store_is_freeing(g->c->store));
+}
+
+void room_note_reclaimed(struct conductor *c, uint64_t bytes)
+{
+	c->room.reclaimed_bytes = add_or_max(
+		c->room.reclaimed_bytes < FULL_BYTES ? c->room.reclaimed_bytes : 0, bytes);
+	c->room.reclaimed = clock_now(c->env->clock);
+}
+
+/* Small amounts are collected without a pause until they could admit a write. */
+bool room_awaits_reclaimed(const struct conductor *c)
+{
+	uint64_t age_ns = clock_now(c->env->clock).v - c->room.reclaimed.v;
+
+	return c->room.reclaimed_bytes >= FULL_BYTES &&
+	       age_ns < (room_peers_may_be_freeing(c) ? RECLAIM_PAUSE_MAX_NS : RECLAIM_PAUSE_NS);
+}
+
 static bool may_reclaim(const struct conductor *c, const struct admit_request *q)
 {
 	return clock_now(c->env->clock).v <
-	       min_u64(c->room.reclaimable_until.v, q->since.v + PEER_WAIT_NS);
+	       min_u64(c->room.reclaimable_until.v,
+		       max_u64(q->since.v, c->room.reclaimed.v) + PEER_WAIT_NS);
 }
 
 enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, bool split)

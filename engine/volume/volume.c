@@ -28,6 +28,7 @@
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
 #include "engine/volume/standby_lock.h"
+#include "proto/deleted.h"
 
 #define W_EDGE 1u
 #define W_READ 2u
@@ -101,7 +102,7 @@ static int volume_find_only(struct conductor *c, struct volume **ret, char *mess
 		LIST_FOR_EACH(m, &g->catalog.volumes) {
 			struct volume *v = container_of(m, struct volume, link);
 
-			if (v->gone)
+			if (v->gone || is_deleted_group_name(g->name, &g->uuid))
 				continue;
 			if (only != NULL) {
 				snprintf(message, bytes,
@@ -162,6 +163,10 @@ static int volume_lookup(struct conductor *c, const char *name, uint32_t name_by
 	g = conductor_group_named(c, name, left);
 	if (g == NULL)
 		return refuse_absent_group(c, name, left, message, message_bytes);
+	if (is_deleted_group_name(g->name, &g->uuid)) {
+		snprintf(message, message_bytes, "group %s was deleted", g->name);
+		return -ERR_NOT_FOUND;
+	}
 	if (memchr(slash, '@', name_bytes - left) != NULL)
 		return export_find(g, slash + 1, name_bytes - left - 1, ret_volume, message,
 				   message_bytes);
@@ -235,7 +240,7 @@ bool volume_list(struct conductor *c, uint32_t index, struct volume_info *ret)
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
-		if (g->open_phase != OPEN_DONE)
+		if (g->open_phase != OPEN_DONE || is_deleted_group_name(g->name, &g->uuid))
 			continue;
 		LIST_FOR_EACH(m, &g->catalog.volumes) {
 			struct volume *v = container_of(m, struct volume, link);
@@ -256,7 +261,8 @@ int volume_attach(struct volume *v, struct volume_client *client)
 		return -ERR_NOT_PRIMARY;
 	if (v->gone || (v->export == NULL && group_is_shut(v->g)))
 		return -ERR_SUSPENDED; /* V4 */
-	if (fence_denies(v->g, client) || standby_lock_excludes(v, client->token))
+	if (fence_denies(v->g, client) || standby_lock_excludes(v, client->token) ||
+	    is_deleted_group_name(v->g->name, &v->g->uuid))
 		return -ERR_PERMISSION;
 	client->volume = v;
 	client->epoch = v->g->open_epoch;
@@ -411,7 +417,8 @@ static bool io_gate(struct volume_io *io)
 
 	if (!s->gated) {
 		s->gated = true; /* V1 */
-		gate_enter(&s->v->gate, &s->gate, s->begin, s->end, io->kind != VOLUME_READ, &io->op);
+		gate_enter(&s->v->gate, &s->gate, s->begin, s->end, io->kind != VOLUME_READ,
+			   &io->op);
 		throttle_enter(&s->v->throttle, &s->turn, io->buf != NULL ? io->bytes : 0, &io->op);
 		if (!throttle_may_run(&s->turn))
 			s->v->g->io.schedule.limited_at = s->v->demand.limited_at = s->began;

@@ -10,6 +10,7 @@
 #include "engine/base/err.h"
 #include "engine/ops/handler.h"
 #include "engine/store/snapshot.h"
+#include "proto/deleted.h"
 #include "tests/sim/operations.h"
 
 #define SET_NAME(field, text) snprintf(field, sizeof(field), "%s", text)
@@ -249,6 +250,49 @@ static void rename_object(struct ops *o)
 		memcpy(name, to, sizeof(to));
 }
 
+/* Repeat a request at alternating sites until the group has a primary under the name `after`. */
+static bool ask_until_named(struct ops *o, const struct conductor_request *q, const char *after)
+{
+	uint64_t end = o->sim.w->now + OPS_PATIENCE_NS;
+	int rc = -ERR_AGAIN;
+
+	for (uint32_t site = 0; o->sim.w->now < end; site = 1 - site) {
+		rc = ops_try(o, site, q);
+		o->repeated = true;
+		if (rc == -ERR_NOT_FOUND && ops_replica(&o->sim.sites[site], after) != NULL)
+			rc = 0;
+		if (rc == 0 || (rc != -ERR_NOT_FOUND && !err_is_retryable(rc)) ||
+		    !sim_run(&o->sim, 100 * MS_NS, NULL))
+			break;
+	}
+	o->repeated = false;
+	return ops_expect(o, rc, q->kind->name) && ops_primary(o, after) != NULL;
+}
+
+/* The audit finds the group at both sites, with its data. */
+static void delete_and_undelete_group(struct ops *o)
+{
+	const struct ops_group *m = &o->groups[below(o, OPS_SIDE_GROUPS)];
+	struct conductor_request q = request_of(REQUEST_GROUP_DELETE, "");
+	struct sim_site *x = m->exists && m->image != NULL ? ops_primary(o, m->name) : NULL;
+	char kept[NAME_BYTES_MAX + 1];
+	struct replica_status st;
+
+	if (x == NULL)
+		return;
+	replica_status(ops_replica(x, m->name), &st);
+	deleted_group_name(m->name, &st.group, kept);
+	SET_NAME(q.group, m->name);
+	q.force = true;
+	q.cluster_keep_deleted_s = 3600;
+	if (!ask_until_named(o, &q, kept))
+		return;
+	q = request_of(REQUEST_LABEL, "");
+	SET_NAME(q.group, kept);
+	if (command_group_undelete(&q, &(Adm__GroupUndelete)ADM__GROUP_UNDELETE__INIT))
+		ask_until_named(o, &q, m->name);
+}
+
 static void group_set(struct ops *o)
 {
 	struct conductor_request q = request_of(REQUEST_GROUP_SET, "");
@@ -373,9 +417,11 @@ static void maintain(struct ops *o)
 void ops_random_command(struct ops *o)
 {
 	static void (*const commands[])(struct ops *) = {
-		snapshot_create,    snapshot_create, snapshot_delete, rollback,	     change_volume,
-		change_side_group,  group_set,	     store_grow_once, maintain,	     maintain,
-		demote_and_promote, disaster,	     space_set,	      rename_object,
+		snapshot_create, snapshot_create,    snapshot_delete,
+		rollback,	 change_volume,	     change_side_group,
+		group_set,	 store_grow_once,    maintain,
+		maintain,	 demote_and_promote, disaster,
+		space_set,	 rename_object,	     delete_and_undelete_group,
 	};
 
 	commands[below(o, ARRAY_COUNT(commands))](o);

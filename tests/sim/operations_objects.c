@@ -140,6 +140,8 @@ static void replace_clone(struct ops *o, uint32_t i)
 
 	if (clone->token[0] != '\0')
 		change_holder(o, i, true);
+	if (clone->exists && below(o, 4) == 0)
+		q.cluster_keep_deleted_s = 1; /* the audit expects that it expires */
 	if (clone->exists)
 		ask(o, &q, -ERR_NOT_FOUND);
 	q = request_of(REQUEST_VOLUME_CREATE, i);
@@ -157,6 +159,29 @@ static void replace_clone(struct ops *o, uint32_t i)
 	if (volume_args(&q)->origin.group[0] != '\0')
 		volume_args(&q)->block_bytes = 0;
 	clone->exists = ask(o, &q, 0);
+}
+
+/* The audit compares the volume's data, and expects that no snapshot is left of any attempt. */
+static void delete_and_undelete(struct ops *o, uint32_t i)
+{
+	struct conductor_request q = request_of(REQUEST_VOLUME_DELETE, i);
+	uint64_t end;
+	int rc;
+
+	if (!o->clones[i].exists)
+		return;
+	if (o->clones[i].token[0] != '\0')
+		change_holder(o, i, true);
+	q.cluster_keep_deleted_s = 3600;
+	if (!ask(o, &q, -ERR_NOT_FOUND))
+		return;
+	q = request_of(REQUEST_VOLUME_UNDELETE, i);
+	NAME(volume_args(&q)->deleted_name, "%s", q.name);
+	end = o->sim.w->now + OPS_PATIENCE_NS;
+	do /* a primary that was copied in full may have yet to hear of the snapshot */
+		rc = ops_ask(o, OPS_PRIMARY, &q, 0);
+	while (rc == -ERR_NOT_FOUND && o->sim.w->now < end && sim_run(&o->sim, SEC_NS, NULL));
+	ops_expect(o, rc, "volume undelete");
 }
 
 /* The audit expects that the snapshot is gone once its hold has ended. */
@@ -183,7 +208,7 @@ static void hold_and_defer(struct ops *o, uint32_t i)
 
 void ops_objects_command(struct ops *o)
 {
-	uint32_t i = below(o, OPS_CLONES), choice = below(o, 8);
+	uint32_t i = below(o, OPS_CLONES), choice = below(o, 10);
 
 	if (choice == 0) {
 		count_up(o);
@@ -196,6 +221,8 @@ void ops_objects_command(struct ops *o)
 
 		(void)ops_try(o, below(o, SIM_SITES), &q); /* the primary refuses */
 		replace_clone(o, i);
+	} else if (choice >= 8) {
+		delete_and_undelete(o, i);
 	} else {
 		replace_clone(o, i);
 	}

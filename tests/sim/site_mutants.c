@@ -58,6 +58,7 @@ const char *const sim_mutant_names[] = {"none",
 					"unscheduled",
 					"snapshot-in-split",
 					"keep-replaced",
+					"sweep-deleted",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -105,7 +106,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 54u
+#define RULES_MUTANTS 55u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

@@ -65,7 +65,8 @@ static int remove_copy(struct recovery *r, struct app_group *g)
 	if (plan_await(&p, "the copy to be removed", "Repeat the command with --cleanup.",
 		       pending_removal) < 0)
 		return -1;
-	return ASK(g->site, GROUP_DELETE, group_delete, .name = g->name, .force = true) != NULL ||
+	return ASK(g->site, GROUP_DELETE, group_delete, .name = g->name, .force = true,
+		   .purge = true) != NULL ||
 			       failed_with("not_found")
 		       ? 0
 		       : -1;

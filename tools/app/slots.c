@@ -259,7 +259,7 @@ int slots_remove(struct app_group *g)
 {
 	if ((group_release(g, SLOTS_VOLUME, "") < 0 ||
 	     ASK(g->site, VOLUME_DELETE, volume_delete, .group = g->name,
-		 .name = (char *)SLOTS_VOLUME) == NULL) &&
+		 .name = (char *)SLOTS_VOLUME, .purge = true) == NULL) &&
 	    !failed_with("not_found"))
 		return -1;
 	return replace_previews(g, NULL);

@@ -146,10 +146,10 @@ int site_snapshot_delete(struct ts_client *client, const char *group, const char
 
 int site_group_delete(struct ts_client *client, const char *group, struct ts_error *error)
 {
-	return call_delete(
-		client,
-		REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)group, .force = true),
-		error);
+	return call_delete(client,
+			   REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)group,
+				      .force = true, .purge = true),
+			   error);
 }
 
 Adm__Response *site_status(struct ts_client *client, const char *group, struct ts_error *error)

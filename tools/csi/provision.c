@@ -185,7 +185,7 @@ static int create_in_group(struct call *call, const struct survey *survey,
 	return rc;
 }
 
-static int remove_volume(struct call *call, const struct found *found)
+static int remove_volume(struct call *call, const struct found *found, bool purge)
 {
 	int rc = ownership_drop_stale_hold(call, found);
 
@@ -193,7 +193,7 @@ static int remove_volume(struct call *call, const struct found *found)
 		return rc;
 	return pool_change(call, found->pool,
 			   REQUEST_OF(VOLUME_DELETE, volume_delete, .group = found->object->group,
-				      .name = found->object->name));
+				      .name = found->object->name, .purge = purge));
 }
 
 static int create_new(struct call *call, const struct survey *survey, const struct order *order,
@@ -220,7 +220,8 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 		return rc;
 	rc = create_in_group(call, survey, order, clones ? &source : NULL, &create, ret);
 	if (rc == 0 && label_of(ret->group, LABEL_CLOSED)[0] != '\0') {
-		if (remove_volume(call, ret) == 0 && groups_prune(call, ret->pool, ret->group) != 0)
+		if (remove_volume(call, ret, true) == 0 &&
+		    groups_prune(call, ret->pool, ret->group) != 0)
 			return GRPC_ABORTED;
 		return call_fail(call, GRPC_ABORTED, "another controller is deleting group %s",
 				 create.group);
@@ -260,7 +261,7 @@ static int delete_volume(struct call *call, const void *in, void *out)
 	int rc = catalog_find(call, request->volume_id, ID_VOLUME, &found);
 
 	if (rc == 0 && catalog_may_delete(call, &found))
-		rc = remove_volume(call, &found);
+		rc = remove_volume(call, &found, false);
 	return rc == 0 || rc == GRPC_NOT_FOUND ? groups_prune(call, found.pool, found.group) : rc;
 }
 

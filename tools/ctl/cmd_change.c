@@ -15,6 +15,7 @@
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/cmd_store_move.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/deleted.h"
 #include "tools/ctl/job.h"
 #include "tools/ctl/objects.h"
 #include "tools/ctl/settings.h"
@@ -40,16 +41,19 @@ static int take_sync_sites(const struct ctl *ctl, const char *list, char **ret)
 	return list != NULL && strchr(list, ',') != NULL ? 0 : ctl_site(ctl, list, ret);
 }
 
-/* Send the request, and then the quota and the RTO, which are not settings of the quorum. */
+/* Send the request, and then the options that are not settings of the quorum. */
 static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 {
 	const struct group_options *o = ctl->settings->values;
 	const char *quota = ctl->settings->text[GROUP_OPTION_QUOTA];
+	const char *keep = ctl->settings->text[GROUP_OPTION_KEEP_DELETED];
 	bool has_settings = request->command_case != 0;
 	int rc;
 
 	if (!has_settings && ctl->settings->given == 0)
 		return ctl_usage(ctl, "specify at least one setting to change");
+	if (keep != NULL && (rc = keep_deleted_check(ctl, keep)) != 0)
+		return rc;
 	rc = has_settings ? client_call(ctl, request) : 0;
 	if (rc == 0 && quota != NULL) {
 		rc = client_call(ctl, REQUEST_OF(GROUP_QUOTA, group_quota, .group = name,
@@ -63,6 +67,10 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 		warn_if_over_quota(ctl, name);
 	if (rc == 0 && ctl->settings->text[GROUP_OPTION_RTO] != NULL)
 		rc = ctl_set_rto(ctl, name, o->rto_s);
+	if (rc == 0 && keep != NULL)
+		rc = client_call(ctl, REQUEST_OF(KEEP_DELETED, keep_deleted, .group = name,
+						 .seconds = o->keep_deleted_s,
+						 .use_default = strcmp(keep, "default") == 0));
 	if (rc == 0 && o->config.copies != 0)
 		return cluster_show_placed(ctl, name);
 	return rc != 0 ? rc : ctl_done(ctl, "group", name);
@@ -201,32 +209,39 @@ static int limit_deletion(struct ctl *ctl)
 		ctl->cluster = false;
 		ctl->elsewhere_hint = "To delete the group at all of its sites, pass --cluster.";
 	} else if (access(ADMIN_DEFAULT, F_OK) == 0) {
-		return ctl_usage(ctl, "this machine is a site; pass --cluster to delete the group, or "
-				      "use 'group delete-copy' for a copy that has left it");
+		return ctl_usage(ctl,
+				 "this machine is a site; pass --cluster to delete the group, or "
+				 "use 'group delete-copy' for a copy that has left it");
 	}
 	return 0;
 }
 
 int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
 {
-	bool force = false, lost = false;
+	bool force = false, lost = false, purge = false;
 	const char *name;
-	const struct opt opts[] = {{"--force", NULL, &force}, {"--lost", NULL, &lost}, {NULL}};
+	const struct opt opts[] = {{"--force", NULL, &force},
+				   {"--lost", NULL, &lost},
+				   {"--purge", NULL, &purge},
+				   {NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
 		return rc;
 	if (lost && !force)
-		return ctl_usage(ctl, "--lost requires --force, because it gives up the group's data");
+		return ctl_usage(ctl,
+				 "--lost requires --force, because it gives up the group's data");
 	if (lost)
 		return client_change(
-			ctl, REQUEST_OF(GROUP_DELETE_LOST, group_delete_lost, .group = (char *)name),
+			ctl,
+			REQUEST_OF(GROUP_DELETE_LOST, group_delete_lost, .group = (char *)name),
 			"group", name);
 	if ((rc = limit_deletion(ctl)) != 0)
 		return rc;
-	return client_change(
-		ctl, REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)name, .force = force),
-		"group", name);
+	return client_change(ctl,
+			     REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)name,
+					.force = force, .purge = purge),
+			     "group", name);
 }
 
 int cmd_group_delete_copy(struct ctl *ctl, int argc, char **argv)
@@ -384,13 +399,16 @@ int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name;
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
-	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
+	bool purge = false;
+	const struct opt opts[] = {{"--purge", NULL, &purge}, {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc != 0 || (rc = ctl_split(ctl, name, group, volume)) != 0)
 		return rc;
-	return client_change(
-		ctl, REQUEST_OF(VOLUME_DELETE, volume_delete, .group = group, .name = volume),
-		"volume", name);
+	return client_change(ctl,
+			     REQUEST_OF(VOLUME_DELETE, volume_delete, .group = group,
+					.name = volume, .purge = purge),
+			     "volume", name);
 }
 
 int cmd_store_grow(struct ctl *ctl, int argc, char **argv)

@@ -9,6 +9,7 @@
 #include "engine/base/size.h"
 #include "tools/ctl/cluster_listing.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/deleted.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/last_copies.h"
 #include "tools/ctl/status_query.h"
@@ -136,11 +137,13 @@ static void print_site(const struct ctl *ctl, const char *group, const struct sn
 	if (!ctl->json) {
 		print_text(s);
 		last_copies_show(ctl, group, NULL);
+		deleted_show_space(ctl, group, NULL);
 		return;
 	}
 	json_document(&j, stdout);
 	json_site(&j, s);
 	last_copies_show(ctl, group, &j);
+	deleted_show_space(ctl, group, &j);
 	json_end(&j);
 }
 
@@ -171,6 +174,10 @@ static int print_cluster(const struct ctl *ctl)
 			print_text(&s);
 		}
 	}
+	if (rc == 0 && ctl->json)
+		json_close_array(&j);
+	if (rc == 0)
+		deleted_show_space(ctl, "", ctl->json ? &j : NULL);
 	if (rc == 0 && ctl->json)
 		json_end(&j);
 	return rc;

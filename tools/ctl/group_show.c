@@ -23,7 +23,8 @@ static void print_text(FILE *out, const char *label, const char *text, const cha
 
 struct group_options group_options_of(const Adm__Group *g)
 {
-	struct group_options o = {.quota_bytes = g->usage != NULL ? g->usage->limit : 0};
+	struct group_options o = {.quota_bytes = g->usage != NULL ? g->usage->limit : 0,
+				  .keep_deleted_s = g->keep_deleted_seconds};
 
 	for (size_t i = 0; i < g->n_peers && o.config.bandwidth_bytes_s == 0; i++) {
 		o.config.bandwidth_bytes_s =

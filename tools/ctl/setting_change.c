@@ -91,7 +91,7 @@ static int send_change(struct client *c, const struct setting_draft *d)
 /* A site of 0.5.0 stores these changes without applying them.  It does not tell of its allow list. */
 static bool needs_newer_site(const struct setting_draft *d)
 {
-	return strcmp(d->kind, SETTING_ALLOW) == 0 ||
+	return strcmp(d->kind, SETTING_ALLOW) == 0 || strcmp(d->kind, SETTING_KEEP_DELETED) == 0 ||
 	       (strcmp(d->kind, SETTING_CRL) == 0 && d->count == 0);
 }
 

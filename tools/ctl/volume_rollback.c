@@ -107,7 +107,8 @@ static int save_content(struct rollback *r)
 static int delete_volume(struct rollback *r)
 {
 	return client_call(r->ctl, REQUEST_OF(VOLUME_DELETE, volume_delete, .group = r->name.group,
-					      .name = r->name.volume, .holder = (char *)HOLDER));
+					      .name = r->name.volume, .holder = (char *)HOLDER,
+					      .purge = true));
 }
 
 /* All labels together may not fit in the record that creates the volume. */

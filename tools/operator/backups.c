@@ -109,6 +109,8 @@ static const char *state_digest(const struct pass *p, const json_t *declared, co
 
 static const char *value_name(const char *setting)
 {
+	if (equal(setting, SETTING_KEEP_DELETED))
+		return "backup.keepDeleted";
 	if (starts_with(setting, STANDBY_SETTING))
 		return "backup.pairing";
 	return format("backup.%s%s", starts_with(setting, SETTING_TARGET) ? "targets" : "schedules",
@@ -151,6 +153,8 @@ static void withdraw(struct pass *p, const char *name, json_t *applied)
 	else if (starts_with(name, STANDBY_SETTING))
 		words = PACK("[ssss]", "standby", "default", "delete",
 			     name + strlen(STANDBY_SETTING));
+	else if (equal(name, SETTING_KEEP_DELETED))
+		words = PACK("[sss]", "settings", "set", "--keep-deleted=off");
 	else
 		return;
 	if (run_command(p, words) < 0 && !failed_with("not_found")) {

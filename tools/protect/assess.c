@@ -285,6 +285,20 @@ static void check_sites(struct assessment *a)
 				a->status->peers[i]->site);
 }
 
+static void check_undelete(struct assessment *a)
+{
+	char period[UTC_BYTES];
+
+	if (a->status->keep_deleted_seconds == 0)
+		add_check(
+			a, "undelete", WARNING,
+			"a deletion is final; run 'twinshore group set %s --keep-deleted 3d', or use 'settings set' for all groups",
+			a->view->name);
+	else
+		add_check(a, "undelete", OK, "deletions can be undone for %s, while space lasts",
+			  span_text(a->status->keep_deleted_seconds, period));
+}
+
 void assess_group(struct assessment *a)
 {
 	a->checks = json_array();
@@ -294,4 +308,5 @@ void assess_group(struct assessment *a)
 	check_rto(a);
 	check_tasks(a);
 	check_sites(a);
+	check_undelete(a);
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Operations for labels, holders, deny lists, holds, cloned volumes and the rollback of one volume."""
+"""Operations for labels, holders, deny lists, holds, cloned volumes, the rollback of one volume, and undelete."""
 import os
 
 from cluster import Failed
@@ -126,3 +126,61 @@ def rollback_one_volume(run, group):
             revert_volume(run, group, volume, saved)
         else:
             group.image[volume] = list(group.snapshots[name].image[volume])
+
+
+def entries_of(run, site, group, name):
+    code, document = run.ask(site, "deleted", "list", group.name)
+    return [e for e in ([] if code else document["deleted"]) if e["name"] == name]
+
+
+def was_purged_for_space(run, name):
+    """A site that was killed may have lost its last events, but not its log."""
+    return any(f"{name}: writes need its space" in run.cluster.log(site) for site in run.cluster.sites)
+
+
+@operation(3)
+def delete_and_undelete_volume(run, group):
+    name = pick(run, group.image)
+    volume = f"{group.name}/{name}"
+    if not name or not run.command(group, "group", "set", group.name, "--keep-deleted", "1h", refusals={"full"}):
+        return
+    with group.load.paused():
+        if run.command(group, "volume", "delete", volume, refusals={"in_use", "full"}, done_before="not_found"):
+            move_primary(run, group)
+            for _ in run.attempts(f"{volume} to be undeleted"):
+                run.command(group, "volume", "undelete", volume, refusals={"full", "not_found"})
+                if any(v["name"] == name for v in run.command(group, "volume", "list", group.name)["volumes"]):
+                    break
+                if not entries_of(run, run.primary(group), group, name) and was_purged_for_space(run, volume):
+                    del group.image[name]
+                    break
+                run.command(group, "group", "set", group.name, "--quota", "off")
+                grow(run, run.primary(group), 8)
+    run.command(group, "group", "set", group.name, "--keep-deleted", "default")
+
+
+@operation(2)
+def delete_and_undelete_group(run, group):
+    """The group has no primary under its name meanwhile, so each attempt goes to any site."""
+    def is_listed(site):
+        return bool(run.cluster.group(site, group.name))
+
+    if not run.command(group, "group", "set", group.name, "--keep-deleted", "1h", refusals={"full"}):
+        return
+    group.load.stop()
+    uuid = run.command(group, "label", "list", group.name, "--kind", "group")["objects"][0]["uuid"]
+    for _ in run.attempts(f"{group.name} to be deleted"):
+        site = pick(run, run.cluster.sites)
+        code, _ = run.ask(site, "group", "delete", group.name, "--force")
+        if code in (None, "in_use") or entries_of(run, site, group, group.name) or was_purged_for_space(run, f"({uuid})"):
+            break
+    for _ in run.attempts(f"{group.name} to be undeleted"):
+        if was_purged_for_space(run, f"({uuid})"):
+            del run.groups[group.name]
+            return
+        code, _ = run.ask(pick(run, run.cluster.sites), "group", "undelete", group.name, "--uuid", uuid)
+        run.counts["group undelete"] += code is None
+        if code == "not_found" and all(map(is_listed, run.cluster.sites)):
+            break
+    run.command(group, "group", "set", group.name, "--keep-deleted", "default")
+    group.load.start()

@@ -55,6 +55,7 @@ sites:
 
 # For the pool in this cluster; see docs/kubernetes/backups.md. A StorageClass names a schedule in its parameter `schedule`.
 backup:
+  keepDeleted: "" # such as 3d: how long the volumes of deleted claims can be undeleted; see docs/operate/undelete.md
   targets: {} # each Secret has the keys key, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
   #  offsite: {location: s3://acme-backups/prod, endpoint: https://s3.example.com, secret: offsite}
   schedules: {}

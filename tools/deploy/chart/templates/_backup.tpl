@@ -39,6 +39,9 @@
   {{- $options := merge (deepCopy $schedule) (dict "selector" (print "csi/schedule=" $name)) | include "twinshore.options" | fromJsonArray }}
   {{- $all = append $all (dict "setting" (print "policy." $name) "command" (concat (list "policy" "default" "set" $name "--yes") $options)) }}
 {{- end }}
+{{- with $backup.keepDeleted }}
+  {{- $all = append $all (dict "setting" "default.keep-deleted" "command" (list "settings" "set" (print "--keep-deleted=" .))) }}
+{{- end }}
 {{- with $backup.pairing }}
   {{- if not (hasKey ($backup.targets | default dict) (.target | default "")) }}
     {{- fail "backup.pairing.target must be one of backup.targets" }}

@@ -1,0 +1,23 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""The volumes of a deleted namespace come back under their CSI handles."""
+from csi_driver import Controller, Pool
+from cluster import BUILD
+
+
+def test_the_volumes_of_a_deleted_namespace_come_back():
+    with Pool(BUILD, size="128MiB") as pool, Controller(BUILD, pool.entry()) as csi:
+        volumes = [csi.create(name) for name in ("one", "two")]
+        group = volumes[0].split("/")[0]
+        site = pool.group("east", group)["primary"]
+        pool.ctl(site, "group", "set", group, "--keep-deleted", "1h")
+        assert pool.try_io(volumes[0], "write -P 7 0 4k", site=site)
+        for volume in volumes * 2:
+            csi.DeleteVolume(volume_id=volume)
+        assert not csi.volumes() and not csi.ListSnapshots().entries
+        assert [e["name"] for e in pool.ctl(site, "deleted", "list")["deleted"]] == ["one", "two", group]
+        pool.ctl(site, "group", "undelete", group, "--volumes")
+        assert sorted(csi.volumes()) == volumes
+        assert csi.create("three") == f"{group}/three"
+        token = csi.publish(volumes[0], "one@test")["token"]
+        assert pool.try_io(f"{volumes[0]}+{token}", "read -P 7 0 4k", site=site)
