@@ -128,21 +128,29 @@ static const char *rebase(const char *path, const char *root)
 					      : path;
 }
 
-static void close_client(void *client)
+static void close_clients(void *cluster)
 {
-	ts_close(client);
+	struct cluster *c = cluster;
+
+	for (size_t i = 0; i < c->site_count; i++) {
+		ts_close(c->sites[i].client);
+		ts_close(c->sites[i].bulk);
+	}
+	for (size_t i = 0; i < c->pool_count; i++)
+		ts_close(c->pools[i].router);
 }
 
 /* A certificate from the command line may suit only one pool, so a failure just disables the site. */
 static struct ts_client *open_client(struct storage_site *site, struct ts_options options,
-				     uint32_t timeout_ms)
+				     const char *addresses, uint32_t timeout_ms)
 {
 	struct ts_client *client;
 
+	options.addresses = addresses;
 	options.timeout_ms = timeout_ms;
 	if (ts_open(&options, &client, &site->outage) < 0)
 		site->skip_until_ns = UINT64_MAX;
-	return scope_own(client, close_client);
+	return client;
 }
 
 static const char *pem_path(const char *option, const char *variable, const char *directory,
@@ -153,13 +161,28 @@ static const char *pem_path(const char *option, const char *variable, const char
 			       is_set(directory) ? format("%s/%s", directory, file) : NULL));
 }
 
-static void add_site(struct cluster *c, const struct pool *pool, const struct site *entry,
-		     const char *root)
+static struct storage_site *add_site(struct cluster *c, const struct storage_pool *pool,
+				     const struct site *entry)
 {
-	const char *certs = rebase(or_else(pool->admin_certs, ""), root);
 	struct storage_site *site = &c->sites[c->site_count++];
-	struct ts_options options = {
-		.addresses = entry->admin,
+
+	*site = pool->template;
+	COPY(site->name, entry->name);
+	COPY(site->nbd, or_else(entry->nbd, ""));
+	site->local = entry->local;
+	site->client = open_client(site, pool->options, entry->admin,
+				   site->local ? CONNECT_LOCAL_MS : CONNECT_MS);
+	site->bulk = open_client(site, pool->options, entry->admin, REQUEST_MS);
+	return site;
+}
+
+static void add_pool(struct cluster *c, const struct pool *pool, const char *root)
+{
+	const char *certs = rebase(or_else(pool->admin_certs, ""), root), *addresses = "";
+	struct storage_pool *added = &c->pools[c->pool_count++];
+	struct storage_site unused;
+
+	added->options = (struct ts_options){
 		.tls_ca = pem_path(c->ctl->admin_ca, "TWINSHORE_ADMIN_CA", certs, "ca-cert.pem"),
 		.tls_cert = pem_path(c->ctl->admin_cert, "TWINSHORE_ADMIN_CERT", certs,
 				     "client-cert.pem"),
@@ -168,15 +191,62 @@ static void add_site(struct cluster *c, const struct pool *pool, const struct si
 		.tls_crl = pem_path(c->ctl->admin_crl, "TWINSHORE_ADMIN_CRL", "", ""),
 		.program = "twinshore-app",
 	};
+	added->template =
+		(struct storage_site){.pool = pool->name,
+				      .tag = pool->tag,
+				      .nbd_certs = rebase(or_else(pool->nbd_certs, ""), root)};
+	for (size_t i = 0; i < pool->n_sites; i++) {
+		add_site(c, added, pool->sites[i]);
+		if (i < TS_ADDRESSES_MAX)
+			addresses = format("%s%s%s", addresses, i != 0 ? "," : "",
+					   pool->sites[i]->admin);
+	}
+	added->router = open_client(&unused, added->options, addresses, 2 * CONNECT_MS);
+	if (added->router != NULL)
+		ts_follow(added->router);
+}
 
-	*site = (struct storage_site){entry->name,
-				      pool->name,
-				      pool->tag,
-				      entry->nbd,
-				      rebase(or_else(pool->nbd_certs, ""), root),
-				      entry->local};
-	site->client = open_client(site, options, site->local ? CONNECT_LOCAL_MS : CONNECT_MS);
-	site->bulk = open_client(site, options, REQUEST_MS);
+static struct storage_site *pool_site(struct cluster *c, const struct storage_pool *pool,
+				      const char *wanted)
+{
+	const char *name, *admin;
+
+	for (struct storage_site *s = c->sites; s < c->sites + c->site_count; s++)
+		if (s->pool == pool->template.pool && equal(s->name, wanted))
+			return s;
+	for (uint32_t i = 0; ts_listed_site(pool->router, i, &name, &admin); i++)
+		if (equal(name, wanted) && c->site_count < c->site_capacity)
+			return add_site(c, pool,
+					&(struct site){(char *)name, (char *)admin,
+						       (char *)ts_listed_nbd(pool->router, name)});
+	return fail_null("config", "Correct the sites in the driver's configuration.",
+			 "cannot use site %s: pool %s does not list it", wanted,
+			 pool->template.pool);
+}
+
+struct storage_site *cluster_locate(struct cluster *c, const char *group)
+{
+	bool absent = false;
+
+	for (const struct storage_pool *pool = c->pools; pool < c->pools + c->pool_count; pool++) {
+		struct storage_site *site;
+		ts_status *status;
+
+		if (pool->router == NULL)
+			continue;
+		if (ts_status_lookup(pool->router, group, &status, &failure) < 0) {
+			absent |= failed_with("not_found") || failure.incomplete;
+			continue;
+		}
+		site = pool_site(c, pool, ts_status_site(status));
+		ts_status_free(status);
+		return site;
+	}
+	if (absent)
+		return fail_null("not_found", "", "cannot find group %s at any reachable site",
+				 group);
+	return fail_null("unreachable", failure.hint, "cannot reach any site: %s",
+			 or_else(cluster_outage(c), failure.message));
 }
 
 struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options *options)
@@ -199,10 +269,12 @@ struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options
 		return NULL;
 	c->name = config.cluster;
 	c->driver = config.driver;
-	c->sites = scope_allocate(config.n_pools * POOL_SITES_MAX * sizeof(*c->sites));
+	c->site_capacity = config.n_pools * POOL_SITES_MAX;
+	c->sites = scope_allocate(c->site_capacity * sizeof(*c->sites));
+	c->pools = scope_allocate(config.n_pools * sizeof(*c->pools));
+	scope_own(c, close_clients);
 	for (struct pool **pool = config.pools; pool < config.pools + config.n_pools; pool++) {
-		for (size_t i = 0; i < (*pool)->n_sites; i++)
-			add_site(c, *pool, (*pool)->sites[i], root);
+		add_pool(c, *pool, root);
 		site_known = site_known || site_named(*pool, options->site) != NULL;
 	}
 	if (!site_known)

@@ -13,12 +13,20 @@ struct cluster_options {
 };
 
 struct storage_site {
-	const char *name, *pool, *tag, *nbd, *nbd_certs;
+	char name[NAME_BYTES], nbd[PATH_BYTES];
+	const char *pool, *tag, *nbd_certs;
 	bool local;
 	struct ts_client *client;
 	struct ts_client *bulk; /* for the backup library, with the default timeout */
 	uint64_t skip_until_ns; /* after a failed connection */
 	struct ts_error outage;
+};
+
+/* The sites that the driver's configuration lists together. */
+struct storage_pool {
+	struct ts_client *router; /* NULL if its certificates are unusable */
+	struct ts_options options;
+	struct storage_site template; /* for the sites that it learns of */
 };
 
 struct cluster {
@@ -27,7 +35,9 @@ struct cluster {
 	const char *name, *driver;
 	struct kube *kube;
 	struct storage_site *sites;
-	size_t site_count;
+	size_t site_count, site_capacity;
+	struct storage_pool *pools;
+	size_t pool_count;
 	uint32_t wait_ms; /* the limit of each wait */
 };
 
@@ -39,6 +49,9 @@ json_t *cluster_namespace(const struct cluster *c, const char *name);
 const char *cluster_outage(const struct cluster *c);
 /* Announce a step, if progress is wanted. */
 void cluster_progress(const struct cluster *c, const char *step);
+
+/* The site with the group's newest epoch, which is added if the configuration lacks it. */
+struct storage_site *cluster_locate(struct cluster *c, const char *group);
 
 /* The first response.  ASK takes the arguments of REQUEST_OF. */
 Adm__Response *site_ask(struct storage_site *site, Adm__Request *request);

@@ -3,9 +3,7 @@
  * Admin requests for an application's group.
  *
  * Each site has its own connection, because a recovery must learn what a replica has while no
- * primary answers.  A survey asks all sites and keeps the best answer for each group: that from the
- * newest epoch, and within it the primary's.  So a deposed primary that has not noticed yet is
- * ignored.
+ * primary answers.  The client library says which site has the newest epoch of a group.
  */
 #include "tools/app/group.h"
 
@@ -86,25 +84,17 @@ static void take_labels(struct app_group *g, const json_t *description)
 	json_object_update(g->labels, at(description, "labels"));
 }
 
-static bool is_newer(const struct app_group *g, struct storage_site *site)
+/* --site, or the first of the cluster's sites that has the group. */
+static struct storage_site *find_home(const struct app_group *g)
 {
-	const Adm__Group *status = group_status(g, site);
+	const struct cluster *c = g->cluster;
 
-	return status != NULL &&
-	       ts_group_is_newer(status, site->name, group_status(g, g->site), g->site->name);
-}
-
-static void consider(struct app_group *g, struct storage_site *site, const json_t *description)
-{
-	bool current = json_is_true(at(description, "current"));
-
-	if (g->home == NULL && equal(site->name, or_else(g->cluster->options.site, site->name)))
-		g->home = site;
-	if (g->site != NULL && !is_newer(g, site))
-		return;
-	g->site = site;
-	g->served = current;
-	take_labels(g, description);
+	for (struct storage_site *site = c->sites; site < c->sites + c->site_count; site++)
+		if (equal(site->name, or_else(c->options.site, site->name)) &&
+		    (site == g->site ||
+		     has_key(group_list(g, site, ADM__OBJECT_KIND__GROUP), g->name)))
+			return site;
+	return NULL;
 }
 
 static struct app_group *group_new(struct cluster *c, const char *name)
@@ -189,23 +179,17 @@ struct app_group *group_find(struct cluster *c, const char *namespace, const cha
 int group_refresh(struct app_group *g)
 {
 	SCOPE;
-	struct app_group fresh = {g->cluster, g->name, .labels = g->labels, .next = g->next};
-	bool absent = false;
+	struct storage_site *site = cluster_locate(g->cluster, g->name);
+	json_t *groups = site != NULL ? group_list(g, site, ADM__OBJECT_KIND__GROUP) : NULL;
 
-	for (size_t i = 0; i < g->cluster->site_count; i++) {
-		struct storage_site *site = &g->cluster->sites[i];
-		json_t *groups = group_list(g, site, ADM__OBJECT_KIND__GROUP);
-
-		if (has_key(groups, g->name))
-			consider(&fresh, site, json_object_get(groups, g->name));
-		else
-			absent |= groups != NULL || failed_with("not_found");
-	}
-	if (fresh.site == NULL)
-		return absent ? fail("not_found", "cannot find group %s at any reachable site",
-				     g->name)
-			      : no_site_answers(g->cluster);
-	*g = fresh;
+	if (groups == NULL)
+		return -1;
+	if (!has_key(groups, g->name))
+		return fail("not_found", "cannot find group %s at any reachable site", g->name);
+	g->site = site;
+	g->served = json_is_true(at(json_object_get(groups, g->name), "current"));
+	g->home = find_home(g);
+	take_labels(g, json_object_get(groups, g->name));
 	return 0;
 }
 

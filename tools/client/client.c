@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Routing of requests to sites.
+ * Requests, and what happens when a site fails or refuses them.
  *
- * A request visits each site at most once per round, starting with the one that answered last.  It
- * moves on when a site is unreachable, is not the primary or does not have the group, and it
- * prefers the site that was named as the primary.  A round without an answer reports its most
- * informative failure, or is repeated under TS_RETRY.  A change whose connection breaks is resent
- * only under TS_RETRY, and no request is resent once the caller has seen a response to it.  With
- * ts_follow, a round continues at sites that other sites have listed (redirect.c).
+ * A request visits each site at most once per round, starting with the one that answered last.  If it
+ * needs a group's primary, or a site refuses it for lack of the group, router.c chooses the site.  A
+ * round without an answer reports its most informative failure, or is repeated under TS_RETRY.  A
+ * change whose connection breaks is resent only under TS_RETRY, and no request is resent once the
+ * caller has seen a response to it.
  */
 #include <poll.h>
 #include <stdio.h>
@@ -18,20 +17,26 @@
 #include "engine/admin/command_table.h"
 #include "engine/admin/frame.h"
 #include "engine/base/err.h"
-#include "tools/client/redirect.h"
+#include "tools/client/router.h"
 
-#define TIMEOUT_DEFAULT_MS 30000u
-#define GRACE_MS 1500u	 /* lets the daemon report the timeout itself */
 #define CONNECT_MS 5000u /* for one site, while others remain to be tried */
 #define ROUND_PAUSE_MS 200u
-#define SITE_LIST_MS 1000u /* an older list of sites is fetched again before it is followed */
+#define LOCATION_MS 1000u /* for this long, queries rely on the router's last answer */
 
-enum failure_rank { RANK_NONE, RANK_UNREACHABLE, RANK_REJECTED, RANK_NO_GROUP, RANK_NOT_PRIMARY };
+enum failure_rank {
+	RANK_NONE,
+	RANK_UNREACHABLE,
+	RANK_REJECTED,
+	RANK_NO_GROUP,
+	RANK_NOT_PRIMARY,
+	RANK_FINAL, /* the router's, which no repetition would change */
+};
 
 struct round {
-	uint32_t visited;    /* one bit per site */
-	uint64_t redirected; /* the same, for listed sites */
-	bool incomplete;
+	bool visited[TSI_SITES_MAX];
+	struct tsi_site *located; /* by the router; no site but that one may get the request */
+	bool searched;		  /* the router has found the group nowhere */
+	bool over, incomplete;
 	enum failure_rank rank;
 	struct ts_error failure;
 };
@@ -40,10 +45,11 @@ struct call {
 	uint8_t *frame;
 	size_t bytes;
 	unsigned flags;
-	bool changes, follows; /* from the command table */
-	bool needs_primary;    /* of an existing group */
-	bool pending;	       /* a response is due from the current site */
-	uint32_t queued;       /* responses that are due after that one */
+	char group[NAME_BYTES_MAX + 2]; /* an existing one that the request follows, or "" */
+	bool changes, follows;		/* from the command table */
+	bool destroys;
+	bool pending;	 /* a response is due from the current site */
+	uint32_t queued; /* responses that are due after that one */
 	bool answered, uncertain, unlimited;
 	uint32_t timeout_ms;
 	uint64_t deadline_ms;
@@ -52,70 +58,31 @@ struct call {
 };
 
 struct ts_client {
-	struct ts_options options;			   /* owns its strings */
-	struct tsi_connection sites[TS_ADDRESSES_MAX + 1]; /* sites[count] goes to a listed site */
-	struct tsi_redirect redirect;
-	uint32_t count, current, id;
-	uint32_t excluded; /* by tsi_pin, one bit per site */
-	uint32_t connect_ms;
+	struct tsi_sites table;
+	struct tsi_site *current;
+	uint32_t id;
 	char selected[TSI_SELECTED_BYTES];
+	uint64_t routed_until_ms; /* the next request need not ask the router */
+	struct {
+		char group[NAME_BYTES_MAX + 2];
+		struct tsi_site *site;
+		uint64_t until_ms;
+	} recent;
 	struct call call;
 };
-
-static bool copy_text(const char **to, const char *from)
-{
-	*to = from != NULL ? strdup(from) : NULL;
-	return from == NULL || *to != NULL;
-}
-
-static int parse_addresses(struct ts_client *c, const char *list, struct ts_error *error)
-{
-	struct identity *identity = NULL;
-	bool uses_tls = false;
-
-	do {
-		size_t bytes;
-
-		list += strspn(list, " ");
-		bytes = strcspn(list, ",");
-		/* A comma inside an absolute path is part of it unless another address follows. */
-		while (list[0] == '/' && list[bytes] == ',' &&
-		       strchr("/. ", list[bytes + 1]) == NULL &&
-		       list[bytes + 1 + strcspn(list + bytes + 1, ",:")] != ':')
-			bytes += 1 + strcspn(list + bytes + 1, ",");
-		if (c->count == TS_ADDRESSES_MAX)
-			return tsi_fail(error, "usage", "",
-					"at most %d admin addresses are allowed", TS_ADDRESSES_MAX);
-		if (tsi_parse(&c->sites[c->count], list, bytes, error) < 0)
-			return -1;
-		uses_tls |= !c->sites[c->count++].address.is_unix;
-		list += bytes;
-	} while (*list++ == ',');
-	if (uses_tls && tsi_identity(&c->options, &identity, error) < 0)
-		return -1;
-	identity_close(&identity);
-	return 0;
-}
 
 int ts_open(const struct ts_options *options, struct ts_client **ret_client, struct ts_error *error)
 {
 	struct ts_client *c = calloc(1, sizeof(*c));
 
 	*ret_client = NULL;
-	if (c == NULL || !copy_text(&c->options.tls_ca, options->tls_ca) ||
-	    !copy_text(&c->options.tls_cert, options->tls_cert) ||
-	    !copy_text(&c->options.tls_key, options->tls_key) ||
-	    !copy_text(&c->options.tls_crl, options->tls_crl) ||
-	    !copy_text(&c->options.program, options->program)) {
-		ts_close(c);
+	if (c == NULL)
 		return tsi_fail(error, "no_memory", "", "cannot create a client: out of memory");
-	}
-	c->options.timeout_ms = options->timeout_ms != 0 ? options->timeout_ms : TIMEOUT_DEFAULT_MS;
-	if (parse_addresses(c, options->addresses != NULL ? options->addresses : "", error) < 0) {
+	c->current = c->table.sites;
+	if (tsi_sites_open(&c->table, options, error) < 0) {
 		ts_close(c);
 		return -1;
 	}
-	c->sites[c->count].fd = -1;
 	*ret_client = c;
 	return 0;
 }
@@ -123,69 +90,76 @@ int ts_open(const struct ts_options *options, struct ts_client **ret_client, str
 static void call_reset(struct ts_client *c, uint32_t timeout_ms)
 {
 	if (c->call.pending)
-		tsi_disconnect(&c->sites[c->current]);
+		tsi_disconnect(&c->current->link);
 	free(c->call.frame);
 	adm__error__free_unpacked(c->call.detail, NULL);
 	memset(&c->call, 0, sizeof(c->call));
-	c->call.round.visited = c->excluded;
-	c->call.timeout_ms = timeout_ms != 0 ? timeout_ms : c->options.timeout_ms;
+	c->call.timeout_ms = timeout_ms != 0 ? timeout_ms : c->table.options.timeout_ms;
 	c->call.deadline_ms = tsi_now_ms() + c->call.timeout_ms;
 }
 
 void ts_disconnect(struct ts_client *c)
 {
 	call_reset(c, 0);
-	for (uint32_t i = 0; i < c->count; i++)
-		tsi_disconnect(&c->sites[i]);
-	if (c->redirect.learned_ms != 0)
-		tsi_disconnect(&c->sites[c->count]);
+	FOR_EACH_SITE(s, &c->table)
+		tsi_disconnect(&s->link);
 }
 
 void ts_follow(struct ts_client *c)
 {
-	for (uint32_t i = 0; i <= c->count; i++)
-		c->sites[i].redirect = &c->redirect;
+	c->table.follow = true;
 }
 
-void tsi_use_in_cluster(struct ts_client *c, uint32_t connect_ms)
+void tsi_client_start_routed(struct ts_client *c, const struct tsi_sites *from)
 {
-	ts_follow(c);
-	c->redirect.from_sockets = true;
-	c->connect_ms = connect_ms;
+	c->table.follow = c->table.from_sockets = true;
+	c->routed_until_ms = tsi_now_ms() + LOCATION_MS;
+	tsi_sites_inherit(&c->table, from);
 }
 
-const struct tsi_redirect *tsi_listed(const struct ts_client *c)
+/* The router's waits must leave the request time for itself. */
+static struct tsi_sites *sites_for_router(struct ts_client *c)
 {
-	return &c->redirect;
+	uint32_t share_ms = c->call.timeout_ms / (c->table.given > 1 ? 2 : 1);
+
+	c->table.connect_ms = share_ms < CONNECT_MS ? share_ms : CONNECT_MS;
+	c->table.answer_ms = c->table.connect_ms;
+	tsi_sites_forget(&c->table);
+	return &c->table;
 }
 
-const struct tsi_connection *tsi_given(const struct ts_client *c, uint32_t index)
+struct tsi_sites *tsi_client_sites(struct ts_client *c)
 {
-	return index < c->count ? &c->sites[index] : NULL;
+	call_reset(c, 0);
+	sites_for_router(c)->answer_ms = c->call.timeout_ms;
+	return &c->table;
 }
 
 bool ts_listed_site(const struct ts_client *c, uint32_t index, const char **ret_name,
 		    const char **ret_admin)
 {
-	for (uint32_t i = 0; i < CLUSTER_SITES_MAX; i++) {
-		*ret_name = c->redirect.sites[i].name;
-		*ret_admin = c->redirect.sites[i].admin;
+	for (uint32_t i = c->table.given; i < c->table.count; i++) {
+		*ret_name = c->table.sites[i].listed.name;
+		*ret_admin = c->table.sites[i].listed.admin;
 		if (**ret_admin != '\0' && index-- == 0)
 			return true;
 	}
 	return false;
 }
 
+const char *ts_listed_nbd(struct ts_client *c, const char *site)
+{
+	const struct tsi_site *s = tsi_site_named(&c->table, site);
+
+	return s != NULL ? s->listed.nbd : "";
+}
+
 void ts_close(struct ts_client *c)
 {
 	if (c == NULL)
 		return;
-	ts_disconnect(c);
-	free((void *)c->options.tls_ca);
-	free((void *)c->options.tls_cert);
-	free((void *)c->options.tls_key);
-	free((void *)c->options.tls_crl);
-	free((void *)c->options.program);
+	call_reset(c, 0);
+	tsi_sites_close(&c->table);
 	free(c);
 }
 
@@ -199,25 +173,19 @@ const char *tsi_selected(const struct ts_client *c)
 	return c->selected;
 }
 
-bool tsi_pin(struct ts_client *c, uint32_t index)
-{
-	c->excluded = index < c->count ? ((1u << c->count) - 1) & ~(1u << index) : 0;
-	return index < c->count;
-}
-
 const char *ts_site_name(const struct ts_client *c)
 {
-	return c->sites[c->current].site;
+	return c->current->link.site;
 }
 
 const char *ts_site_address(const struct ts_client *c)
 {
-	return c->sites[c->current].text;
+	return c->current->link.text;
 }
 
 static uint64_t call_limit_ms(const struct call *call)
 {
-	return call->unlimited ? TSI_NEVER : call->deadline_ms + GRACE_MS;
+	return call->unlimited ? TSI_NEVER : call->deadline_ms + TSI_GRACE_MS;
 }
 
 /* Keeps a copy of the daemon's error, whose memory belongs to the caller's allocator. */
@@ -245,52 +213,71 @@ static int call_fail(const struct call *call, struct ts_error *error)
 static void round_note(struct call *call, enum failure_rank rank, const struct ts_error *error,
 		       const Adm__Error *remote)
 {
-	call->round.incomplete |= remote == NULL;
-	if (rank < call->round.rank ||
-	    (rank == call->round.rank && (rank != RANK_NOT_PRIMARY || call->round.redirected == 0)))
+	call->round.incomplete |= remote == NULL && rank != RANK_FINAL;
+	if (rank < call->round.rank || (rank == call->round.rank && rank != RANK_NOT_PRIMARY))
 		return;
 	call->round.rank = rank;
 	call->round.failure = *error;
 	call_keep_detail(call, remote);
 }
 
-/* Continues at the site that was named, or at any listed one if no site has answered. */
-static bool round_redirect(struct ts_client *c)
+static bool *visited(struct ts_client *c, const struct tsi_site *s)
 {
-	struct call *call = &c->call;
-	const char *wanted = c->selected[0] != '\0' || call->detail == NULL ? c->selected
-									    : call->detail->primary;
+	return &c->call.round.visited[s - c->table.sites];
+}
 
-	if (c->excluded != 0 ||
-	    (wanted[0] == '\0' && (!call->needs_primary || call->round.rank != RANK_UNREACHABLE)))
-		return false;
-	for (uint32_t i = 0; wanted[0] != '\0' && i < c->count; i++)
-		if (c->sites[i].fd >= 0 && strcmp(c->sites[i].site, wanted) == 0)
-			return false; /* it has answered */
-	if (!tsi_redirect_next(&c->redirect, wanted, &call->round.redirected, &c->sites[c->count]))
-		return false;
-	c->current = c->count;
-	return true;
+static bool needs_primary(const struct call *call)
+{
+	return call->group[0] != '\0' && (call->changes || (call->flags & TS_PRIMARY) != 0);
+}
+
+static bool has_choice(struct ts_client *c)
+{
+	uint32_t count = 0;
+
+	FOR_EACH_SITE(s, &c->table)
+		count += tsi_site_is_distinct(s);
+	return count > 1;
+}
+
+/*
+ * The order in which sites are tried; 0: never.  A listed site stands in for the given ones unless the
+ * request is about the site that receives it.
+ */
+static int preference(struct ts_client *c, struct tsi_site *s)
+{
+	bool given = tsi_site_is_given(s);
+
+	if (*visited(c, s) || (!given && (s->listed.admin[0] == '\0' || !tsi_site_is_distinct(s))))
+		return 0;
+	if (c->selected[0] != '\0')
+		return strcmp(s->listed.name, c->selected) == 0 ? 2 + (given || s->link.fd >= 0)
+								: 2 * given;
+	if (!given && (c->call.round.rank > RANK_UNREACHABLE ||
+		       (c->call.group[0] == '\0' && c->table.given == 1)))
+		return 0;
+	return 1 + given + 2 * !tsi_site_is_skipped(s);
 }
 
 /* Makes the next site of this round the current one.  False if none is left. */
 static bool round_next(struct ts_client *c)
 {
-	const char *wanted = c->call.detail != NULL ? c->call.detail->primary : c->selected;
-	uint32_t next = c->count;
+	struct tsi_site *next = c->call.round.located;
+	struct tsi_sites *t = &c->table;
+	int best = 0;
 
-	for (uint32_t step = 0; step < c->count; step++) {
-		uint32_t i = (c->current + step) % c->count;
+	for (uint32_t step = 0; c->call.round.located == NULL && step < t->count; step++) {
+		struct tsi_site *s = &t->sites[((size_t)(c->current - t->sites) + step) % t->count];
 
-		if ((c->call.round.visited >> i & 1u) == 0 &&
-		    (next == c->count ||
-		     (wanted[0] != '\0' && strcmp(c->sites[i].site, wanted) == 0)))
-			next = i;
+		if (preference(c, s) > best) {
+			best = preference(c, s);
+			next = s;
+		}
 	}
-	if (next == c->count)
-		return round_redirect(c);
+	if (c->call.round.over || next == NULL || *visited(c, next))
+		return false;
 	c->current = next;
-	c->call.round.visited |= 1u << next;
+	*visited(c, next) = true;
 	return true;
 }
 
@@ -306,20 +293,97 @@ static bool round_repeat(struct call *call)
 
 static int site_connect(struct ts_client *c, struct ts_error *error)
 {
-	struct tsi_connection *site = &c->sites[c->current];
-	uint32_t others = c->count - (uint32_t)__builtin_popcount(c->call.round.visited);
-	uint32_t share_ms = c->call.timeout_ms / c->count;
+	uint32_t share_ms = c->call.timeout_ms / c->table.given;
+	uint64_t deadline_ms = tsi_now_ms() + (share_ms < CONNECT_MS ? share_ms : CONNECT_MS);
+	bool is_last = c->table.count == 1 || (c->call.flags & TS_RETRY) == 0;
 
-	/* An idle connection is readable only if the daemon has closed it. */
-	if (site->fd >= 0 && !tsi_readable(site, 0))
-		return 0;
-	site->deadline_ms = tsi_now_ms() + (share_ms < CONNECT_MS ? share_ms : CONNECT_MS);
-	if ((c->redirect.learned_ms == 0 || !c->call.needs_primary) &&
-	    (c->count == 1 || (others == 0 && c->excluded == 0 && (c->call.flags & TS_RETRY) == 0)))
-		site->deadline_ms = c->call.deadline_ms + GRACE_MS;
-	if (c->connect_ms != 0)
-		site->deadline_ms = tsi_now_ms() + c->connect_ms;
-	return tsi_connect(site, &c->options, error);
+	FOR_EACH_SITE(s, &c->table)
+		is_last = is_last && (c->call.round.located != NULL || preference(c, s) == 0);
+	if (tsi_site_connect(c->current, is_last ? c->call.deadline_ms + TSI_GRACE_MS : deadline_ms,
+			     error) < 0)
+		return -1;
+	tsi_sites_learn(c->current, true);
+	return 0;
+}
+
+static struct tsi_location locate(struct ts_client *c, struct tsi_site *first)
+{
+	struct tsi_location l = tsi_locate(sites_for_router(c), c->call.group, first);
+	struct round *round = &c->call.round;
+
+	round->incomplete |= l.silent != NULL;
+	round->searched = tsi_location_site(&l) == NULL;
+	/* That a site lacks the group or its role matters less than why the primary is out of reach. */
+	if (l.primary != NULL && l.primary->info.failed &&
+	    (round->searched || ts_error_is(&l.primary->info.error, "permission"))) {
+		tsi_fail_primary(&l, c->call.group, &round->failure);
+		round->rank = RANK_FINAL;
+	}
+	return l;
+}
+
+/*
+ * Whether the request should go to another site than the current one.  Without TS_PRIMARY, only a deposed
+ * primary is passed over: any other site refuses the request itself, or applies it to its own copy.
+ */
+static bool is_diverted(struct ts_client *c)
+{
+	struct call *call = &c->call;
+	bool anywhere = (call->flags & TS_PRIMARY) != 0;
+	struct ts_cluster_group own = {0};
+	struct tsi_site *site;
+	struct tsi_location l;
+	struct ts_error error;
+
+	if (!needs_primary(call) || call->round.located != NULL || !has_choice(c) ||
+	    tsi_now_ms() < c->routed_until_ms)
+		return false;
+	l = locate(c, c->current);
+	site = tsi_location_site(&l);
+	tsi_reports_of(&c->current->info, &own, 1);
+	if (site == NULL || l.namesakes[0] != NULL)
+		return false;
+	snprintf(c->recent.group, sizeof(c->recent.group), "%s", call->group);
+	c->recent.site = site;
+	c->recent.until_ms = site == l.primary ? tsi_now_ms() + LOCATION_MS : 0;
+	if (site == c->current || l.best.status == NULL ||
+	    (!anywhere && (own.status == NULL || ts_group_role(own.status) != TS_ROLE_PRIMARY ||
+			   !tsi_is_replica(own.status) || !tsi_is_same_group(&own, &l.best))))
+		return false;
+	call->round.located = site;
+	*visited(c, site) = false;
+	if (call->destroys && !anywhere && !tsi_site_is_given(site) && !c->table.from_sockets) {
+		tsi_fail(
+			&error, "not_primary",
+			"To act on the group, repeat the command with --cluster.",
+			"cannot change group %s at %s: that primary is deposed, and %s has epoch %llu",
+			call->group, ts_site_name(c), site->listed.name,
+			(unsigned long long)l.best.status->epoch);
+		round_note(call, RANK_FINAL, &error, NULL);
+		call->round.over = true;
+	}
+	return true;
+}
+
+/* After the current site has refused the request for lack of the group or of its role. */
+static void follow_refusal(struct ts_client *c, const char *primary)
+{
+	struct round *round = &c->call.round;
+	struct tsi_site *named = tsi_site_named(&c->table, primary);
+	struct tsi_location l;
+
+	c->recent.until_ms = c->routed_until_ms = 0;
+	if (c->call.group[0] == '\0')
+		return;
+	if (!round->searched && has_choice(c)) {
+		l = locate(c, named != NULL ? named : c->current);
+		round->located = tsi_location_site(&l);
+		if (l.primary != NULL && !l.primary->info.failed && !*visited(c, l.primary) &&
+		    (round->located == NULL || *visited(c, round->located)))
+			round->located = l.primary; /* it may have opened the group by now */
+	}
+	round->over = round->located == NULL;
+	round->incomplete |= round->over && primary[0] != '\0' && (c->call.flags & TS_PRIMARY) != 0;
 }
 
 /* Connects to the next eligible site and sends it the request, if there is one. */
@@ -328,24 +392,30 @@ static int call_route(struct ts_client *c, struct ts_error *error)
 	struct call *call = &c->call;
 
 	while (round_next(c) || (round_repeat(call) && round_next(c))) {
-		struct tsi_connection *site = &c->sites[c->current];
+		struct tsi_connection *link = &c->current->link;
 		int rc = site_connect(c, error);
 		bool rejected;
 
-		if (rc == 0 && c->excluded == 0 && c->selected[0] != '\0' &&
-		    strcmp(site->site, c->selected) != 0)
+		if (rc == 0 && c->selected[0] != '\0' && strcmp(link->site, c->selected) != 0)
 			continue;
-		site->deadline_ms = call_limit_ms(call);
+		if (rc == 0 && is_diverted(c))
+			continue;
+		if (rc == 0 && link->fd < 0) /* it was too slow for the router */
+			rc = site_connect(c, error);
+		link->deadline_ms = call_limit_ms(call);
 		if (rc == 0 && call->frame != NULL)
-			rc = tsi_write(site, call->frame, call->bytes, error);
+			rc = tsi_write(link, call->frame, call->bytes, error);
 		if (rc == 0) {
 			call->pending = call->frame != NULL;
+			c->routed_until_ms = call->pending ? 0 : c->routed_until_ms;
 			return 0;
 		}
-		tsi_disconnect(site); /* the daemon discards a partial frame */
+		tsi_disconnect(link); /* the daemon discards a partial frame */
 		rejected = ts_error_is(error, "permission") || ts_error_is(error, "version") ||
 			   ts_error_is(error, "config");
 		round_note(call, rejected ? RANK_REJECTED : RANK_UNREACHABLE, error, NULL);
+		if (!call->changes && call->round.rank == RANK_UNREACHABLE)
+			call->round.located = NULL;
 	}
 	if (call->round.rank == RANK_NONE)
 		return tsi_fail(error, "unreachable", "Add that site's admin address.",
@@ -382,7 +452,7 @@ static int call_encode(struct ts_client *c, const Adm__Request *request, unsigne
 static int call_append(struct ts_client *c, const Adm__Request *request, unsigned flags,
 		       struct ts_error *error)
 {
-	struct tsi_connection *site = &c->sites[c->current];
+	struct tsi_connection *site = &c->current->link;
 	struct call *call = &c->call;
 
 	call->answered = true; /* binds the call to this site */
@@ -398,6 +468,16 @@ static int call_append(struct ts_client *c, const Adm__Request *request, unsigne
 	return -1;
 }
 
+static bool is_destructive(const Adm__Request *request)
+{
+	const ProtobufCMessage *m = admin_command_arguments(request);
+
+	return m != NULL && (m->descriptor == &adm__group_delete__descriptor ||
+			     m->descriptor == &adm__volume_delete__descriptor ||
+			     m->descriptor == &adm__snapshot_delete__descriptor ||
+			     m->descriptor == &adm__rollback__descriptor);
+}
+
 int ts_send(struct ts_client *c, const Adm__Request *request, unsigned flags,
 	    struct ts_error *error)
 {
@@ -409,16 +489,19 @@ int ts_send(struct ts_client *c, const Adm__Request *request, unsigned flags,
 		return call_append(c, request, flags, error);
 	}
 	call_reset(c, request->timeout_ms);
-	if (is_local && c->count > 1 && c->selected[0] == '\0')
+	if (is_local && c->table.given > 1 && c->selected[0] == '\0')
 		return tsi_fail_ambiguous(error, command->name);
 	c->call.flags = flags;
 	c->call.changes = command == NULL || command->audited;
 	c->call.follows = c->selected[0] == '\0' && !is_local;
-	c->call.needs_primary =
-		c->call.follows && command != NULL &&
-		admin_command_group(command, request)[0] != '\0' &&
-		((flags & TS_PRIMARY) != 0 || command->audited) &&
-		admin_command_arguments(request)->descriptor != &adm__group_create__descriptor;
+	c->call.destroys = is_destructive(request);
+	if (c->call.follows && command != NULL &&
+	    admin_command_arguments(request)->descriptor != &adm__group_create__descriptor)
+		snprintf(c->call.group, sizeof(c->call.group), "%s",
+			 admin_command_group(command, request));
+	if (!c->call.changes && needs_primary(&c->call) && tsi_now_ms() < c->recent.until_ms &&
+	    strcmp(c->recent.group, c->call.group) == 0)
+		c->call.round.located = c->recent.site;
 	return call_encode(c, request, flags, error) < 0 ? -1 : call_route(c, error);
 }
 
@@ -427,15 +510,18 @@ static bool call_broken(struct ts_client *c, const struct ts_error *error)
 {
 	struct call *call = &c->call;
 
-	tsi_disconnect(&c->sites[c->current]);
+	tsi_disconnect(&c->current->link);
 	call->uncertain |= call->changes;
 	if (!call->answered && !ts_error_is(error, "timeout") &&
 	    (!call->changes || (call->flags & TS_RETRY) != 0)) {
 		round_note(call, RANK_UNREACHABLE, error, NULL);
+		call->round.located = call->changes ? call->round.located : NULL;
 		return true;
 	}
 	call_keep_detail(call, NULL);
-	c->current = (c->current + 1) % c->count; /* the next request starts elsewhere */
+	c->recent.until_ms = 0;
+	/* The next request starts elsewhere. */
+	c->current = &c->table.sites[(size_t)(c->current - c->table.sites + 1) % c->table.given];
 	return false;
 }
 
@@ -457,20 +543,6 @@ static bool call_refused(struct call *call, const Adm__Error *remote, struct ts_
 	return false;
 }
 
-/* The primary may be a site that has joined or moved since the connection was opened. */
-static void refresh_sites(struct ts_client *c)
-{
-	struct tsi_connection *site = &c->sites[c->current];
-	struct ts_error ignored;
-
-	if (site->redirect == NULL || site->address.is_unix ||
-	    tsi_now_ms() < c->redirect.learned_ms + SITE_LIST_MS)
-		return;
-	tsi_disconnect(site);
-	if (site_connect(c, &ignored) < 0)
-		tsi_disconnect(site);
-}
-
 int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response **ret_response,
 	       struct ts_error *error)
 {
@@ -483,7 +555,7 @@ int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response
 	if (call->answered)
 		call->deadline_ms = tsi_now_ms() + call->timeout_ms;
 	do {
-		struct tsi_connection *site = &c->sites[c->current];
+		struct tsi_connection *site = &c->current->link;
 		ProtobufCMessage *message;
 		Adm__Response *response;
 
@@ -507,16 +579,16 @@ int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response
 			return 0;
 		}
 		again = call_refused(call, response->error, error);
-		adm__response__free_unpacked(response, allocator);
 		if (again)
-			refresh_sites(c);
+			follow_refusal(c, response->error->primary);
+		adm__response__free_unpacked(response, allocator);
 	} while (again && call_route(c, error) == 0);
 	return call_fail(call, error);
 }
 
 bool ts_poll(struct ts_client *c, uint32_t wait_ms)
 {
-	return !c->call.pending || tsi_readable(&c->sites[c->current], tsi_now_ms() + wait_ms) ||
+	return !c->call.pending || tsi_readable(&c->current->link, tsi_now_ms() + wait_ms) ||
 	       tsi_now_ms() >= call_limit_ms(&c->call);
 }
 

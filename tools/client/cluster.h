@@ -3,28 +3,12 @@
 #ifndef TS_CLIENT_CLUSTER_H
 #define TS_CLIENT_CLUSTER_H
 
-#include <pthread.h>
-
-#include "tools/client/redirect.h"
-#include "tools/client/twinshore_cluster.h"
-
-struct tsi_member {
-	struct ts_site site; /* first, so that the two pointers convert */
-	struct ts_cluster *cluster;
-	struct site_endpoints listed;
-	struct ts_client *client;	  /* NULL until the site has answered */
-	char primary[TSI_SELECTED_BYTES]; /* as named by its last refusal */
-	Adm__Response **all;		  /* since ts_cluster_forget */
-	size_t count;
-	pthread_t thread;
-	bool has_thread;
-};
+#include "tools/client/router.h"
 
 struct ts_cluster {
-	struct ts_options options;
-	uint32_t patience_ms;
-	bool several_addresses; /* so the entry is arbitrary */
-	struct tsi_member members[CLUSTER_SITES_MAX];
+	struct tsi_sites table;
+	bool entry_is_arbitrary; /* the caller has given several addresses, or its site is gone */
+	struct tsi_site *members[CLUSTER_SITES_MAX]; /* each site once, beginning with the entry */
 	size_t count;
 	struct tsi_group_list {
 		struct tsi_group_list *next;
@@ -32,8 +16,6 @@ struct ts_cluster {
 	} * lists;
 };
 
-/* Both return false, and mark the site as failed, if it does not answer. */
-bool tsi_member_connect(struct tsi_member *m);
-bool tsi_member_ask(struct tsi_member *m, const Adm__Request *request);
+bool tsi_has_quorum(const struct ts_site *site); /* according to its status */
 
 #endif

@@ -27,7 +27,6 @@
 #include "engine/tls/tls_words.h"
 #include "engine/tls/trust.h"
 #include "engine/uring/address_input.h"
-#include "tools/client/redirect.h"
 
 #define TLS_CHUNK_BYTES 16384
 #define BACKLOG_RETRY_MS 10
@@ -343,8 +342,6 @@ static int hello_check(struct tsi_connection *c, const Adm__Hello *hello, struct
 				hello->program, hello->version_min, hello->version_max,
 				ADMIN_VERSION_MIN, ADMIN_VERSION_MAX);
 	snprintf(c->site, sizeof(c->site), "%s", hello->site);
-	if (c->redirect != NULL)
-		tsi_redirect_learn(c->redirect, hello);
 	return 0;
 }
 
@@ -360,7 +357,7 @@ int tsi_connect(struct tsi_connection *c, const struct ts_options *options, stru
 		return -1;
 	hello.version_min = ADMIN_VERSION_MIN;
 	hello.version_max = ADMIN_VERSION_MAX;
-	if (c->redirect != NULL && (!c->address.is_unix || c->redirect->from_sockets))
+	if (c->wants_sites)
 		hello.features = ADMIN_FEATURE_SITES;
 	hello.program = (char *)(options->program != NULL ? options->program : "libtwinshore");
 	rc = frame_encode(&hello.base, &data, &bytes);
@@ -372,7 +369,10 @@ int tsi_connect(struct tsi_connection *c, const struct ts_options *options, stru
 	    answer == NULL)
 		return -1;
 	rc = hello_check(c, (const Adm__Hello *)answer, error);
-	protobuf_c_message_free_unpacked(answer, NULL);
+	if (rc == 0 && c->wants_sites)
+		c->hello = (Adm__Hello *)answer;
+	else
+		protobuf_c_message_free_unpacked(answer, NULL);
 	return rc;
 }
 
@@ -394,4 +394,6 @@ void tsi_disconnect(struct tsi_connection *c)
 	if (c->fd >= 0)
 		close(c->fd);
 	c->fd = -1;
+	adm__hello__free_unpacked(c->hello, NULL);
+	c->hello = NULL;
 }

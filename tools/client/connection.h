@@ -10,6 +10,7 @@
 #include "tools/client/twinshore.h"
 
 #define TSI_NEVER UINT64_MAX
+#define TSI_GRACE_MS 1500U /* lets the daemon report a timeout itself */
 
 struct tsi_connection {
 	char text[ADDRESS_BYTES_MAX + 1]; /* the address as the caller wrote it */
@@ -17,8 +18,9 @@ struct tsi_connection {
 	char site[SITE_NAME_BYTES_MAX + 1]; /* from the last Hello */
 	int fd;				    /* -1 when closed */
 	struct ssl_st *ssl;
-	struct tsi_redirect *redirect; /* gets the sites from each Hello over TCP; may be NULL */
-	uint64_t deadline_ms;	       /* of every wait, on the clock of tsi_now_ms */
+	bool wants_sites;
+	Adm__Hello *hello;    /* with wants_sites, until its owner takes it or disconnects */
+	uint64_t deadline_ms; /* of every wait, on the clock of tsi_now_ms */
 };
 
 #define TSI_SELECTED_BYTES (SITE_NAME_BYTES_MAX + 2) /* a name that is too long matches no site */
@@ -26,13 +28,6 @@ struct tsi_connection {
 uint64_t tsi_now_ms(void);
 
 const char *tsi_selected(const struct ts_client *client); /* by ts_select_site */
-/* Send the following requests only to the address of this index.  If there is none, lift the
- * restriction and return false. */
-bool tsi_pin(struct ts_client *client, uint32_t index);
-/* One of the caller's addresses; NULL beyond the end. */
-const struct tsi_connection *tsi_given(const struct ts_client *client, uint32_t index);
-/* Like ts_follow, but also from a Unix socket.  If not 0, `connect_ms` limits each connection attempt. */
-void tsi_use_in_cluster(struct ts_client *client, uint32_t connect_ms);
 
 /* Replaces the error and returns -1. */
 PRINTF_LIKE(4, 5)

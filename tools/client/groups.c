@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finding a group, moving its primary, and who owns it.
+ * Comparing reports of a group, moving its primary, and who owns it.
  *
  * The decisions are pure functions, which the CSI driver and `twinshore app` apply to reports from
  * their own connections.  A report can be stale; the daemon checks each change that is based on one.
@@ -95,41 +95,6 @@ int ts_status_get(struct ts_client *client, const char *group, ts_status **ret,
 		return 0;
 	ts_status_free(*ret);
 	*ret = NULL;
-	return -1;
-}
-
-int ts_status_lookup(struct ts_client *client, const char *group, ts_status **ret,
-		     struct ts_error *error)
-{
-	struct ts_error outage = {0};
-
-	*ret = NULL;
-	for (uint32_t i = 0; tsi_pin(client, i); i++) {
-		ts_status *status, *older;
-
-		if (ts_status_get(client, group, &status, error) < 0) {
-			outage = ts_error_is(error, "not_found") ? outage : *error;
-			continue;
-		}
-		older = status;
-		if (status->n_groups == 1 && status->groups[0]->mode[0] != '\0' &&
-		    (*ret == NULL || ts_group_is_newer(status->groups[0], status->site,
-						       (*ret)->groups[0], (*ret)->site))) {
-			older = *ret;
-			*ret = status;
-		} else if (status->n_groups == 1 &&
-			   ts_group_state(status->groups[0]) == TS_GROUP_FAILED && *ret == NULL) {
-			tsi_fail(&outage, "unavailable", "", "cannot read group %s at site %s: %s",
-				 group, status->site, status->groups[0]->reason);
-		}
-		ts_status_free(older);
-	}
-	if (*ret != NULL)
-		return 0;
-	if (outage.code[0] == '\0')
-		tsi_fail(&outage, "not_found", "", "cannot find group %s at any site", group);
-	*error = outage;
-	error->detail = NULL;
 	return -1;
 }
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 client_sources = files('accessors.c', 'client.c', 'cluster.c', 'cluster_route.c',
-                       'connection.c', 'error.c', 'groups.c', 'holders.c', 'redirect.c')
+                       'connection.c', 'error.c', 'groups.c', 'holders.c', 'router.c', 'sites.c')
 client_lib = static_library('ts_client', client_sources, c_args: admin_c_args, include_directories: root_inc,
                             dependencies: [admin_alone_dep, certs_dep, endpoints_dep])
 client_dep = declare_dependency(link_with: client_lib, include_directories: root_inc,

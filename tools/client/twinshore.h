@@ -3,7 +3,7 @@
  * libtwinshore: a blocking client of the Twinshore admin protocol.
  *
  * A handle knows the admin addresses of one or more sites of a cluster.  It connects on demand and
- * sends each request for a group to that group's primary.  Requests and responses are the
+ * sends each request for a group to the primary of its newest epoch.  Requests and responses are the
  * protobuf-c messages of admin.proto.  Their structs grow with the protocol, so a program that uses
  * this header is compiled again for each minor release.  twinshore_stable.h has the functions that
  * do not depend on them; its accessors also take an Adm__StatusReply and its parts.
@@ -66,6 +66,7 @@ void ts_disable_timeout(struct ts_client *client);
  */
 bool ts_listed_site(const struct ts_client *client, uint32_t index, const char **ret_name,
 		    const char **ret_admin);
+const char *ts_listed_nbd(struct ts_client *client, const char *site); /* its NBD address, or "" */
 
 /* The code of a site's state, which the reply gives only as a word. */
 enum ts_verify_state ts_verify_state(const Adm__VerifySite *site);

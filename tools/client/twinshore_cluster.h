@@ -4,7 +4,7 @@
  *
  * The first site that answers is the entry.  It lists the others, and the library contacts each of
  * them with the caller's own certificate; daemons never forward a request.  A site that does not
- * accept a connection within 2 s (or 1/15 of a longer timeout) is skipped for the life of the handle.
+ * accept a connection within 2 s (or 1/15 of a longer timeout) is skipped until ts_cluster_refresh.
  * The conventions of twinshore.h apply.  Threads are used only while a function runs.
  */
 #ifndef TWINSHORE_CLUSTER_H
@@ -40,9 +40,14 @@ struct ts_cluster_groups {
 	bool complete; /* every site has answered, or the quorum's records have named the rest */
 };
 
-/* Connects to the entry.  The strings of `options` must outlive the handle. */
+/* Connects to the entry. */
 int ts_cluster_open(const struct ts_options *options, struct ts_cluster **ret,
 		    struct ts_error *error);
+/*
+ * Frees all responses and lists, and finds the entry and the sites again, even if those at the caller's
+ * addresses are gone.  After a failure, the handle can only be refreshed or closed.
+ */
+int ts_cluster_refresh(struct ts_cluster *cluster, struct ts_error *error);
 void ts_cluster_close(struct ts_cluster *cluster); /* accepts NULL */
 /* Responses and lists stay valid until this frees all of them. */
 void ts_cluster_forget(struct ts_cluster *cluster);
@@ -64,7 +69,7 @@ int ts_cluster_list(struct ts_cluster *cluster, struct ts_cluster_groups *ret,
 struct ts_site *ts_cluster_select(struct ts_cluster *cluster, const char *name,
 				  struct ts_error *error);
 /*
- * The group's primary.  If that does not answer, it is marked as failed, and the result is the newest
+ * The primary of the group's newest epoch.  If that does not answer, it is marked as failed, and the result is the newest
  * replica.  The error is "not_found" if no site that answers knows of the group.
  */
 struct ts_site *ts_cluster_locate(struct ts_cluster *cluster, const char *group,

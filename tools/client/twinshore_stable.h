@@ -238,8 +238,10 @@ enum ts_reason {
 /* The status of one site, with all of its groups if `group` is NULL.  Free it with ts_status_free. */
 int ts_status_get(struct ts_client *client, const char *group, ts_status **ret,
 		  struct ts_error *error);
-/* Asks every address of the handle, and returns the newest status with that group (ts_group_is_newer).
- * It works without a primary.  "not_found" means that every site has answered and none has a replica. */
+/* Asks every address of the handle, and with ts_follow the group's other sites.  Returns the newest
+ * status with that group (ts_group_is_newer).
+ * It works without a primary.  "not_found" means that every site has answered and none has a replica.
+ * With another error, `incomplete` means that some have answered so. */
 int ts_status_lookup(struct ts_client *client, const char *group, ts_status **ret,
 		     struct ts_error *error);
 void ts_status_free(ts_status *status); /* accepts NULL */

@@ -198,6 +198,15 @@ const struct surveyed_group *survey_group(const struct survey *survey, const str
 	return NULL;
 }
 
+/* Two sites claim the group, so one of them is deposed. */
+static bool is_successor(struct call *call, const struct scan *scan, const char *group)
+{
+	Adm__StatusReply *newest = NULL;
+
+	return pool_locate(call, scan->pool, group, &newest) == 0 &&
+	       streq(newest->site, scan->site->name);
+}
+
 static void note_group(struct call *call, const Adm__Object *object, void *arg)
 {
 	const struct scan *scan = arg;
@@ -207,7 +216,8 @@ static void note_group(struct call *call, const Adm__Object *object, void *arg)
 	if (group == NULL) {
 		group = call_alloc(call, sizeof(*group));
 		APPEND(call, scan->survey, groups, group);
-	} else if (group->object->current || !streq(object->primary, scan->site->name)) {
+	} else if (!streq(object->primary, scan->site->name) ||
+		   (group->object->current && !is_successor(call, scan, object->name))) {
 		return;
 	}
 	*group = (struct surveyed_group){scan->pool, scan->site, call_copy(call, &object->base)};

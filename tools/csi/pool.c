@@ -2,7 +2,7 @@
 /*
  * Connections to the sites.
  *
- * A route leads to one site, or to whichever site is a group's primary.  It keeps a few client
+ * A route leads to one site, or to the one that the client library finds for a group.  It keeps a few client
  * handles, which calls borrow for one request; this also bounds the load on the sites.  A site that
  * has timed out is skipped for a while, so that a dead machine does not delay every call.
  */
@@ -27,7 +27,8 @@ struct route {
 	pthread_cond_t returned;
 	struct ts_client *idle[ROUTE_CLIENTS];
 	unsigned idle_count;
-	bool retired; /* it keeps no connection between requests */
+	struct route *lookups; /* of a pool: handles that never wait for a primary */
+	bool retired;	       /* it keeps no connection between requests */
 	_Atomic uint64_t skip_until_ms;
 	_Atomic uint64_t silent_since_ms; /* the first of consecutive timeouts, or 0 */
 };
@@ -145,7 +146,9 @@ int pool_open(struct call *call, struct pool *pool, const struct pool *previous)
 		else if (route_open(call, pool, site, &site->route) != 0)
 			return GRPC_INVALID_ARGUMENT;
 	}
-	return route_open(call, pool, NULL, &pool->route);
+	if (route_open(call, pool, NULL, &pool->route) != 0)
+		return GRPC_INVALID_ARGUMENT;
+	return route_open(call, pool, NULL, &pool->route->lookups);
 }
 
 static void route_retire(struct route *route)
@@ -167,6 +170,7 @@ void pool_retire(const struct pool *pool, const struct pool *next)
 			route_retire(pool->sites[i]->route);
 	}
 	route_retire(pool->route);
+	route_retire(pool->route->lookups);
 }
 
 /* NULL if none becomes free in time, or if the site is being skipped. */
@@ -237,17 +241,6 @@ static int exchange(struct call *call, struct ts_client *client, const Adm__Requ
 	return 0;
 }
 
-/* Whether the group may be at a site that the request to the primary has not visited. */
-static bool may_be_elsewhere(const struct pool *pool, const Adm__Request *request,
-			     const Adm__Error *refusal)
-{
-	if (refusal == NULL || !refusal->no_group)
-		return false;
-	return refusal->primary[0] != '\0' ||
-	       (request->command_case == ADM__REQUEST__COMMAND_OBJECT_LIST &&
-		(pool->n_sites > TS_ADDRESSES_MAX || pool->sites[pool->n_sites - 1]->learned));
-}
-
 static int converse(struct call *call, const struct pool *pool, const struct site *site,
 		    Adm__Request *request, Adm__Response__BodyCase body, Adm__Response **ret,
 		    Adm__Loss **ret_loss)
@@ -266,7 +259,7 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 				 pool->name, site != NULL ? site->name : "the primary");
 	if (exchange(call, client, request, site != NULL ? 0 : TS_PRIMARY | TS_RETRY, &response,
 		     &error) < 0) {
-		error.incomplete |= site == NULL && may_be_elsewhere(pool, request, error.detail);
+		error.incomplete |= site == NULL && pool->n_sites > TS_ADDRESSES_MAX;
 		rc = engine_fail(call, pool, &error);
 		unseen = site == NULL && ts_error_is(&error, "not_found") && error.incomplete;
 		if (ret_loss != NULL && error.detail != NULL && error.detail->loss != NULL)
@@ -298,6 +291,27 @@ int pool_call(struct call *call, const struct pool *pool, const struct site *sit
 	      Adm__Request *request, Adm__Response__BodyCase body, Adm__Response **ret)
 {
 	return converse(call, pool, site, request, body, ret, NULL);
+}
+
+int pool_locate(struct call *call, const struct pool *pool, const char *group,
+		Adm__StatusReply **ret)
+{
+	struct ts_client *client = route_borrow(pool->route->lookups);
+	ts_status *status = NULL;
+	struct ts_error error;
+	int rc;
+
+	if (client == NULL)
+		return call_fail(call, GRPC_UNAVAILABLE, "pool %s is not responding", pool->name);
+	rc = ts_status_lookup(client, group, &status, &error);
+	route_return(pool->route->lookups, client);
+	if (rc < 0) {
+		error.incomplete = pool->n_sites > TS_ADDRESSES_MAX;
+		return engine_fail(call, pool, &error);
+	}
+	*ret = call_copy(call, &status->base);
+	ts_status_free(status);
+	return 0;
 }
 
 int pool_command(struct call *call, const struct pool *pool, const struct site *site,

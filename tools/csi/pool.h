@@ -24,6 +24,10 @@ struct ts_options pool_options(struct call *call, const struct pool *pool, const
 MUST_CHECK int pool_call(struct call *call, const struct pool *pool, const struct site *site,
 			 Adm__Request *request, Adm__Response__BodyCase body, Adm__Response **ret);
 
+/* The newest status that any site has of the group.  It needs no primary. */
+MUST_CHECK int pool_locate(struct call *call, const struct pool *pool, const char *group,
+			   Adm__StatusReply **ret);
+
 /* A change at the primary that is answered with Done. */
 MUST_CHECK int pool_change(struct call *call, const struct pool *pool, Adm__Request *request);
 /* A slow change at one site.  If it is refused with a statement of loss, *ret_loss is set to that. */

@@ -2,8 +2,7 @@
 /*
  * Lookups during a disaster.
  *
- * The catalog waits for a group's primary.  Here every site is asked once instead, and the one with
- * the latest epoch is believed, so a former primary that has not heard of its successor is ignored.
+ * The catalog waits for a group's primary.  Here the newest report of any replica will do.
  * The result can be stale; the engine checks each change that is based on it.
  */
 #include "tools/csi/replicas.h"
@@ -36,10 +35,23 @@ int replicas_ask(struct call *call, const struct pool *pool, const struct site *
 	return 0;
 }
 
-static bool is_newer(const struct report *a, const struct report *b)
+static void choose_local(struct call *call, char *group, struct replicas *replicas)
 {
-	return b->site == NULL ||
-	       ts_group_is_newer(a->status, a->site->name, b->status, b->site->name);
+	struct report *best = &replicas->local, report;
+
+	if (replicas->newest.site->local) {
+		*best = replicas->newest;
+		return;
+	}
+	for (size_t i = 0; i < replicas->pool->n_sites; i++) {
+		const struct site *site = replicas->pool->sites[i];
+
+		if (site->local && replicas_ask(call, replicas->pool, site, group, &report) == 0 &&
+		    report.status->mode[0] != '\0' &&
+		    (best->site == NULL ||
+		     ts_group_is_newer(report.status, site->name, best->status, best->site->name)))
+			*best = report;
+	}
 }
 
 static void note_group(struct call *call, const Adm__Object *object, void *arg)
@@ -73,30 +85,30 @@ int replicas_load(struct call *call, char *group, struct replicas *ret)
 	*ret = (struct replicas){0};
 	for (size_t p = 0; p < call->config->n_pools; p++) {
 		const struct pool *pool = call->config->pools[p];
+		Adm__StatusReply *reply = NULL;
+		int rc = tagged == NULL || pool == tagged ? pool_locate(call, pool, group, &reply)
+							  : GRPC_NOT_FOUND;
 
-		for (size_t i = 0; (tagged == NULL || pool == tagged) && i < pool->n_sites; i++) {
-			struct report report;
-			int rc = replicas_ask(call, pool, pool->sites[i], group, &report);
-
-			if (rc != 0 && rc != GRPC_NOT_FOUND)
-				outage = call_printf(call, "%s", call->error);
-			if (rc == 0 && report.status->mode[0] == '\0')
-				outage = report.status->reason;
-			if (rc != 0 || report.status->mode[0] == '\0')
-				continue;
-			if (ret->pool != NULL && ret->pool != pool)
-				return call_fail(call, GRPC_INVALID_ARGUMENT,
-						 "group %s exists in pools %s and %s", group,
-						 ret->pool->name, pool->name);
-			ret->pool = pool;
-			if (is_newer(&report, &ret->newest))
-				ret->newest = report;
-			if (report.site->local && is_newer(&report, &ret->local))
-				ret->local = report;
-		}
+		if (rc != 0 && rc != GRPC_NOT_FOUND)
+			outage = call_printf(call, "%s", call->error);
+		if (reply == NULL)
+			continue;
+		if (ret->pool != NULL)
+			return call_fail(call, GRPC_INVALID_ARGUMENT,
+					 "group %s exists in pools %s and %s", group,
+					 ret->pool->name, pool->name);
+		ret->pool = pool;
+		ret->newest = (struct report){site_named(pool, reply->site), reply->groups[0],
+					      ts_quorum_state(reply->quorum) == TS_QUORUM_OK};
+		if (ret->newest.site == NULL)
+			return call_fail(call, GRPC_UNAVAILABLE,
+					 "cannot use group %s: its site %s is not in pool %s yet",
+					 group, reply->site, pool->name);
 	}
-	if (ret->pool != NULL)
+	if (ret->pool != NULL) {
+		choose_local(call, group, ret);
 		return load_objects(call, group, ret);
+	}
 	if (outage != NULL && (tagged == NULL || !absence_is_proven(call, tagged, group)))
 		return call_fail(call, GRPC_UNAVAILABLE, "cannot find group %s: %s", group, outage);
 	return call_fail(call, GRPC_NOT_FOUND, "group %s does not exist", group);

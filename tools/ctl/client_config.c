@@ -178,6 +178,7 @@ const struct client_config *client_config_load(const char *path)
 
 	r = (struct reader){.memory = r.memory};
 	r.path = path != NULL ? path : default_path(&r.memory);
+	r.config.path = r.path;
 	r.config.invalid = r.path[0] != '\0' && read_file(&r) < 0;
 	return &r.config;
 }

@@ -9,6 +9,7 @@
 
 /* A text is NULL if the file does not set it. */
 struct client_config {
+	const char *path;
 	const char *addresses; /* separated by commas */
 	const char *ca, *cert, *key, *crl;
 	bool cluster;

@@ -3,7 +3,7 @@
  * --cluster and --on for the commands.
  *
  * The library does the routing.  A process shares one cluster handle, so that a command of several
- * requests waits for a dead site only once; a command that loops gets a new one every few seconds.
+ * requests waits for a dead site only once; a command that loops refreshes it every few seconds.
  * What an answer lacks is printed on standard error and added to the command's JSON document.
  */
 #include "tools/ctl/cluster_mode.h"
@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/base/plural.h"
+#include "tools/common/site_cache.h"
 #include "tools/ctl/client_config.h"
 #include "tools/ctl/json.h"
 
@@ -19,7 +20,7 @@
 
 static struct {
 	struct ts_cluster *handle;
-	char *addresses;
+	bool stale, remembered; /* it needs a refresh; its entry is from the site cache */
 	uint64_t opened_ms;
 	struct ts_cluster_groups listed;
 	char warned[CLUSTER_SITES_MAX][SITE_NAME_BYTES_MAX + 1];
@@ -65,19 +66,28 @@ void cluster_mode_widen(struct ctl *ctl)
 
 bool cluster_entry_is_arbitrary(const struct ctl *ctl)
 {
-	return ctl->cluster && strchr(ctl->admin, ',') != NULL;
+	struct ts_error ignored;
+
+	return ctl->cluster && (strchr(ctl->admin, ',') != NULL ||
+				(cluster_handle(ctl, &ignored) != NULL && shared.remembered));
 }
 
 struct ts_cluster *cluster_handle(const struct ctl *ctl, struct ts_error *error)
 {
 	struct ts_options options = client_options(ctl);
+	const char *config_path = ctl->config != NULL && ctl->admin == ctl->config->addresses
+					  ? ctl->config->path
+					  : NULL;
 
-	if (shared.handle != NULL || client_check_config(ctl, error) < 0)
-		return shared.handle;
-	free(shared.addresses);
-	options.addresses = shared.addresses = strdup(ctl->admin);
+	if ((shared.handle != NULL && !shared.stale) || client_check_config(ctl, error) < 0)
+		return shared.stale ? NULL : shared.handle;
 	shared.opened_ms = ctl_now_ms();
-	return ts_cluster_open(&options, &shared.handle, error) == 0 ? shared.handle : NULL;
+	if (shared.handle == NULL)
+		shared.remembered =
+			site_cache_open_cluster(config_path, &options, &shared.handle, error) == 1;
+	else
+		shared.stale = ts_cluster_refresh(shared.handle, error) < 0;
+	return shared.stale ? NULL : shared.handle;
 }
 
 void cluster_forget(void)
@@ -86,19 +96,22 @@ void cluster_forget(void)
 	if (shared.handle == NULL)
 		return;
 	ts_cluster_forget(shared.handle);
-	if (ctl_now_ms() - shared.opened_ms < HANDLE_LIFE_MS &&
-	    !ts_cluster_site(shared.handle, 0)->failed)
-		return;
-	ts_cluster_close(shared.handle);
-	shared.handle = NULL;
+	shared.stale = shared.stale || ctl_now_ms() - shared.opened_ms >= HANDLE_LIFE_MS ||
+		       ts_cluster_site(shared.handle, 0)->failed;
+}
+
+void cluster_expire(void)
+{
+	shared.stale = shared.handle != NULL;
 }
 
 const struct ts_site *cluster_failed_site(size_t index)
 {
 	const struct ts_site *site = NULL;
 
-	for (size_t i = 0;
-	     shared.handle != NULL && (site = ts_cluster_site(shared.handle, i)) != NULL; i++)
+	for (size_t i = 0; shared.handle != NULL && !shared.stale &&
+			   (site = ts_cluster_site(shared.handle, i)) != NULL;
+	     i++)
 		if (site->failed && index-- == 0)
 			break;
 	return site;

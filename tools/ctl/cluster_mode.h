@@ -17,6 +17,7 @@ bool cluster_entry_is_arbitrary(const struct ctl *ctl);
 /* The handle of this process, until the next client_forget.  NULL after an error. */
 struct ts_cluster *cluster_handle(const struct ctl *ctl, struct ts_error *error);
 void cluster_forget(void);
+void cluster_expire(void); /* the next use finds the sites again */
 
 /* These return 0 or an exit code, and report the sites and groups that they leave out. */
 int cluster_ask(const struct ctl *ctl, const Adm__Request *request, struct ts_cluster **ret);

@@ -208,7 +208,8 @@ int cmd_explain(struct ctl *ctl, int argc, char **argv)
 		return 0;
 	}
 	quiet.last_error = NULL;
-	if (rc == CTL_NOT_FOUND && explain_from_cluster(&quiet, group))
+	if ((rc == CTL_NOT_FOUND || (error.detail != NULL && ts_error_is(&error, "unreachable"))) &&
+	    explain_from_cluster(&quiet, group))
 		return 0;
 	error.detail = NULL; /* it belonged to the connection */
 	return error.code[0] != '\0' ? client_report(ctl, &error) : client_invalid_response(ctl);

@@ -3,12 +3,14 @@
  * Requests to the sites.
  *
  * Each request has a connection of its own, so nothing is stale after a restart of a site or a renewal of a
- * certificate.  A pass asks one site for the state of the cluster, beginning with the one that answered last.
+ * certificate.  A pass asks the site that the client library chooses for the state of the cluster.
  */
 #include "tools/operator/operator.h"
 
+#include "tools/client/twinshore_cluster.h"
+#include "tools/operator/nodes.h"
+
 #define REQUEST_MS 8000u
-#define UNCONFIRMED_MAX 3u /* answers without a quorum, each of which takes seconds */
 
 static void free_response(void *response)
 {
@@ -54,27 +56,30 @@ int admin_configure_client(struct pass *p)
 
 void admin_survey(struct pass *p)
 {
-	static size_t first;
-	size_t count = json_array_size(p->sites), unconfirmed = 0;
+	struct ts_options options = p->admin;
+	const Adm__Response *response;
+	struct ts_cluster *cluster;
+	const json_t *entry;
+	size_t count = 0;
 
-	for (size_t i = 0; i < count && unconfirmed < UNCONFIRMED_MAX; i++) {
-		const json_t *site = json_array_get(p->sites, (first + i) % count);
-		const Adm__Response *cluster;
-
-		if (json_is_true(at(site, "witness")) || !pod_is_running(pod_of(p, site)))
-			continue;
-		cluster = admin_ask(p, site, REQUEST_OF(CLUSTER, cluster),
-				    ADM__RESPONSE__BODY_CLUSTER);
-		if (cluster == NULL)
-			continue;
-		p->cluster = cluster->cluster;
-		p->informant = site;
-		if (p->cluster->confirmed) {
-			first = (first + i) % count;
-			return;
-		}
-		unconfirmed++;
-	}
+	options.timeout_ms = REQUEST_MS;
+	options.addresses = "";
+	FOR_ITEMS(site, p->sites)
+	if (!json_is_true(at(site, "witness")) && pod_is_running(pod_of(p, site)) &&
+	    count++ < TS_ADDRESSES_MAX)
+		options.addresses = format("%s%s%s", options.addresses, count > 1 ? "," : "",
+					   text_at(site, "admin"));
+	if (count == 0 || ts_cluster_open(&options, &cluster, &failure) < 0)
+		return;
+	entry = roster_site(p, ts_cluster_site(cluster, 0)->name);
+	ts_cluster_close(cluster);
+	response = entry != NULL ? admin_ask(p, entry, REQUEST_OF(CLUSTER, cluster),
+					     ADM__RESPONSE__BODY_CLUSTER)
+				 : NULL;
+	if (response == NULL)
+		return;
+	p->cluster = response->cluster;
+	p->informant = entry;
 }
 
 int admin_survey_quorum(struct pass *p)

@@ -14,11 +14,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "engine/uring/address_input.h"
-#include "tools/backup/nbd_link.h"
 #include "tools/protect/mount.h"
 #include "tools/protect/repository.h"
-#include "tools/protect/sites.h"
 
 struct mounting {
 	struct target_options repository;
@@ -28,7 +25,7 @@ struct mounting {
 	/* In the child: */
 	struct backup_reader *reader;
 	const struct backup_volume *backup_volume;
-	struct nbd_link link;
+	struct disk_source source;
 };
 
 /* What the child reports when the file is ready.  If it fails, it prints the error itself. */
@@ -45,12 +42,6 @@ static int read_backup(void *arg, uint64_t offset, size_t bytes, void *ret, stru
 	return backup_reader_read(m->reader, m->backup_volume, offset, bytes, ret, error);
 }
 
-static int read_snapshot(void *arg, uint64_t offset, size_t bytes, void *ret,
-			 struct ts_error *error)
-{
-	return nbd_link_read(&((struct mounting *)arg)->link, offset, bytes, ret, error);
-}
-
 static int open_backup(struct invocation *v, struct mounting *m, struct opened *ret)
 {
 	m->reader = repository_open_reader(v, &m->repository, true);
@@ -63,50 +54,22 @@ static int open_backup(struct invocation *v, struct mounting *m, struct opened *
 	FORMAT(ret->name, "%s/%s@%s", v->group, m->backup_volume->name,
 	       backup_reader_contents(m->reader)->point.name);
 	ret->bytes = m->backup_volume->bytes;
+	m->source = (struct disk_source){read_backup, m, ret->bytes};
 	ret->block_bytes = m->backup_volume->block_bytes;
 	return 0;
-}
-
-static int connect_to_sites(struct invocation *v, struct mounting *m, const char *export)
-{
-	char address[2 * PATH_BYTES];
-	const char *site;
-	int at = 0;
-
-	if (m->site == NULL) {
-		if (!command_connect(v, NULL, v->ctl.cluster ? v->group : NULL))
-			return -1;
-		if ((v->context.is_local ? v->context.nbd_socket : v->context.nbd_address)[0] ==
-		    '\0')
-			return FAIL_HINT(&v->error, "invalid", "Pass its NBD address with --site.",
-					 "site %s has no NBD socket on this machine",
-					 v->context.site);
-		return sites_open_export(&v->context, export, m->certs, &m->link, &v->error);
-	}
-	while ((site = ctl_next(&v->ctl, "--site", &at)) != NULL) {
-		if (address_complete(site, PORT_NBD, false, address) < 0)
-			return FAIL(
-				&v->error, "usage",
-				"invalid --site '%.80s': expected HOST, HOST:PORT or unix:/PATH",
-				site);
-		if (nbd_link_open(&m->link, address, export, m->certs, &v->error) == 0)
-			return 0;
-	}
-	return -1;
 }
 
 static int open_snapshot(struct invocation *v, struct mounting *m, struct opened *ret)
 {
 	FORMAT(ret->name, "%s/%s@%s", v->group, m->volume, v->snapshot);
-	if (connect_to_sites(v, m, ret->name) < 0) {
+	if (snapshot_source_open(v, ret->name, m->certs, &m->source, &ret->block_bytes) < 0) {
 		if (v->error.hint[0] == '\0' && !ts_error_is(&v->error, "usage"))
 			FORMAT(v->error.hint,
 			       "Run 'twinshore snapshot list %s', or pass --backup for a backup.",
 			       v->group);
 		return -1;
 	}
-	ret->bytes = m->link.bytes;
-	ret->block_bytes = m->link.block_bytes;
+	ret->bytes = m->source.bytes;
 	return 0;
 }
 
@@ -136,12 +99,9 @@ static int run_child(struct invocation *v, struct mounting *m, int report)
 	struct opened opened = {0};
 
 	if ((m->from_backup ? open_backup(v, m, &opened) : open_snapshot(v, m, &opened)) == 0)
-		overlay = overlay_open(
-			&(struct disk_source){m->from_backup ? read_backup : read_snapshot, m,
-					      opened.bytes},
-			m->file, &v->error);
+		overlay = overlay_open(&m->source, m->file, &v->error);
 	if (overlay != NULL) {
-		if (v->context.client != NULL)
+		if (m->from_backup && v->context.client != NULL)
 			ts_disconnect(v->context.client);
 		leave_terminal();
 		if (write(report, &opened, sizeof(opened)) != sizeof(opened))
@@ -150,7 +110,7 @@ static int run_child(struct invocation *v, struct mounting *m, int report)
 		overlay_run(overlay);
 	}
 	backup_reader_close(m->reader);
-	nbd_link_close(&m->link);
+	snapshot_source_close();
 	return overlay != NULL ? 0 : mount_failed(v);
 }
 

@@ -88,8 +88,10 @@ bool command_connect(struct invocation *v, const char *site, const char *group)
 {
 	if (client_check_config(&v->ctl, &v->error) < 0)
 		return false;
-	if (!sites_are_routed(v))
+	if (!sites_are_routed(v)) {
 		v->context.options = client_options(&v->ctl);
+		v->context.follows = !v->ctl.no_follow;
+	}
 	if (sites_are_routed(v) ? sites_connect(v, group)
 				: context_open(&v->context, site, group, &v->error) == 0)
 		return true;

@@ -7,12 +7,25 @@ int context_open(struct context *c, const char *site, const char *group, struct 
 {
 	if (ts_open(&c->options, &c->client, error) < 0)
 		return -1;
+	if (c->follows)
+		ts_follow(c->client);
+	if (site == NULL && group != NULL && group[0] != '\0')
+		return context_find_group(c, group, error);
 	ts_select_site(c->client, site);
-	if (site == NULL && group != NULL && group[0] != '\0' &&
-	    strchr(c->options.addresses, ',') != NULL)
-		ts_call(c->client, REQUEST_OF(STATUS, status, .group = (char *)group), TS_PRIMARY,
-			NULL, error); /* without a primary, any site will do */
 	return context_load_settings(c, error);
+}
+
+int context_find_group(struct context *c, const char *group, struct ts_error *error)
+{
+	ts_select_site(c->client, NULL);
+	if (strpbrk(c->options.addresses, ",:") != NULL && /* one socket leaves no choice */
+	    ts_call(c->client, REQUEST_OF(STATUS, status, .group = (char *)group), TS_PRIMARY, NULL,
+		    error) == 0)
+		ts_select_site(c->client, ts_site_name(c->client));
+	if (context_load_settings(c, error) < 0)
+		return -1;
+	COPY(c->nbd_address, ts_listed_nbd(c->client, c->site));
+	return 0;
 }
 
 int context_load_settings(struct context *c, struct ts_error *error)

@@ -12,8 +12,9 @@ struct context {
 	struct ts_client *client; /* restricted to the site */
 	char site[NAME_BYTES];
 	char state[PATH_BYTES], hooks[PATH_BYTES], nbd_socket[PATH_BYTES];
-	char nbd_address[PATH_BYTES]; /* over TCP; known only with --cluster or --on */
+	char nbd_address[PATH_BYTES]; /* over TCP; "" if it is not known */
 	uint32_t hook_timeout_ms;
+	bool follows;  /* it may go to sites whose addresses it was not given */
 	bool is_local; /* connected by a Unix socket, so the paths are on this machine */
 };
 
@@ -33,6 +34,8 @@ struct group_views {
  * answers.  Both may be NULL.  Close the client with ts_close, also after a failure. */
 MUST_CHECK int context_open(struct context *c, const char *site, const char *group,
 			    struct ts_error *error);
+/* Moves to the primary of `group`, or without one to any site. */
+MUST_CHECK int context_find_group(struct context *c, const char *group, struct ts_error *error);
 /* Reads the site's name and settings again. */
 MUST_CHECK int context_load_settings(struct context *c, struct ts_error *error);
 MUST_CHECK int context_open_target(const struct context *c, const char *name,

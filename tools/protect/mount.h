@@ -3,7 +3,7 @@
 #ifndef TS_PROTECT_MOUNT_H
 #define TS_PROTECT_MOUNT_H
 
-#include "tools/common/util.h"
+#include "tools/protect/command.h"
 
 /* A read-only volume.  Reads are aligned to 4 KiB, except that they stop at its end. */
 struct disk_source {
@@ -11,6 +11,13 @@ struct disk_source {
 	void *arg;
 	uint64_t bytes;
 };
+
+/* --- mount_snapshot.c --- */
+
+/* A process has one such source.  It borrows the arguments, and uses `v` until it is closed. */
+MUST_CHECK int snapshot_source_open(struct invocation *v, const char *export, const char *certs,
+				    struct disk_source *ret, uint32_t *ret_block_bytes);
+void snapshot_source_close(void);
 
 /* --- mount_overlay.c --- */
 
