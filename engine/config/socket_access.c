@@ -28,11 +28,28 @@ int socket_access_mode(const char *text)
 	return (int)mode;
 }
 
+#define GROUP_BYTES_MAX (64U << 20) /* of its list of members */
+
+/* Several threads load configurations, so getgrnam would not do. */
+static bool group_named(const char *name, gid_t *ret)
+{
+	struct group group, *entry = NULL;
+	int rc = ERANGE;
+
+	for (size_t bytes = 4096; rc == ERANGE && bytes <= GROUP_BYTES_MAX; bytes *= 4) {
+		char *members = malloc(bytes);
+
+		rc = members != NULL ? getgrnam_r(name, &group, members, bytes, &entry) : ENOMEM;
+		free(members);
+	}
+	if (rc == 0 && entry != NULL)
+		*ret = group.gr_gid;
+	return rc == 0 && entry != NULL;
+}
+
 /* An empty name means the daemon's group. */
 static bool group_find(const char *name, gid_t *ret)
 {
-	const struct group *entry;
-
 	*ret = getegid();
 	if (name[0] == '\0')
 		return true;
@@ -42,10 +59,7 @@ static bool group_find(const char *name, gid_t *ret)
 		*ret = (gid_t)number;
 		return number < (gid_t)-1;
 	}
-	entry = getgrnam(name);
-	if (entry != NULL)
-		*ret = entry->gr_gid;
-	return entry != NULL;
+	return group_named(name, ret);
 }
 
 bool socket_access_group_exists(const char *group)

@@ -42,6 +42,7 @@ struct store_offer {
 	bool asked; /* for a newer one */
 	enum site_mode mode;
 	bool accepts;
+	uint8_t restart_fault; /* engine/quorum/faults.h */
 	uint64_t writable_bytes;
 	char zone[SITE_NAME_BYTES_MAX + 1];
 };
@@ -133,6 +134,7 @@ bool cluster_refresh(struct conductor *c);
 enum site_mode cluster_mode(const struct conductor *c, uint32_t site, uint32_t *ret_seconds);
 void cluster_set_mode(struct conductor *c, enum site_mode mode, uint32_t seconds,
 		      struct completion *done);
+uint8_t cluster_restart_fault(const struct conductor *c, uint32_t site); /* 0: none is known */
 uint32_t cluster_claim_rank(const struct group *g);
 void cluster_mode_changed(struct conductor *c);
 /* The link to the store of `site` with the most space for a new replica; NULL: none. */

@@ -138,6 +138,7 @@ static void send_report(struct conductor *c, uint32_t link, bool asks)
 	put_u64(&out, cluster_writable_bytes(c));
 	put_u8(&out, (uint8_t)strlen(zone));
 	put_bytes(&out, zone, strlen(zone));
+	put_u8(&out, authority_status(c->site.authority)->restart_fault);
 	cluster_message_send(c, &out, link);
 }
 
@@ -158,6 +159,7 @@ static void report_received(struct conductor *c, const struct link_msg *m, struc
 	if (s == NULL || m->shard >= SHARDS_MAX || zone_bytes > SITE_NAME_BYTES_MAX)
 		return;
 	get_bytes(in, o.zone, zone_bytes);
+	o.restart_fault = cursor_left(in) != 0 ? get_u8(in) : 0;
 	if (!cursor_ok(in) || (zone_bytes != 0 && !site_name_is_valid(o.zone)))
 		return;
 	if (c->cluster->offers[s - c->peers][m->shard].mode != o.mode ||
@@ -396,6 +398,18 @@ enum site_mode cluster_mode(const struct conductor *c, uint32_t site, uint32_t *
 			*ret_seconds = (uint32_t)((o->mode_until.v - now_ns(c)) / SEC_NS);
 	}
 	return mode;
+}
+
+uint8_t cluster_restart_fault(const struct conductor *c, uint32_t site)
+{
+	const struct peer_site *s = find_peer(c, site);
+
+	if (site == c->o.site)
+		return authority_status(c->site.authority)->restart_fault;
+	for (uint32_t shard = 0; s != NULL && shard < s->link_count; shard++)
+		if (offer_of(c, s, shard, CURRENT_NS) != NULL)
+			return offer_of(c, s, shard, CURRENT_NS)->restart_fault;
+	return RESTART_FAULT_NONE;
 }
 
 uint64_t cluster_site_writable_bytes(const struct conductor *c, uint32_t site)

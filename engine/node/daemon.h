@@ -10,6 +10,7 @@
 #include "engine/node/log_stderr.h"
 #include "engine/node/quorum_thread.h"
 #include "engine/node/reload.h"
+#include "engine/node/restart_probe.h"
 #include "engine/node/seal.h"
 #include "engine/node/shard_threads.h"
 #include "engine/port/clock.h"
@@ -34,6 +35,7 @@ struct daemon {
 	uint32_t roster_attempts;
 	bool roster_pending, roster_unsaved;
 	struct cert_watch *cert_watch;
+	struct restart_probe *restart_probe;
 	struct webhook *webhook;
 	struct site_settings *settings;
 	struct crl_guard crl_guard;

@@ -35,15 +35,19 @@
 #include "engine/uring/net.h"
 #include "engine/uring/thread.h"
 
+#define DISK_PROBE_MS 2000u
+
 #define W_STOP 1u
 #define W_METRICS 2u
 #define W_SEAL 4u
 
 _Static_assert(CONFIG_TIME_UNLIMITED == MEMBER_VOTES_STAY, "timers.vote_timeout is passed on");
 
-/* New certificates, or else a new metrics section, on their way to the thread. */
+/* A restart fault, new certificates, or else a new metrics section, on their way to the thread. */
 struct renewal {
 	struct mail mail;
+	bool has_restart_fault;
+	enum restart_fault restart_fault;
 	struct identity *identity;
 	struct config config;
 };
@@ -195,6 +199,7 @@ static int quorum_open_member(struct quorum_thread *q, struct uring_loop *loop, 
 				.heartbeat_ms = q->config->timers.heartbeat_ms,
 				.election_ms = q->config->timers.election_ms,
 				.vote_timeout_ms = q->config->timers.vote_timeout_ms,
+				.probe_ms = DISK_PROBE_MS,
 				.format = is_new,
 				.join = q->config->join || !config_is_listed_member(q->config),
 				.site = q->roster != NULL ? q->roster->self : 0,
@@ -308,7 +313,10 @@ out:
 
 static void quorum_renewed(struct quorum_thread *q, struct renewal *r)
 {
-	if (r->identity == NULL && q->metrics != NULL && !q->stopping) {
+	if (r->has_restart_fault) {
+		if (q->member != NULL && !q->stopping)
+			member_set_restart_fault(q->member, r->restart_fault);
+	} else if (r->identity == NULL && q->metrics != NULL && !q->stopping) {
 		q->metrics_config = r->config;
 		http_server_configure(&q->http, q->loop, &r->config, q->metrics);
 	} else if (r->identity != NULL && q->seal != NULL && !q->stopping) {
@@ -464,6 +472,18 @@ int quorum_thread_set_metrics(struct quorum_thread *q, const struct config *conf
 	r->config = *config;
 	q->control->post(q->control, &r->mail);
 	return 0;
+}
+
+void quorum_thread_set_restart_fault(struct quorum_thread *q, enum restart_fault fault)
+{
+	struct renewal *r = calloc(1, sizeof(*r));
+
+	if (r == NULL)
+		return; /* it is in the log */
+	list_link_init(&r->mail.link);
+	r->has_restart_fault = true;
+	r->restart_fault = fault;
+	q->control->post(q->control, &r->mail);
 }
 
 void quorum_thread_stop_member(struct quorum_thread *q)

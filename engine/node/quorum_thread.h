@@ -9,6 +9,7 @@
 #include "engine/base/attr.h"
 #include "engine/config/config.h"
 #include "engine/port/mailbox.h"
+#include "engine/quorum/faults.h"
 
 struct identity;
 struct quorum_thread;
@@ -27,6 +28,9 @@ void quorum_thread_renew(struct quorum_thread *thread, struct identity **identit
  * close its authority (which frees what is left in them); then end the thread. */
 void quorum_thread_stop_member(struct quorum_thread *thread);
 int quorum_thread_end(struct quorum_thread **thread); /* the loop's result */
+
+/* A witness tells the other members. */
+void quorum_thread_set_restart_fault(struct quorum_thread *q, enum restart_fault fault);
 
 /* Apply the metrics section at a witness.  -ERR_NOMEM. */
 MUST_CHECK int quorum_thread_set_metrics(struct quorum_thread *q, const struct config *config);

@@ -532,6 +532,11 @@ static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 	return rebind_list_describe(&d->listener_retries, index, text, bytes);
 }
 
+static void note_restart_fault(void *owner, enum restart_fault fault)
+{
+	authority_set_restart_fault(site_authority(((struct daemon *)owner)->site), fault);
+}
+
 static void daemon_serving(struct daemon *d)
 {
 	struct desk_opts o = {.loop = d->loop,
@@ -557,6 +562,7 @@ static void daemon_serving(struct daemon *d)
 		raise(SIGTERM);
 		return;
 	}
+	d->restart_probe = restart_probe_start(d->loop, &d->reload, note_restart_fault);
 	log_info(&d->log.log, "node", "site %s is serving, using %s", d->config.name,
 		 uring_loop_io(d->loop));
 	uring_notify("READY=1");
@@ -574,6 +580,7 @@ static void daemon_signal(struct daemon *d, int signal)
 	log_info(&d->log.log, "node", "stopping");
 	uring_notify("STOPPING=1");
 	site_settings_stop(d->settings);
+	restart_probe_close(&d->restart_probe);
 	cert_watch_close(&d->cert_watch);
 	if (d->site == NULL) {
 		d->stop = true;
@@ -619,6 +626,7 @@ static void daemon_step(struct op *op)
 	if (d->must_reload && d->desk != NULL && site_state(d->site) == SITE_SERVING && !d->stopping) {
 		d->must_reload = false;
 		reload_run(&d->reload);
+		restart_probe_reloaded(d->restart_probe);
 		cert_watch_update(&d->cert_watch, d->loop, &d->reload);
 	}
 	if (!d->stopping && ((d->announced && daemon_follow_roster(d) < 0) ||
@@ -646,6 +654,7 @@ static void daemon_step(struct op *op)
 static void daemon_close(struct daemon *d)
 {
 	cert_watch_close(&d->cert_watch);
+	restart_probe_close(&d->restart_probe);
 	webhook_close(&d->webhook);
 	if (d->desk != NULL && (d->op.waits & W_DESK) == 0)
 		desk_close(&d->desk);

@@ -19,6 +19,7 @@
 #include "engine/node/log_stderr.h"
 #include "engine/node/quorum_thread.h"
 #include "engine/node/reload_reply.h"
+#include "engine/node/restart_probe.h"
 #include "engine/uring/loop.h"
 #include "engine/uring/notify.h"
 #include "engine/uring/rebind.h"
@@ -32,6 +33,7 @@ struct witness {
 	struct uring_signals *signals;
 	struct reload reload;
 	struct cert_watch *cert_watch;
+	struct restart_probe *restart_probe;
 	struct quorum_thread *quorum;
 	bool stop;
 };
@@ -76,16 +78,24 @@ static const struct reload_handler handlers[CONFIG_RELOAD_COUNT] = {
 	[CONFIG_RELOAD_METRICS] = {apply_metrics},
 };
 
+static void note_restart_fault(void *owner, enum restart_fault fault)
+{
+	quorum_thread_set_restart_fault(((struct witness *)owner)->quorum, fault);
+}
+
 static void witness_step(struct op *op)
 {
 	struct witness *w = container_of(op, struct witness, op);
 	int signal;
 
-	while ((signal = uring_signals_take(w->signals)) != 0)
-		if (signal == SIGHUP)
+	while ((signal = uring_signals_take(w->signals)) != 0) {
+		if (signal == SIGHUP) {
 			reload_run(&w->reload);
-		else
+			restart_probe_reloaded(w->restart_probe);
+		} else {
 			w->stop = true;
+		}
+	}
 }
 
 static int witness_run(struct witness *w)
@@ -112,10 +122,12 @@ static int witness_run(struct witness *w)
 	rc = quorum_thread_start(&w->config, NULL, &w->log.log, NULL, &w->quorum, &none);
 	if (rc < 0)
 		goto out_signals;
+	w->restart_probe = restart_probe_start(loop, &w->reload, note_restart_fault);
 	log_info(&w->log.log, "node", "witness %s is ready", w->config.name);
 	uring_notify("READY=1");
 	rc = uring_loop_run(loop, &w->stop);
 	uring_notify("STOPPING=1");
+	restart_probe_close(&w->restart_probe);
 	quorum_thread_stop_member(w->quorum);
 	if (quorum_thread_end(&w->quorum) < 0)
 		rc = -ERR_IO;

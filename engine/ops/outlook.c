@@ -29,10 +29,7 @@ static bool outlook_no_takeover(const struct group *g)
 		const struct authority_member *m = &q->member[i];
 
 		voters += !m->joining;
-		if (m->id == g->view.primary || m->joining)
-			continue;
-		if (m->reachable || m->id == q->self)
-			left++;
+		left += m->id != g->view.primary && authority_member_can_vote(q, m);
 	}
 	return left <= voters / 2;
 }
@@ -84,7 +81,8 @@ bool outlook_last_is_replaced(const struct group *g)
 static void outlook_replaced(struct group *g, struct group_status *s)
 {
 	s->outlook.last_replaced = s->state == GROUP_BLOCKED && outlook_last_is_replaced(g);
-	s->outlook.peer_replaced = g->eff.waits_memory && peer_wait_peer_is_replaced(g, group_critical_peer(g));
+	s->outlook.peer_replaced =
+		g->eff.waits_memory && peer_wait_peer_is_replaced(g, group_critical_peer(g));
 }
 
 /* The primary's site has several stores, and none that is connected has the group. */

@@ -5,13 +5,14 @@
  * Eight sites in two zones hold a pair and a group with three copies, which are never rebuilt without a
  * command.  A site is lost while single links to voters are cut, and its groups must continue.  Changes
  * of placement are then requested on top of each other, and each one that is accepted must be carried
- * out.  Odd seeds use the built-in quorum, and even ones etcd.
+ * out.  At last a primary falls sick while a peer is in maintenance.  Odd seeds use the built-in quorum, and even ones etcd.
  */
 #include <stdio.h>
 
 #include "engine/base/err.h"
 #include "engine/quorum/member_state.h"
 #include "tests/sim/cluster_run.h"
+#include "tests/sim/lasting_fault.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/site_etcd.h"
 
@@ -25,8 +26,10 @@ static struct runner_kind kinds[KINDS] = {{"failovers with links to voters cut",
 					  {"overlapping requests refused", 0, true},
 					  {"losses of both secondaries", 0, true}};
 
-static const char *const mutants[] = {"none", "no-relay", "move-displaces", "move-waits", NULL};
-static const uint32_t plan_mutants[] = {0, 0, PLAN_MUTANT_MOVE_DISPLACES, PLAN_MUTANT_MOVE_WAITS};
+static const char *const mutants[] = {"none",	    "no-relay", "move-displaces",
+				      "move-waits", "any-mode", NULL};
+static const uint32_t plan_mutants[] = {0, 0, PLAN_MUTANT_MOVE_DISPLACES, PLAN_MUTANT_MOVE_WAITS,
+					HEALTH_MUTANT_ANY_MODE};
 
 static bool is_voter(const struct cluster_run *r, const struct pool_node *n)
 {
@@ -167,6 +170,27 @@ static void copies_change_during_a_move(struct cluster_run *r, struct run_group 
 		(void)set_copies(r, g, copies);
 }
 
+static void set_mode(struct cluster_run *r, struct pool_node *n, enum site_mode mode)
+{
+	*mode_args(pool_request(&r->pool, REQUEST_SITE_MODE, "")) =
+		(struct mode_args){.mode = mode, .seconds = 3600};
+	run_must(n);
+}
+
+static void primary_is_sick_during_maintenance(struct cluster_run *r, struct run_group *g)
+{
+	struct pool_node *primary = run_primary(r, g), *peer = run_peer(r, g);
+	struct lasting_faults faults = {&r->pool};
+
+	set_mode(r, peer, SITE_MODE_MAINTENANCE);
+	fault_set(&faults, primary, FAULT_STALLING_DISK);
+	for (uint32_t i = 0; i < 300 && faults_run(&faults, 100 * MS_NS); i++)
+		if (run_primary(r, g) == peer)
+			pool_fail(&r->pool, "%s has gone to a site in maintenance", g->name);
+	fault_set(&faults, primary, FAULT_NONE);
+	set_mode(r, peer, SITE_MODE_NORMAL);
+}
+
 /* --- a run --- */
 
 static void add_group(struct cluster_run *r, uint8_t copies, uint8_t min_isr)
@@ -193,6 +217,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	FOR_EACH_NODE(n, r)
 		if (opts->mutant == 1 && n->member != NULL)
 			n->member->mutant = MEMBER_MUTANT_NO_RELAY;
+	r->clients_follow = true;
 	add_group(r, 2, 1);
 	add_group(r, 3, (uint8_t)(1 + run_draw(r, 2)));
 	for (uint32_t i = 0; i < 2 * ARRAY_COUNT(phases) && run_heal(r); i++) {
@@ -200,6 +225,8 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 		if (pool_run(&r->pool, 4 * SEC_NS)) /* the witness takes the lead again */
 			phases[i / 2](r, &r->groups[i % 2]);
 	}
+	if (run_heal(r))
+		primary_is_sick_during_maintenance(r, &r->groups[run_draw(r, 2)]);
 	run_heal(r);
 	*ret = (struct runner_result){
 		.failed = r->pool.failed, .hash = r->pool.w->hash, .sim_ns = r->pool.w->now};
