@@ -42,6 +42,7 @@ enum quorum_frame_type {
 	QUORUM_YIELD = 11,   /* the sender would rather not vote; no payload */
 	QUORUM_REPORT = 12,  /* to a member with QUORUM_FEATURE_RELAY */
 	QUORUM_RELAY = 13,   /* the same; payload: a struct quorum_relay, and that of another frame */
+	QUORUM_SUMMARY = 14, /* after the HELLO that answers QUORUM_INVITE_SUMMARY */
 };
 
 /* Of quorum_hello.features: */
@@ -52,6 +53,7 @@ enum quorum_frame_type {
 #define QUORUM_FEATURE_YIELD 16u  /* takes YIELD */
 #define QUORUM_FEATURE_RECOVERY 32u /* sends quorum_hello.standing, and joins a later generation */
 #define QUORUM_FEATURE_RELAY 64u    /* takes REPORT and RELAY */
+#define QUORUM_FEATURE_SUMMARY 128u /* sends SUMMARY when it is asked */
 
 struct quorum_frame {
 	uint32_t payload_bytes;
@@ -143,6 +145,7 @@ MUST_CHECK int quorum_relay_decode(const void *data, uint32_t bytes, struct quor
 
 /* ---- invitation ---- */
 #define QUORUM_INVITE_BYTES_MAX 20480u
+#define QUORUM_INVITE_SUMMARY 1u /* as the index with id 0: the caller asks for a SUMMARY */
 
 struct quorum_invite {
 	uint32_t id;		      /* 0: only asks who is there */

@@ -48,24 +48,6 @@ const struct copy_report *copy_report_of(const struct copy_reports *reports, uin
 	return NULL;
 }
 
-const struct copy_report *copy_report_newest(const struct copy_reports *reports)
-{
-	const struct copy_report *best = NULL;
-
-	for (const struct copy_report *r = reports->of; r < reports->of + reports->count; r++)
-		if (r->epoch != 0 && (best == NULL || r->epoch > best->epoch ||
-				      (r->epoch == best->epoch && r->commit.v > best->commit.v)))
-			best = r;
-	return best;
-}
-
-bool copy_is_newer(const struct copy_report *report, const struct replica_status *local)
-{
-	if (report->epoch != local->epoch.number)
-		return report->epoch > local->epoch.number;
-	return report->commit.v > local->tail.v;
-}
-
 /* --- the site that asks --- */
 
 static struct search *find(struct copy_searches *t, const struct uuid *group)

@@ -38,15 +38,25 @@ struct copy_reports {
  */
 const struct copy_reports *copy_search(struct conductor *c, const struct uuid *group,
 				       const char *name, struct mono_ns since);
-/* These return NULL if there is no such report. */
+/* NULL if there is no such report. */
 const struct copy_report *copy_report_of(const struct copy_reports *reports, uint32_t site);
-const struct copy_report *copy_report_newest(const struct copy_reports *reports);
-/* The reported copy has committed writes that the local one lacks. */
-bool copy_is_newer(const struct copy_report *report, const struct replica_status *local);
 
 void copy_search_progress(struct conductor *c);
 void copy_search_asked(struct conductor *c, const struct link_msg *m, struct cursor *in);
 void copy_search_answered(struct conductor *c, const struct link_msg *m, struct cursor *in);
 void copy_search_free_all(struct conductor *c);
+
+/* copy_choice.c */
+struct copy_rank copy_choice_own(struct conductor *c, const struct uuid *group);
+/* The best of the reported copies; NULL if no site has one. */
+const struct copy_report *copy_choice_best(const struct copy_reports *reports);
+/* The same, but only if it should be promoted instead of the copy at this site. */
+const struct copy_report *copy_choice_better(const struct group *g,
+					     const struct copy_reports *reports);
+/*
+ * That site by the latest search, or 0 if there is none or the group needs no promotion.  The search
+ * continues for as long as this is called.
+ */
+uint32_t copy_choice_site(struct group *g);
 
 #endif

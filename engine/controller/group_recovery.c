@@ -11,9 +11,13 @@
 #include <stdio.h>
 
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/controller/copy_search.h"
+#include "engine/quorum/fsm.h"
+#include "engine/quorum/heads.h"
 
 #define PROPOSE_NS (500 * MS_NS)
+#define RIVAL_SEARCH_NS (5 * SEC_NS)
 
 static uint32_t flags_of(const struct group *g, const struct replica_status *st)
 {
@@ -99,6 +103,7 @@ static enum registration check_identity(struct group *g, const struct copy_repor
 {
 	const struct authority *a = g->c->site.authority;
 	const struct vg_view *named = authority_placeholder_named(a, g->view.name);
+	const struct uuid mark = fsm_unconfirmed_deletion(&g->uuid);
 
 	if (named == NULL)
 		named = authority_view_by_name(a, g->view.name);
@@ -113,7 +118,8 @@ static enum registration check_identity(struct group *g, const struct copy_repor
 		if ((r->flags & COPY_NAMESAKE) != 0 && f->placeholder == NULL)
 			return REGISTRATION_NAME_CONTESTED;
 	}
-	return f->placeholder == NULL && !f->serving && authority_status(a)->forgetful
+	return f->placeholder == NULL && !f->serving &&
+			       (authority_status(a)->forgetful || authority_was_deleted(a, &mark))
 		       ? REGISTRATION_MAYBE_DELETED
 		       : REGISTRATION_ALLOWED;
 }
@@ -126,6 +132,7 @@ static enum registration decide(struct group *g, struct recovery_facts *f,
 		group_is_forgotten(g) && authority_roster(c->site.authority) != NULL
 			? copy_search(c, &g->uuid, g->view.name, c->boot)
 			: NULL;
+	const struct head *noted = authority_head(c->site.authority, &g->uuid);
 	enum registration identity;
 
 	*ret = (struct recovery_decision){RECOVERY_AWAITS_SITE, 0};
@@ -136,8 +143,11 @@ static enum registration decide(struct group *g, struct recovery_facts *f,
 		.own = group_recovery_copy(c, &g->uuid),
 		.serving =
 			group_is_current(g) && !handover_is_running(g) && !vg_is_demoted(&g->view),
+		.nonce = (uint32_t)(c->boot.v / 1000),
 		.mutant = c->o.mutant,
 	};
+	if (noted != NULL)
+		f->noted = (struct copy_rank){noted->epoch, noted->commit.v, .site = noted->site};
 	if (reports == NULL || f->own.generation == 0)
 		return REGISTRATION_PENDING;
 	identity = check_identity(g, reports, f, &ret->site);
@@ -163,6 +173,49 @@ enum registration group_recovery_obstacle(struct group *g, uint32_t *ret_site)
 	return result;
 }
 
+static bool has_idle_replica(struct group *g)
+{
+	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++) {
+		const struct conductor_peer *link = group_contact(g, s->id);
+
+		if (!vg_in_isr(&g->view, s->id) && link != NULL && link->up &&
+		    group_source(g, s->id) == NULL)
+			return true;
+	}
+	return false;
+}
+
+/* R22: a connected replica that does not attach may have followed another recovery. */
+static void outrank_rivals(struct group *g)
+{
+	struct conductor *c = g->c;
+	const struct vg_view *base = authority_base_view(c->site.authority, &g->uuid);
+	struct mono_ns *due = &g->cluster->recovery.propose_at, now = clock_now(c->env->clock);
+	const struct copy_reports *reports;
+	struct vg_view v;
+
+	if (authority_status(c->site.authority)->generation == 0 || now.v < due->v ||
+	    g->view.last_forced_epoch == 0 || base == NULL || base->cfg != g->view.cfg ||
+	    !group_is_current(g) || handover_is_running(g) || !has_idle_replica(g) ||
+	    SEEDED_BUG(c->o.mutant, RECOVERY_MUTANT_STAY_BELOW))
+		return;
+	reports = copy_search(c, &g->uuid, g->view.name, *due);
+	if (reports == NULL)
+		return;
+	due->v = now.v + RIVAL_SEARCH_NS;
+	for (const struct copy_report *r = reports->of; r < reports->of + reports->count; r++) {
+		if (vg_site_index(base, r->site) < 0 || !recovery_outrank(base, &r->recovery, &v))
+			continue;
+		if (authority_give_back(c->site.authority, &v) == 0)
+			conductor_event(
+				c, EVENT_EPOCH, g, "", "", 0, 0,
+				"%s has followed another recovery of the quorum; opening a later "
+				"epoch, in which it keeps its own writes as a branch",
+				conductor_site_name(c, r->site));
+		return;
+	}
+}
+
 bool group_recovery_progress(struct group *g)
 {
 	struct conductor *c = g->c;
@@ -171,8 +224,10 @@ bool group_recovery_progress(struct group *g)
 	struct recovery_facts facts;
 	struct vg_view v;
 
-	if (!authority_awaits_recovery(c->site.authority, &g->uuid))
+	if (!authority_awaits_recovery(c->site.authority, &g->uuid)) {
+		outrank_rivals(g);
 		return false;
+	}
 	if (now < g->cluster->recovery.propose_at.v ||
 	    decide(g, &facts, &decision) != REGISTRATION_ALLOWED)
 		return true;
@@ -197,6 +252,7 @@ bool group_recovery_progress(struct group *g)
 bool group_recovery_facts(struct conductor *c, const struct vg_view *v, struct loss_facts *ret)
 {
 	const struct authority *a = c->site.authority;
+	const struct uuid mark = fsm_unconfirmed_deletion(&v->vg);
 	const char *fenced = NULL, *present = NULL;
 
 	if (!vg_is_placeholder(v) && !authority_awaits_recovery(a, &v->vg))
@@ -208,6 +264,10 @@ bool group_recovery_facts(struct conductor *c, const struct vg_view *v, struct l
 			fenced = s->name;
 		else if (s != NULL && x->mode == VG_SITE_SYNC)
 			present = s->name;
+	}
+	if (!vg_is_placeholder(v) && authority_was_deleted(a, &mark)) {
+		fenced = NULL; /* consent would not resume it, and `explain` here says why */
+		present = conductor_site_name(c, c->o.site);
 	}
 	*ret = (struct loss_facts){.awaits_recovery = true, .fenced = fenced, .running = present};
 	return true;

@@ -7,6 +7,7 @@
 #include "engine/group/exchange.h"
 #include "engine/group/group.h"
 #include "engine/group/handover.h"
+#include "engine/group/peer_journals.h"
 #include "engine/group/peer_wait.h"
 #include "engine/group/recovery_point.h"
 #include "engine/group/rivals.h"
@@ -82,6 +83,7 @@ struct group_features {
 	struct survey survey;
 	struct tenure tenure;
 	struct peer_wait peer_wait;
+	struct peer_journals journals;
 	struct recovery_point recovery;
 	struct group_shipping shipping;
 	struct group_space space;

@@ -3,6 +3,7 @@
 #ifndef TS_GROUP_GROUP_H
 #define TS_GROUP_GROUP_H
 
+#include "engine/quorum/copy_rank.h"
 #include "engine/quorum/promotion.h"
 #include "engine/state/sickness.h"
 #include "engine/store/snapshot.h"
@@ -24,13 +25,6 @@ struct snapshot_name_spec {
 	struct lsn lsn; /* not 0: in the place of the time */
 };
 #define WALL_TEXT_BYTES 40
-
-/* The newest replica that a survey has found. */
-struct survey_replica {
-	uint32_t site;
-	uint64_t epoch;
-	struct lsn tail;
-};
 
 #define PROPOSED_STORES_MAX 256u
 
@@ -244,7 +238,7 @@ void split_brain_namesake(struct group *g, const struct vg_view *other);
 void split_brain_status(struct group *g, struct group_status *status);
 
 /* survey.c */
-struct survey_replica survey_newest(const struct group *g);
+struct copy_rank survey_newest(const struct group *g);
 void survey_start(struct group *g); /* forget the answers and ask again */
 void survey_told(struct group *g, const struct link_msg *m);
 bool survey_has_answer(const struct group *g, uint32_t site);

@@ -110,7 +110,7 @@ bool survey_delays_start(const struct group *g)
 		return true;
 	return clock_now(c->env->clock).v < c->boot.v + PATIENCE_NS &&
 	       (lacks_answers(g) || may_have_moved(g) ||
-		g->features->survey.epoch > g->view.epoch); /* a view is on its way */
+		g->features->survey.newest.epoch > g->view.epoch); /* a view is on its way */
 }
 
 void survey_start(struct group *g)
@@ -206,6 +206,7 @@ void survey_told(struct group *g, const struct link_msg *m)
 	const struct link_tail *t = m->tail;
 	uint32_t site = m->site;
 	uint64_t epoch = t->epoch_count > 0 ? t->epochs[t->epoch_count - 1].epoch.number : 0;
+	const struct copy_rank rank = {epoch, t->tail.v, .site = site};
 	struct survey *s = &g->features->survey;
 
 	if (t->question != QUESTION_BASE + s->round)
@@ -215,17 +216,12 @@ void survey_told(struct group *g, const struct link_msg *m)
 	site_set_add(&s->answered, site);
 	rivals_told(g, site, m->group_count == 1 ? &m->groups[0] : &(struct link_group){0});
 	compare_histories(g, site, t);
-	if (epoch > s->epoch || (epoch == s->epoch && t->tail.v > s->tail.v)) {
-		s->site = site;
-		s->epoch = epoch;
-		s->tail = t->tail;
-	}
+	if (copy_compare(rank, s->newest) > COPY_SAME)
+		s->newest = rank;
 	op_wake(&g->op);
 }
 
-struct survey_replica survey_newest(const struct group *g)
+struct copy_rank survey_newest(const struct group *g)
 {
-	const struct survey *s = &g->features->survey;
-
-	return (struct survey_replica){.site = s->site, .epoch = s->epoch, .tail = s->tail};
+	return g->features->survey.newest;
 }

@@ -4,6 +4,7 @@
 #define TS_VOLUME_SURVEY_H
 
 #include "engine/base/site_set.h"
+#include "engine/quorum/copy_rank.h"
 #include "engine/repl/repl.h"
 
 struct group;
@@ -13,11 +14,8 @@ struct survey {
 	uint64_t round;
 	struct mono_ns began, ask_at;
 	struct site_set answered;
-	struct site_set repeat; /* sites that are to be asked once more */
-	/* The newest replica among the answers. */
-	uint32_t site;
-	uint64_t epoch;
-	struct lsn tail;
+	struct site_set repeat;	 /* sites that are to be asked once more */
+	struct copy_rank newest; /* among the answers */
 	/* A replica whose committed history this primary lacks, and the epoch in which that ends. */
 	uint32_t ahead_site;
 	uint64_t ahead_epoch;

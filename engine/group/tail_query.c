@@ -11,6 +11,7 @@
  */
 #include "engine/base/err.h"
 #include "engine/group/features.h"
+#include "engine/quorum/copy_rank.h"
 
 #define AGAIN_NS (50 * MS_NS)
 
@@ -119,18 +120,23 @@ static void note_candidacy(const struct group *g, struct sync_peer *p, const str
 	q->epoch_end = end_of_epoch(m->tail, own);
 }
 
+static bool is_ahead(const struct link_tail *t, const struct replica_status *st)
+{
+	uint64_t epoch = t->epoch_count > 0 ? t->epochs[t->epoch_count - 1].epoch.number : 0;
+
+	return copy_compare((struct copy_rank){epoch, t->durable.v},
+			    (struct copy_rank){st->epoch.number, st->tail.v}) == COPY_AHEAD;
+}
+
 /* T4: the order is total, so that two members never wait for each other. */
 static bool must_yield(const struct group *g, const struct sync_peer *p, const struct link_tail *t,
 		       const struct replica_status *st)
 {
-	uint64_t epoch = t->epoch_count > 0 ? t->epochs[t->epoch_count - 1].epoch.number : 0;
-
 	if (t->commit.v > st->tail.v) /* an earlier copy of this store was put back */
 		return true;
 	if (!has_three_members(g) || !p->tail.eligible)
 		return peer_wait_yields(g, t);
-	return !g->claim.whole &&
-	       (epoch != st->epoch.number ? epoch > st->epoch.number : t->durable.v > st->tail.v);
+	return !g->claim.whole && is_ahead(t, st);
 }
 
 /* RULES_TAIL_WAITING: fetch. */
@@ -157,6 +163,7 @@ void tail_query_told(struct group *g, const struct link_msg *m)
 	struct sync_peer *p = group_sync_peer(g, m->site);
 	const struct link_tail *t = m->tail;
 
+	peer_journals_told(g, m);
 	if (p == NULL || !g->eff.ask_tail || g->follow.follower_fetches ||
 	    group_replica(g) == NULL || p->tail.question == 0 || t->question < p->tail.question ||
 	    t->question > g->claim.tail_question)
@@ -166,8 +173,12 @@ void tail_query_told(struct group *g, const struct link_msg *m)
 			p->tail.asked = clock_now(g->c->env->clock);
 		return;
 	}
-	if (has_three_members(g) && (m->group_count < 2 || m->groups[1].cfg != g->view.cfg))
-		return; /* T2 */
+	if (has_three_members(g) && (m->group_count < 2 || m->groups[1].cfg != g->view.cfg)) {
+		/* T2: this is no answer.  But a member that has more is not silent either (J16). */
+		if (!g->claim.whole && is_ahead(t, &st))
+			p->tail.asked = clock_now(g->c->env->clock);
+		return;
+	}
 	if (has_three_members(g))
 		note_candidacy(g, p, m, &st.epoch);
 	p->tail.whole = m->group_count > 0 && m->groups[0].granted != 0;

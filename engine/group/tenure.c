@@ -15,7 +15,8 @@
  * numbers, which exposes a copy that can reach the quorum but not the pair.
  *
  * A copy that starts while no other site runs looks exactly like a restart.  The remaining evidence
- * is the journal watermark and the commit position that the quorum members note once a second.
+ * is the journal watermark, the commit position that the quorum members note once a second, and the
+ * journals of the other replicas (peer_journals.c).
  * A claim without the peer (peer_wait.c) counts as forced: a peer that returns with more keeps it as
  * a branch.  For a primary that succeeds itself, the table of epochs shows this (repl/source.c).
  *
@@ -191,20 +192,54 @@ static bool claim_is_held(const struct group *g)
 	return membership_holds_claim(&f);
 }
 
-static struct journal_evidence evidence_of_others(const struct group *g)
+/* J16: this process is a member, but has yet to show that it has every acknowledged write. */
+static bool is_unproven(const struct group *g)
+{
+	return !g->claim.whole && vg_in_isr(&g->view, g->c->o.site) && !is_primary(g) &&
+	       !decides_alone(g);
+}
+
+static struct journal_evidence evidence_of_others(const struct group *g,
+						  const struct membership_facts *f)
 {
 	const struct head *head = authority_head(g->c->site.authority, &g->uuid);
-	struct journal_evidence e = {0};
-	struct repl_peer_status ps;
+	struct journal_evidence e = {.tail = group_local_status(g).tail};
 
-	FOR_EACH_SYNC_PEER(p, g) {
-		e.peer_supplies |= vg_in_isr(&g->view, p->site) && peer_is_up(g, p->site) &&
-				   group_link_status(g, p->site, &ps) == 0 &&
-				   !vg_is_replaced(&g->view, p->site, &ps.store);
-	}
-	if (head != NULL && head->epoch == g->view.epoch && currency_confirms(g))
+	if (!currency_confirms(g))
+		return e;
+	if (head != NULL && head->epoch == g->view.epoch)
 		e.quorum_commit = head->commit;
+	if (is_unproven(g))
+		e.replica_commit = peer_journals_commit(g);
+	FOR_EACH_SYNC_PEER(p, g) {
+		e.peer_supplies |=
+			peer_journals_may_supply(g, p->site, membership_known_commit(f, &e));
+	}
 	return e;
+}
+
+/* J16: the known commit position if this journal ends before it, and otherwise 0. */
+static struct lsn commit_to_reach(const struct group *g)
+{
+	const struct membership_facts f = tenure_membership(g);
+	const struct journal_evidence e = evidence_of_others(g, &f);
+	struct lsn commit = membership_known_commit(&f, &e);
+
+	return e.tail.v < commit.v ? commit : (struct lsn){0};
+}
+
+/* A claim waits for the other replicas' answers, and for the member that has the missing writes. */
+static void await_other_journals(const struct group *g, struct rules_facts *f)
+{
+	struct lsn commit = commit_to_reach(g);
+
+	f->claim_held |= peer_journals_are_due(g);
+	if (commit.v == 0 || f->damage_accepted ||
+	    SEEDED_BUG(g->c->o.mutant, MEMBERSHIP_MUTANT_ANY_PEER_SUPPLIES))
+		return;
+	for (struct rules_peer_facts *p = f->peers; p < f->peers + VG_PEERS_MAX; p++)
+		if (peer_journals_may_supply(g, p->site, commit))
+			p->tail = RULES_TAIL_WAITING;
 }
 
 uint64_t tenure_missing_bytes(const struct group *g)
@@ -221,8 +256,7 @@ uint64_t tenure_missing_bytes(const struct group *g)
 	if (damage_in_journal(g))
 		return 0;
 	f = tenure_membership(g);
-	e = evidence_of_others(g);
-	e.tail = group_local_status(g).tail;
+	e = evidence_of_others(g, &f);
 	if (r == NULL)
 		e.watermark = watermark_find(g->c->store, &g->uuid);
 	else if (g->view.cfg >= g->floor.cfg) /* a later epoch may have truncated the journal */
@@ -237,6 +271,8 @@ void tenure_facts(struct group *g, struct rules_facts *f)
 	f->claim_held = claim_is_held(g);
 	f->duplicate = survey_found_original(g);
 	f->damaged = f->damaged || tenure_missing_bytes(g) != 0;
+	if (is_unproven(g))
+		await_other_journals(g, f);
 	for (struct rules_peer_facts *p = f->peers; p < f->peers + VG_PEERS_MAX; p++)
 		if (p->source_ready && !vg_in_isr(f->view, p->site) &&
 		    p->floor_cfg <= g->features->tenure.shared && !peer_is_earlier_version(g))
@@ -332,6 +368,8 @@ void tenure_step(struct group *g)
 		earn(g, g->eff.cmd.cfg);
 		t->unverified_epoch = knows_the_tail(g) ? 0 : g->view.epoch + 1;
 	}
+	if (is_unproven(g) && (g->eff.role == RULES_CLAIMANT || commit_to_reach(g).v != 0))
+		peer_journals_ask(g, commit_to_reach(g).v != 0);
 	if (t->shared != 0)
 		settle(g);
 	if (g->eff.ping && vg_copies_max(&g->view) > 2 && (!g->eff.may_read || t->shared != 0) &&

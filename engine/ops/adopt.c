@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/controller/copy_search.h"
 #include "engine/controller/group_recovery.h"
 #include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
@@ -91,6 +92,7 @@ bool adopt_progress(struct group *g)
 	const struct vg_view *own = authority_own_view(c->site.authority, &g->uuid);
 	struct vg_view v;
 
+	(void)copy_choice_site(g); /* keeps the answer ready for `explain` */
 	if (group_recovery_progress(g))
 		return true;
 	if (g->open_phase == OPEN_DONE && !vg_is_demoted(&g->view) &&
@@ -156,9 +158,9 @@ static int check_unmanaged(struct conductor_request *r, struct group *g)
 static int state_risk(struct conductor_request *r, const struct group *g,
 		      const struct replica_status *st)
 {
-	struct survey_replica s = survey_newest(g);
-	bool behind = s.epoch > st->epoch.number ||
-		      (s.epoch == st->epoch.number && s.tail.v > st->tail.v);
+	const struct copy_rank s = survey_newest(g);
+	bool behind =
+		copy_compare(s, (struct copy_rank){st->epoch.number, st->tail.v}) == COPY_AHEAD;
 	char newest[WALL_TEXT_BYTES] = "an unknown time";
 
 	if (st->newest.v != 0)
@@ -216,7 +218,6 @@ static int request_adopt(struct conductor_request *r)
 	const struct replica *replica = g != NULL ? replica_find(c->store, &g->uuid) : NULL;
 	const struct vg_view *v;
 	struct replica_status st;
-	uint32_t newer;
 	int rc;
 
 	if (!authority_status(c->site.authority)->ready || (g != NULL && group_is_imported(g)))
@@ -235,7 +236,7 @@ static int request_adopt(struct conductor_request *r)
 	replica_status(replica, &st);
 	rc = check_unmanaged(r, g);
 	if (rc == 0 && s->phase == REQ_NEW)
-		rc = former_copy_check_others(r, g, &newer);
+		rc = former_copy_check_others(r, g);
 	if (rc < 0 || !r->force)
 		return rc < 0 ? rc : state_risk(r, g, &st);
 	if (s->phase == REQ_NEW)

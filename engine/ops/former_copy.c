@@ -90,19 +90,17 @@ static bool is_at_this_site(struct conductor *c, const struct vg_view *v)
 int former_copy_find(struct conductor *c, const struct vg_view *v, struct mono_ns since,
 		     uint32_t *ret_site)
 {
-	const struct copy_reports *reports;
-	const struct copy_report *newest;
+	const struct copy_reports *reports = copy_search(c, &v->vg, v->name, since);
+	const struct copy_report *best = reports != NULL ? copy_choice_best(reports) : NULL;
+	const struct group *g = conductor_group(c, &v->vg);
 
-	*ret_site = is_at_this_site(c, v) ? c->o.site : 0;
-	if (*ret_site != 0)
+	if (is_at_this_site(c, v)) {
+		best = g != NULL && reports != NULL ? copy_choice_better(g, reports) : NULL;
+		*ret_site = best != NULL ? best->site : c->o.site;
 		return 0;
-	reports = copy_search(c, &v->vg, v->name, since);
-	if (reports == NULL)
-		return -ERR_AGAIN;
-	newest = copy_report_newest(reports);
-	if (newest != NULL && vg_site_index(v, newest->site) < 0)
-		*ret_site = newest->site;
-	return 0;
+	}
+	*ret_site = best != NULL && vg_site_index(v, best->site) < 0 ? best->site : 0;
+	return reports != NULL ? 0 : -ERR_AGAIN;
 }
 
 uint32_t former_copy_absent_site(struct conductor *c, const struct vg_view *v)
@@ -135,14 +133,10 @@ static bool reaches_stranger(const struct group *g)
 	return false;
 }
 
-int former_copy_check_others(struct conductor_request *r, const struct group *g,
-			     uint32_t *ret_newer)
+int former_copy_check_others(struct conductor_request *r, const struct group *g)
 {
-	const struct replica_status local = group_local_status(g);
 	const struct copy_reports *reports;
-	const struct copy_report *newest;
 
-	*ret_newer = 0;
 	if (!reaches_stranger(g))
 		return 0;
 	reports = copy_search(g->c, &g->uuid, g->name, request_state(r)->began);
@@ -161,9 +155,6 @@ int former_copy_check_others(struct conductor_request *r, const struct group *g,
 			"cannot promote this copy of group %s: an in-sync site is running; "
 			"promote that one, or stop it first",
 			g->name);
-	newest = copy_report_newest(reports);
-	if (newest != NULL && copy_is_newer(newest, &local))
-		*ret_newer = newest->site;
 	return 0;
 }
 

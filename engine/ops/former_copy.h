@@ -16,20 +16,16 @@ bool former_copy_describe_unique(const struct group *g, char ret[FORMER_COPY_TEX
 void former_copy_status(const struct group *g, struct group_status *s);
 
 /*
- * A running site outside the group that has a copy, or 0.  -ERR_AGAIN until a search that began at
- * `since` or later has ended.
+ * The running site with the best copy, if that or this site is outside the group and has one; or 0.
+ * -ERR_AGAIN until a search that began at `since` or later has ended.
  */
 MUST_CHECK int former_copy_find(struct conductor *c, const struct vg_view *v, struct mono_ns since,
 				uint32_t *ret_site);
 /* The latest retired site that cannot be asked, or 0. */
 uint32_t former_copy_absent_site(struct conductor *c, const struct vg_view *v);
 
-/*
- * Before a forced promotion: 0, -ERR_AGAIN, or the refusal if another site serves the group.
- * *ret_newer is a running site with a newer copy, or 0.
- */
-MUST_CHECK int former_copy_check_others(struct conductor_request *r, const struct group *g,
-					uint32_t *ret_newer);
+/* Before a forced promotion: 0, -ERR_AGAIN, or the refusal if another site serves the group. */
+MUST_CHECK int former_copy_check_others(struct conductor_request *r, const struct group *g);
 /* Add this site to `v`, outside the in-sync set.  The caller then makes it the primary. */
 void former_copy_admit(const struct group *g, bool with_quorum, struct vg_view *v);
 

@@ -15,7 +15,8 @@
  *              FO3 A primary that is heard is not forced away: it is asked to switch over.
  *              FO4 Without the quorum nothing is taken while another sync site of the group is connected, and every one,
  *                  which could serve, must be said to be fenced: nobody else can stop it.  One that is connected and says that
- *                  its quorum has forgotten the group, too (forgotten.c), serves nobody.
+ *                  its quorum has forgotten the group, too (forgotten.c), serves nobody.  Nor does one that lacks committed writes
+ *                  of this copy and cannot claim: it follows as soon as it is told.
  *              FO5 A disk that the group does not count on (rules J15) is opened only so, too, the quorum may be there or not: an
  *                  earlier copy of the store may be all that is left.
  *              R8  The same FORCE is proposed until cfg moves.  Each change of the view is looked at anew: whoever
@@ -28,6 +29,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/controller/copy_search.h"
 #include "engine/ops/former_copy.h"
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
@@ -55,8 +57,27 @@ static bool awaits_sign_of_life(struct conductor_request *r, const struct group 
 	       group_link_status(g, site, &peer) == 0 && peer.last_heard.v <= began.v;
 }
 
-/* FO4.  0: nobody else can be asked. */
-static int taking_possible(struct conductor_request *r, const struct group *g)
+/* FO4: 1 if that connected site is behind this one and cannot claim, 0 if not, or -ERR_AGAIN. */
+static int is_outranked(struct conductor_request *r, const struct group *g, uint32_t site)
+{
+	const struct copy_reports *reports =
+		copy_search(g->c, &g->uuid, g->name, request_state(r)->began);
+	const struct copy_report *other = reports != NULL ? copy_report_of(reports, site) : NULL;
+	const struct replica_status st = group_local_status(g);
+	const struct copy_rank committed = {
+		st.epoch.number, vg_is_sync(&g->view, g->c->o.site) ? st.commit.v : st.tail.v};
+
+	if (other == NULL)
+		return reports == NULL ? -ERR_AGAIN : 0;
+	if ((other->flags & COPY_SERVING) != 0 ||
+	    (vg_in_isr(&g->view, site) && (other->recovery.flags & RECOVERY_DAMAGED) == 0))
+		return 0;
+	return copy_compare(committed, recovery_rank(site, &other->recovery)) == COPY_AHEAD;
+}
+
+/* FO4.  0: nobody else can be asked.  The sites that need no fencing are added to `outranked`. */
+static int taking_possible(struct conductor_request *r, const struct group *g,
+			   struct site_set *outranked)
 {
 	struct conductor *c = g->c;
 	bool taken = (g->view.flags & VG_FLAG_TAKEN) !=
@@ -72,8 +93,8 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 	if (group_is_forgotten(g))
 		return 0;
 	if (!taken && !replaced && !authority_status(c->site.authority)->told &&
-	    !outlook_is_lost_by_etcd(g) &&
-	    authority_has_quorum(c->site.authority) && survey_site_ahead(g) == 0)
+	    !outlook_is_lost_by_etcd(g) && authority_has_quorum(c->site.authority) &&
+	    survey_site_ahead(g) == 0)
 		return request_fail(
 			r, -ERR_INVALID,
 			"quorum is available for group %s; retry without --without-quorum",
@@ -84,21 +105,29 @@ static int taking_possible(struct conductor_request *r, const struct group *g)
 	for (uint32_t i = 0; i < g->view.site_count; i++) {
 		uint32_t id = g->view.site[i].id;
 		struct conductor_peer *p = group_peer(g, id);
+		int behind;
 
 		/* The other survivor of three has no write that was acknowledged and is missing here. */
-		if (vg_copies_max(&g->view) > 2 && id != g->view.primary && vg_in_isr(&g->view, c->o.site))
+		if (vg_copies_max(&g->view) > 2 && id != g->view.primary &&
+		    vg_in_isr(&g->view, c->o.site))
 			continue;
-		if (p != NULL && p->up && (vg_is_sync(&g->view, id) || id == g->view.primary))
-			return request_fail(r, awaits_sign_of_life(r, g, id) ? -ERR_AGAIN : -ERR_BUSY,
+		if (p == NULL || !p->up || (!vg_is_sync(&g->view, id) && id != g->view.primary))
+			continue;
+		behind = is_outranked(r, g, id);
+		if (behind <= 0)
+			return request_fail(r,
+					    behind < 0 || awaits_sign_of_life(r, g, id) ? -ERR_AGAIN
+											: -ERR_BUSY,
 					    "%s is still connected; stop or isolate it before you "
 					    "force-promote group %s without the quorum",
 					    conductor_site_name(c, p->site), g->name);
+		(void)site_set_add(outranked, id);
 	}
 	return 0;
 }
 
 /* Why this site could not serve the group even if it were allowed to; 0: it could. */
-static int force_possible(struct conductor_request *r, struct group *g)
+static int force_possible(struct conductor_request *r, struct group *g, struct site_set *outranked)
 {
 	struct conductor *c = g->c;
 	struct replica *replica = replica_find(c->store, &g->uuid);
@@ -120,7 +149,8 @@ static int force_possible(struct conductor_request *r, struct group *g)
 			r, -ERR_INVALID,
 			"cannot promote group %s: the store at %s is stale; to serve it anyway, "
 			"stop %s and add --without-quorum",
-			g->name, role_args(r)->site, conductor_site_name(c, group_critical_peer(g)));
+			g->name, role_args(r)->site,
+			conductor_site_name(c, group_critical_peer(g)));
 	if (vg_is_replaced(&g->view, c->o.site, &c->store_uuid) && vg_sync_count(&g->view) == 1 &&
 	    g->view.primary == c->o.site && !role_args(r)->failover.without_quorum)
 		return request_fail(r, -ERR_INVALID,
@@ -141,7 +171,7 @@ static int force_possible(struct conductor_request *r, struct group *g)
 			"repaired from %s first",
 			g->name, role_args(r)->site, primary);
 	if (role_args(r)->failover.without_quorum)
-		return taking_possible(r, g);
+		return taking_possible(r, g, outranked);
 	if ((g->view.flags & VG_FLAG_TAKEN) != 0 && !is_alive(g))
 		return request_fail(
 			r, -ERR_INVALID,
@@ -152,7 +182,7 @@ static int force_possible(struct conductor_request *r, struct group *g)
 		return request_fail(
 			r, -ERR_INVALID,
 			"%s is not a quorum member; it can be promoted with --without-quorum "
-			"when the quorum is lost",
+			"when the quorum is lost, or when it has the newest copy",
 			role_args(r)->site);
 	if (is_alive(g)) /* FO3 */
 		return request_fail(
@@ -172,13 +202,13 @@ static int check_name(struct conductor_request *r, const struct group *g)
 	if (newer == NULL || strcmp(r->group, g->name) != 0)
 		return 0;
 	uuid_qualify_name(&g->uuid, g->name, qualified, sizeof(qualified));
-	return request_fail(r, -ERR_EXISTS,
-			    "cannot promote group %s: two groups at this site had that name, and %s "
-			    "may have newer data. Run 'twinshore %s %s', or repeat this command "
-			    "with the name %s",
-			    g->name, newer->name,
-			    newer->known.view_seen ? "failover" : "group adopt", newer->name,
-			    qualified);
+	return request_fail(
+		r, -ERR_EXISTS,
+		"cannot promote group %s: two groups at this site had that name, and %s "
+		"may have newer data. Run 'twinshore %s %s', or repeat this command "
+		"with the name %s",
+		g->name, newer->name, newer->known.view_seen ? "failover" : "group adopt",
+		newer->name, qualified);
 }
 
 /* Is what is here a part of the history that the primary wrote last?  FO2 */
@@ -222,7 +252,8 @@ static bool saw_last_stop(struct group *g)
 	       p->gone && g->c->peer_count == 1 && (as->told || as->alone);
 }
 
-static void force_state(struct conductor_request *r, struct group *g)
+static void force_state(struct conductor_request *r, struct group *g,
+			const struct site_set *outranked)
 {
 	struct conductor *c = g->c;
 	const struct replica *replica = replica_find(c->store, &g->uuid);
@@ -263,7 +294,8 @@ static void force_state(struct conductor_request *r, struct group *g)
 		    ((g->view.isr >> i & 1u) == 0 &&
 		     (!role_args(r)->failover.without_quorum || !vg_is_sync(&g->view, id))))
 			continue; /* FO1, FO4 */
-		if (group_is_forgotten(g) && forgotten_is_said(g, id))
+		if ((group_is_forgotten(g) && forgotten_is_said(g, id)) ||
+		    site_set_has(outranked, id))
 			continue; /* FO4 */
 		snprintf(l->fence[l->fence_count++], sizeof(l->fence[0]), "%s",
 			 conductor_site_name(c, id));
@@ -413,22 +445,19 @@ static int force_outcome(struct conductor_request *r, struct group *g)
 int request_force(struct conductor_request *r, struct group *g)
 {
 	struct request_state *s = request_state(r);
-	uint32_t newer = 0;
+	struct site_set outranked = {0};
 	int rc;
 
 	if (s->phase == REQ_ASKED)
 		return force_outcome(r, g);
 	rc = check_name(r, g);
 	if (rc == 0)
-		rc = force_possible(r, g);
+		rc = force_possible(r, g, &outranked);
 	if (rc == 0)
-		rc = former_copy_check_others(r, g, &newer);
+		rc = former_copy_check_others(r, g);
 	if (rc < 0)
 		return rc;
-	force_state(r, g);
-	if (newer != 0)
-		snprintf(role_args(r)->loss.newer_at, sizeof(role_args(r)->loss.newer_at), "%s",
-			 conductor_site_name(g->c, newer));
+	force_state(r, g, &outranked);
 	rc = force_refused(r, g);
 	if (rc < 0)
 		return rc;
@@ -446,6 +475,58 @@ int request_force(struct conductor_request *r, struct group *g)
 	s->epoch = g->view.epoch;
 	s->cfg = g->view.cfg;
 	return force_propose(r, g);
+}
+
+static bool is_newer_copy(const struct group *g, const struct copy_report *x)
+{
+	return x->epoch != 0 && copy_compare(recovery_rank(x->site, &x->recovery),
+					     copy_choice_own(g->c, &g->uuid)) == COPY_AHEAD;
+}
+
+/* The sites with a newer copy other than the best one, as a parenthesis or "". */
+static void list_newer_copies(const struct group *g, const struct copy_reports *reports,
+			      const struct copy_report *best, char *text, size_t bytes)
+{
+	text[0] = '\0';
+	for (const struct copy_report *x = reports->of; x < reports->of + reports->count; x++) {
+		size_t used = text[0] != '\0' ? strlen(text) - 1 : 0;
+		const char *name = conductor_site_name(g->c, x->site);
+
+		if (x != best && is_newer_copy(g, x) &&
+		    used + strlen(name) + sizeof(" (also newer: )") <= bytes)
+			snprintf(text + used, bytes - used, "%s%s)",
+				 used == 0 ? " (also newer: " : ", ", name);
+	}
+}
+
+int request_force_name_copies(struct conductor_request *r, const struct group *g)
+{
+	const struct request_state *s = request_state(r);
+	const struct copy_reports *reports = copy_search(g->c, &g->uuid, g->name, s->began);
+	const struct copy_report *best = reports != NULL ? copy_choice_better(g, reports) : NULL;
+	struct failover_loss *l = &role_args(r)->loss;
+	char refusal[REQUEST_TEXT_BYTES], others[64];
+	bool bypass;
+
+	if (reports == NULL && clock_now(g->c->env->clock).v + SEC_NS / 2 < s->deadline.v)
+		return -ERR_AGAIN;
+	if (best == NULL || !is_newer_copy(g, best))
+		return -ERR_REFUSED;
+	snprintf(l->newer_at, sizeof(l->newer_at), "%s", conductor_site_name(g->c, best->site));
+	list_newer_copies(g, reports, best, others, sizeof(others));
+	bypass = handover_bypasses_quorum(g, best->site) ||
+		 (role_args(r)->failover.without_quorum &&
+		  !authority_status(g->c->site.authority)->told);
+	memcpy(refusal, r->text, sizeof(refusal));
+	(void)request_fail(
+		r, -ERR_REFUSED,
+		"%s has a newer copy%s; to promote it, run 'twinshore failover %s --to %s%s "
+		"--on %s'. Otherwise, %s",
+		l->newer_at, others, g->name, l->newer_at, bypass ? " --without-quorum" : "",
+		l->newer_at, refusal);
+	if (strlen(r->text) + 1 == sizeof(r->text)) /* the options at the end must not be cut off */
+		memcpy(r->text, refusal, sizeof(refusal));
+	return -ERR_REFUSED;
 }
 
 int damage_check_failover(struct conductor_request *r, struct group *g)

@@ -19,9 +19,9 @@
 #include "engine/base/log.h"
 #include "engine/base/utf8.h"
 #include "engine/controller/cluster_summary.h"
+#include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/private.h"
-#include "engine/ops/former_copy.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_role.h"
 
@@ -88,10 +88,11 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 				    "a switchover of group %s to %s is already in progress",
 				    g->name, conductor_site_name(c, going));
 	if (!wished(g) && authority_has_lost(c->site.authority, &g->uuid))
-		return request_fail(r, -ERR_STALE,
-				    "cannot change the primary of group %s: etcd has lost its state; "
-				    "see 'twinshore explain %s'",
-				    g->name, g->name);
+		return request_fail(
+			r, -ERR_STALE,
+			"cannot change the primary of group %s: etcd has lost its state; "
+			"see 'twinshore explain %s'",
+			g->name, g->name);
 	/* Once proposed, the switch suspends I/O until the quorum decides (R7). */
 	if (!wished(g) && !needs_handover(g, to) && !authority_has_quorum(c->site.authority) &&
 	    !authority_may_decide(c->site.authority, &g->uuid))
@@ -185,7 +186,8 @@ static int switch_all(struct conductor_request *r, uint32_t to)
 			continue;
 		rc = switch_check(r, g, to);
 		if (rc == 1 && g->ops->switch_all_deadline.v != s->deadline.v) {
-			g->ops->switch_all_deadline = s->deadline; /* each attempt pauses its writes */
+			g->ops->switch_all_deadline =
+				s->deadline; /* each attempt pauses its writes */
 			s->phase = REQ_ASKED;
 			if (!wished(g))
 				switch_ask(r, g, to);
@@ -265,12 +267,13 @@ static int failover_forgetful(struct conductor_request *r, struct group *g)
 				 "%s", other);
 		return request_fail(
 			r, -ERR_REFUSED,
-			received ? "group %s uses --ack received and this site has restarted, so it may "
-				   "lack unflushed writes that %s has; restore that site, or add: "
-				   "--accept-loss unknown"
-				 : "cannot promote group %s: this site has restarted, and %s has not "
-				   "confirmed that no write is missing here; restore that site, or "
-				   "add: --accept-loss unknown",
+			received
+				? "group %s uses --ack received and this site has restarted, so it may "
+				  "lack unflushed writes that %s has; restore that site, or add: "
+				  "--accept-loss unknown"
+				: "cannot promote group %s: this site has restarted, and %s has not "
+				  "confirmed that no write is missing here; restore that site, or "
+				  "add: --accept-loss unknown",
 			g->name, other);
 	}
 	conductor_event(g->c, EVENT_LOSS, g, other, role_args(r)->site, 0, 0,
@@ -295,10 +298,11 @@ static int failover_in_sync(struct conductor_request *r, struct group *g)
 		return -ERR_AGAIN; /* wait: perhaps it is choosing a leader */
 	}
 	if (s->phase == REQ_NEW && authority_has_lost(g->c->site.authority, &g->uuid))
-		return request_fail(r, -ERR_STALE,
-				    "cannot change the primary of group %s: etcd has lost its state; "
-				    "stop the other site and add --without-quorum",
-				    g->name);
+		return request_fail(
+			r, -ERR_STALE,
+			"cannot change the primary of group %s: etcd has lost its state; "
+			"stop the other site and add --without-quorum",
+			g->name);
 	if (failover_forgetful(r, g) < 0) {
 		g->wish.take_over_until.v = 0;
 		return -ERR_REFUSED;
@@ -378,6 +382,7 @@ static int request_failover(struct conductor_request *r)
 static int run_failover(struct conductor_request *r)
 {
 	struct role_args *a = role_args(r);
+	int rc;
 
 	if (a->failover.reason[0] != '\0' && !request_state(r)->announced)
 		conductor_event(r->c, EVENT_ROLE, request_group(r), "failover", "requested", 0, 0,
@@ -385,7 +390,10 @@ static int run_failover(struct conductor_request *r)
 				a->failover.who[0] != '\0' ? a->failover.who : "an operator",
 				a->site, a->failover.reason);
 	request_state(r)->announced = true;
-	return request_failover(r);
+	rc = request_failover(r);
+	if (rc == -ERR_REFUSED && a->loss.stated)
+		return request_force_name_copies(r, request_group(r));
+	return rc;
 }
 
 REQUEST_KIND(REQUEST_SWITCHOVER, "role_args", request_switchover, .site_wide = true);

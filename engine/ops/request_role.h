@@ -49,4 +49,8 @@ extern const struct request_kind REQUEST_SWITCHOVER[], REQUEST_FAILOVER[], REQUE
 	REQUEST_PROMOTE[], REQUEST_ADOPT[], REQUEST_PAUSE[], REQUEST_RESUME[], REQUEST_RESYNC[],
 	REQUEST_RESYNC_IN_PLACE[];
 
+struct group;
+/* Name the newer copies in a refusal with a statement of loss.  -ERR_AGAIN or -ERR_REFUSED. */
+MUST_CHECK int request_force_name_copies(struct conductor_request *r, const struct group *g);
+
 #endif

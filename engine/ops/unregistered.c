@@ -39,11 +39,15 @@ static void take_reports(struct group *g, const struct vg_view *own,
 			 const struct copy_reports *reports, struct registration_facts *f)
 {
 	const struct replica_status local = group_local_status(g);
-	const struct copy_report *newest = copy_report_newest(reports);
+	struct copy_rank newest = {local.epoch.number, local.tail.v};
 
 	f->asked = true;
 	f->silent = silent_site(g, reports);
 	for (const struct copy_report *r = reports->of; r < reports->of + reports->count; r++) {
+		const struct copy_rank committed = {r->epoch, r->commit.v, .site = r->site};
+
+		if (r->epoch != 0 && copy_compare(committed, newest) == COPY_AHEAD)
+			newest = committed;
 		if ((r->flags & COPY_EXCLUDES) != 0 && r->cfg > own->cfg && r->cfg > g->floor.cfg)
 			f->newer = r->site;
 		if ((r->flags & COPY_DELETED) != 0)
@@ -55,8 +59,8 @@ static void take_reports(struct group *g, const struct vg_view *own,
 		    conductor_peer(g->c, r->highest_site) == NULL)
 			f->silent = r->highest_site;
 	}
-	if (newest != NULL && copy_is_newer(newest, &local))
-		f->newer = newest->site;
+	if (newest.site != 0)
+		f->newer = newest.site;
 }
 
 static struct registration_facts gather(struct group *g)

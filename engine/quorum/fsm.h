@@ -77,6 +77,8 @@ int fsm_roster_apply(struct fsm *f, uint64_t seen, const struct roster *next);
 /* For a recovery (fsm_recovery.c): apply an entry that may not be committed; then turn every group into a placeholder. */
 MUST_CHECK int fsm_apply_unconfirmed(struct fsm *f, const void *entry, uint32_t bytes);
 void fsm_make_placeholders(struct fsm *f);
+/* What the list of deletions holds for a group whose deletion may not have been committed. */
+struct uuid fsm_unconfirmed_deletion(const struct uuid *vg);
 
 /* The oldest version that can carry these commands; it is what encode stamps. */
 uint32_t fsm_batch_version(const struct vg_cmd *cmds, uint32_t n);

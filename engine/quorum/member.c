@@ -29,7 +29,7 @@
 #include "engine/base/log.h"
 #include "engine/port/random.h"
 #include "engine/quorum/authority_mail.h"
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member_summary.h"
 
 #define PROPOSALS_MAX 64u
 #define TICK_MS 1000u
@@ -110,6 +110,7 @@ static int open_parts(struct member *m, struct disk *disk, const struct member_o
 				.dead_ms = m->election_ms * 2,
 				.is_site = opts->engine != NULL,
 				.join = opts->join,
+				.summarize = member_summary_encode,
 				.owner = &m->op};
 	struct qlog_opts q = {.format = opts->format};
 	uint8_t random[16];
@@ -186,7 +187,7 @@ static void free_all(struct member *m)
 	fsm_close(&m->fsm);
 	heads_close(&m->heads);
 	free(m->roster.seed);
-	free(m->survey);
+	member_survey_end(m);
 	free(m->founding);
 	member_drop_held(m);
 	LIST_FOR_EACH_SAFE(n, &m->all_jobs)

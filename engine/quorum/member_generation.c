@@ -44,8 +44,7 @@ void member_leave_generation(struct member *m, uint64_t generation)
 	assert(generation > m->meta.generation);
 	stop_consensus(m);
 	fsm_reset(m->fsm);
-	free(m->survey);
-	m->survey = NULL;
+	member_survey_end(m);
 	while (!list_empty(&m->proposals))
 		member_drop_proposal(m);
 	m->meta = (struct quorum_meta){.disk = m->meta.disk, .term = 1, .generation = generation};
@@ -70,30 +69,11 @@ bool member_load_generation(struct member *m, const struct qlog_found *f)
 }
 
 /* Returns the size of the first state. */
-static int encode_state(const struct member *m, const struct roster *roster, uint8_t *ret)
+static int encode_state(struct fsm *state, const struct roster *roster, uint8_t *ret)
 {
-	uint64_t index = m->consensus != NULL ? consensus_applied(m->consensus) : 0;
-	uint64_t last = m->consensus != NULL ? consensus_last_index(m->consensus) : 0;
-	struct fsm *f = NULL;
-	int rc = fsm_open(&f);
-
-	if (rc == 0)
-		rc = fsm_encode(m->fsm, ret, FSM_STATE_BYTES_MAX);
-	if (rc >= 0)
-		rc = fsm_load(f, ret, (uint32_t)rc);
-	while (rc == 0 && index++ < last) {
-		const struct quorum_entry *entry = consensus_entry(m->consensus, index);
-
-		if (entry != NULL && entry->type == QUORUM_COMMAND)
-			rc = fsm_apply_unconfirmed(f, entry->data, entry->bytes);
-	}
-	if (rc == 0) {
-		fsm_make_placeholders(f);
-		fsm_mirror_roster(f, roster);
-		rc = fsm_encode(f, ret, FSM_STATE_BYTES_MAX);
-	}
-	fsm_close(&f);
-	return rc;
+	fsm_make_placeholders(state);
+	fsm_mirror_roster(state, roster);
+	return fsm_encode(state, ret, FSM_STATE_BYTES_MAX);
 }
 
 static int write_snapshot(struct member *m, const struct qlog_found *f)
@@ -109,7 +89,7 @@ static int write_snapshot(struct member *m, const struct qlog_found *f)
 				   true);
 }
 
-int member_found(struct member *m, const struct roster *roster,
+int member_found(struct member *m, struct fsm *state, const struct roster *roster,
 		 const struct consensus_server *servers, uint32_t count)
 {
 	uint64_t index =
@@ -117,7 +97,7 @@ int member_found(struct member *m, const struct roster *roster,
 	struct member_founding *x = malloc(sizeof(*x));
 	int conf_bytes = x != NULL ? consensus_first_entry(servers, count, x->conf, sizeof(x->conf))
 				   : -ERR_NOMEM;
-	int rc = conf_bytes < 0 ? conf_bytes : encode_state(m, roster, x->data);
+	int rc = conf_bytes < 0 ? conf_bytes : encode_state(state, roster, x->data);
 
 	if (rc < 0) {
 		free(x);

@@ -2,10 +2,14 @@
 /*
  * `quorum recover`: forming a quorum from the members that are left (rule R19).
  *
- * The member calls every site and witness that it knows.  Each must either answer without having a
- * leader, or be declared fenced.  From the first call on, our own answers say that we are recovering,
- * so two concurrent recoveries cannot both succeed.  We then found the next generation with those
- * that answered (member_generation.c), and the request ends when they have all joined.  In a quorum
+ * The member calls every site and witness that it knows, and asks for its state (member_summary.c).
+ * A newer state replaces the list of those to call, so the survey ends with the same state and the
+ * same members wherever it began.  Each of them must either answer without having a leader, or be
+ * declared fenced.  A site that nobody names can still call us, and then the command is refused.
+ *
+ * From the first call on, our own answers say that we are recovering, so two concurrent recoveries
+ * cannot both succeed.  We then found the next generation from the newest state, with those that
+ * answered (member_generation.c), and the request ends when they have all joined.  In a quorum
  * that was recovered before, the command only records further fenced sites and the consent to a loss.
  */
 #include <stdio.h>
@@ -16,22 +20,26 @@
 #include "engine/base/log.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member_summary.h"
+#include "engine/quorum/recovery.h"
 
 #define ATTEMPTS 8U /* a member accepts unknown callers only after some seconds without a leader */
 #define RETRY_MS 500U
+#define LISTEN_TICKS 6U /* without a leader; by then every running member has tried to call */
 #define SKIPPED_IDS 64U /* which the absent members may have given to sites that we do not know */
 
 struct contact {
 	char name[QUORUM_NAME_BYTES], address[QLINK_ADDRESS_BYTES];
-	bool answered;
+	bool called, answered;
 	struct quorum_hello hello;
 };
 
 struct member_survey {
-	struct roster roster;
-	struct contact contacts[QUORUM_PEERS_MAX];
-	uint32_t count, next, retries;
+	struct member_summary *newest;
+	struct roster known;  /* the newest that any member has; version 0: none */
+	struct roster roster; /* the next one */
+	struct contact contacts[QUORUM_PEERS_MAX], earlier[QUORUM_PEERS_MAX];
+	uint32_t count, earlier_count, next, retries;
 	uint64_t ticket, call_ms, generation; /* the highest one seen */
 	bool calling;
 };
@@ -39,6 +47,14 @@ struct member_survey {
 static bool is_asked(const struct member *m)
 {
 	return m->roster.request.ask.ticket != 0 && m->roster.request.ask.kind == MEMBERS_RECOVER;
+}
+
+void member_survey_end(struct member *m)
+{
+	if (m->survey != NULL)
+		member_summary_free(&m->survey->newest);
+	free(m->survey);
+	m->survey = NULL;
 }
 
 void member_note_standing(struct member *m)
@@ -69,47 +85,123 @@ static void add_contact(struct member_survey *s, const char *name, const char *a
 
 	if (s->count == QUORUM_PEERS_MAX - QUORUM_MEMBERS_MAX)
 		return;
+	*c = (struct contact){0};
 	snprintf(c->name, sizeof(c->name), "%s", name);
 	snprintf(c->address, sizeof(c->address), "%s", address);
+	for (const struct contact *was = s->earlier; was < s->earlier + s->earlier_count; was++)
+		if (strcmp(was->name, name) == 0 &&
+		    (was->answered || strcmp(was->address, address) == 0))
+			*c = *was;
 	s->count++;
+}
+
+static const struct member_seat *seat_named(const struct member_summary *summary, const char *name)
+{
+	for (uint32_t i = 1; i <= QUORUM_PEERS_MAX; i++)
+		if (strcmp(summary->seats[i].name, name) == 0)
+			return &summary->seats[i];
+	return NULL;
+}
+
+/* The members are those of the file until some member has a log, which need not state addresses. */
+static void complete_seats(const struct member *m, struct member_summary *summary)
+{
+	for (uint32_t i = 1; i <= QUORUM_PEERS_MAX; i++) {
+		struct member_seat *seat = &summary->seats[i];
+
+		if (summary->index == 0)
+			memcpy(seat->name, m->name[i], sizeof(seat->name));
+		if (seat->name[0] != '\0' && seat->address[0] == '\0')
+			memcpy(seat->address, m->address[member_seat_named(m, seat->name)],
+			       sizeof(seat->address));
+	}
 }
 
 static void list_contacts(const struct member *m, struct member_survey *s)
 {
+	const struct member_seat *seats = s->newest->seats;
 	struct roster *r = &s->roster;
 
-	(void)roster_merge(fsm_roster(m->fsm), m->roster.seed, m->site, r);
-	s->generation = max_u64(m->meta.generation, r->version >> ROSTER_GENERATION_SHIFT);
+	memcpy(s->earlier, s->contacts, sizeof(s->earlier));
+	s->earlier_count = s->count;
+	s->count = s->next = 0;
+	(void)roster_merge(s->known.version != 0 ? &s->known : NULL, m->roster.seed, m->site, r);
+	s->generation = max_u64(s->generation, r->version >> ROSTER_GENERATION_SHIFT);
 	for (struct roster_site *site = r->sites; site < r->sites + r->count; site++) {
-		uint32_t seat = member_seat_named(m, site->name);
-		bool known = m->address[seat][0] != '\0' &&
-			     (m->seats_used || site->id < ROSTER_FIRST_ID);
+		const struct member_seat *seat = seat_named(s->newest, site->name);
+		bool known = seat != NULL && seat->address[0] != '\0' &&
+			     (s->newest->index != 0 || site->id < ROSTER_FIRST_ID);
 
 		if (r->version == 1) /* as in any first roster, the log outdates the file */
-			site->voter = seat != 0;
+			site->voter = seat != NULL;
 		if (known && (r->version == 1 || site->quorum_address[0] == '\0'))
-			memcpy(site->quorum_address, m->address[seat],
-			       sizeof(site->quorum_address));
+			memcpy(site->quorum_address, seat->address, sizeof(site->quorum_address));
 		if (!site->distant)
-			add_contact(s, site->name, known ? m->address[seat] : site->quorum_address);
+			add_contact(s, site->name,
+				    known ? seat->address
+					  : member_moved_address(m->roster.seed, site->name,
+								 site->quorum_address));
 	}
-	for (uint32_t i = 1; i <= m->count; i++)
-		if (m->name[i][0] != '\0' && roster_named(r, m->name[i]) == NULL &&
-		    roster_removed_named(r, m->name[i]) == NULL)
-			add_contact(s, m->name[i], m->address[i]);
+	for (uint32_t i = 1; i <= QUORUM_PEERS_MAX; i++)
+		if (seats[i].name[0] != '\0' && roster_named(r, seats[i].name) == NULL &&
+		    roster_removed_named(r, seats[i].name) == NULL)
+			add_contact(s, seats[i].name, seats[i].address);
 }
 
-/* Ends the request if this answer rules out a recovery here. */
+/* A site that has lost its log can still have the newest roster, so the two are chosen separately. */
+static int take_summary(struct member *m, struct member_survey *s, const struct uuid *cluster,
+			const uint8_t *payload, uint32_t bytes)
+{
+	struct member_summary *summary;
+	const struct roster *roster;
+	int rc = member_summary_decode(m, cluster, payload, bytes, &summary);
+	bool newer;
+
+	if (rc < 0)
+		return rc;
+	roster = fsm_roster(summary->state);
+	newer = s->newest == NULL || member_summary_is_newer(summary, s->newest);
+	if (roster != NULL && roster->version + newer > s->known.version)
+		s->known = *roster;
+	if (newer) {
+		complete_seats(m, summary);
+		member_summary_free(&s->newest);
+		s->newest = summary;
+	} else {
+		member_summary_free(&summary);
+	}
+	list_contacts(m, s);
+	return 0;
+}
+
+static int begin_survey(struct member *m)
+{
+	uint8_t *own = NULL;
+	int rc = member_summary_encode(&m->op, &own);
+
+	m->survey = rc >= 0 ? calloc(1, sizeof(*m->survey)) : NULL;
+	if (m->survey != NULL) {
+		m->survey->ticket = m->roster.request.ask.ticket;
+		m->survey->generation = m->meta.generation;
+		m->roster.calling = 0;
+		rc = take_summary(m, m->survey, &m->meta.cluster, own, (uint32_t)rc);
+	}
+	free(own);
+	if (rc < 0)
+		member_survey_end(m);
+	return m->survey != NULL ? 0 : -ERR_AGAIN;
+}
+
+/* Ends the request if this answer rules out a recovery. */
 static void check_answer(struct member *m, const struct contact *c)
 {
 	const struct quorum_standing *other = &c->hello.standing;
 	struct roster_request *q = &m->roster.request;
-	bool same_roster = other->roster_version == m->standing.roster_version;
 
 	if (is_fenced(&q->ask, c->name))
 		roster_request_fail(q, -ERR_IN_USE, "%s is running; stop it, or omit '--fenced %s'",
 				    c->name, c->name);
-	else if ((c->hello.features & QUORUM_FEATURE_RECOVERY) == 0)
+	else if ((c->hello.features & QUORUM_FEATURE_SUMMARY) == 0)
 		roster_request_fail(q, -ERR_VERSION, "%s runs an older version; upgrade it first",
 				    c->name);
 	else if (SEEDED_BUG(m->mutant, MEMBER_MUTANT_RECOVER_TWICE))
@@ -121,47 +213,77 @@ static void check_answer(struct member *m, const struct contact *c)
 			c->name);
 	else if (other->recovering)
 		roster_request_fail(q, -ERR_BUSY, "%s is recovering it too", c->name);
-	else if (c->hello.site != 0 && (other->roster_version > m->standing.roster_version ||
-					(same_roster && m->consensus == NULL && !c->hello.empty)))
-		roster_request_fail(q, -ERR_STALE, "%s has a later state; run this command there",
-				    c->name);
 }
 
 static void take_answer(struct member *m, struct member_survey *s)
 {
 	const struct qlinks_answer *a = qlinks_answer(m->links);
 	struct contact *c = &s->contacts[s->next];
+	int rc;
 
 	s->calling = false;
 	c->hello = a->hello;
+	if (a->rc == 0 && a->summary == NULL && (a->hello.features & QUORUM_FEATURE_SUMMARY) != 0)
+		return; /* it answers a call that the leader has made since, so ours is repeated */
 	c->answered = a->rc == 0 && strcmp(a->hello.name, c->name) == 0;
-	if (c->answered) {
-		s->generation = max_u64(s->generation, c->hello.standing.generation);
-		check_answer(m, c);
-	} else if (a->why[0] != '\0' && ++s->retries < ATTEMPTS) {
+	if (!c->answered && a->why[0] != '\0' && ++s->retries < ATTEMPTS) {
 		s->call_ms = member_now_ms(m) + RETRY_MS;
 		return;
 	}
-	s->next++;
+	c->called = true;
+	if (!c->answered)
+		return;
+	s->generation = max_u64(s->generation, c->hello.standing.generation);
+	check_answer(m, c);
+	if (!is_asked(m) || SEEDED_BUG(m->mutant, RECOVERY_MUTANT_OWN_STATE))
+		return;
+	rc = take_summary(m, s, &a->summary->cluster, a->summary->payload, a->summary->bytes);
+	if (rc < 0)
+		roster_request_fail(&m->roster.request, rc, "cannot read the state of %s: %s",
+				    a->hello.name, err_text(rc));
 }
 
 /* Returns true when every contact has been called. */
 static bool call_contacts(struct member *m, struct member_survey *s)
 {
-	struct quorum_invite who = {.id = 0};
+	struct quorum_invite who = {.index = QUORUM_INVITE_SUMMARY};
 
 	memcpy(who.from, m->file[m->file_self - 1].name, sizeof(who.from));
 	if (qlinks_answer(m->links)->busy)
 		return false;
 	if (s->calling)
 		take_answer(m, s);
-	if (s->next < s->count && strcmp(s->contacts[s->next].name, who.from) == 0) {
-		s->contacts[s->next].hello = (struct quorum_hello){.disk = m->meta.disk};
-		s->contacts[s->next++].answered = true;
+	for (; s->next < s->count; s->next++) {
+		struct contact *c = &s->contacts[s->next];
+
+		if (strcmp(c->name, who.from) == 0) {
+			c->hello = (struct quorum_hello){.disk = m->meta.disk};
+			c->called = c->answered = true;
+		}
+		if (!c->called)
+			break;
 	}
 	if (is_asked(m) && s->next < s->count && member_now_ms(m) >= s->call_ms)
 		s->calling = qlinks_call(m->links, s->contacts[s->next].address, &who);
 	return is_asked(m) && s->next == s->count;
+}
+
+/* Whether the newest state includes this site, and no site that we cannot call has a later one. */
+static bool may_found_here(struct member *m, const struct member_survey *s)
+{
+	const struct roster_site *self = roster_named(&s->roster, m->file[m->file_self - 1].name);
+	const struct qlinks_stranger *stranger = qlinks_stranger(m->links);
+	struct roster_request *q = &m->roster.request;
+
+	if (self == NULL || self->id != m->site)
+		roster_request_fail(q, -ERR_STALE,
+				    "this site is not part of the cluster according to the newest "
+				    "state; run this command on another site");
+	else if (stranger != NULL && stranger->roster_version > s->known.version &&
+		 !SEEDED_BUG(m->mutant, RECOVERY_MUTANT_OWN_STATE))
+		roster_request_fail(q, -ERR_STALE, "%s has a later state; run this command there",
+				    stranger->name);
+	return is_asked(m) && (m->standing.has_leader || m->leaderless_ticks >= LISTEN_TICKS);
 }
 
 static bool absent_are_fenced(struct member *m, const struct member_survey *s)
@@ -240,13 +362,17 @@ static void found(struct member *m, struct member_survey *s)
 				   site != NULL ? site->id : 0);
 	}
 	choose_voters(m, r, witnesses);
-	r->version = (s->generation + 1) << ROSTER_GENERATION_SHIFT;
+	/* If sites recover in turn, the roster of the later one should prevail. */
+	r->version = ((s->generation + 1) << ROSTER_GENERATION_SHIFT) +
+		     clock_wall(m->env->clock).v / SEC_NS / 2 % (UINT32_MAX / 2);
 	if (r->next_id + SKIPPED_IDS + CLUSTER_SITES_MAX < ROSTER_LAST_ID)
 		r->next_id += SKIPPED_IDS;
 	log_warn(m->env->log, "quorum", "recovering the quorum with %u of its %u members", count,
 		 s->count);
 	q->changed = true;
-	rc = s->generation < QUORUM_GENERATION_MAX ? member_found(m, r, servers, count) : -ERR_FULL;
+	rc = s->generation < QUORUM_GENERATION_MAX
+		     ? member_found(m, s->newest->state, r, servers, count)
+		     : -ERR_FULL;
 	if (rc < 0)
 		roster_request_fail(q, rc, "%s", err_text(rc));
 }
@@ -266,23 +392,15 @@ void member_recover_run(struct member *m)
 
 	if (is_asked(m) && member_now_ms(m) >= q->until_ms)
 		roster_request_fail(q, -ERR_TIMEOUT, "timed out waiting for the other members");
-	if (m->survey != NULL && (!needs_survey(m) || m->survey->ticket != q->ask.ticket)) {
-		free(m->survey);
-		m->survey = NULL;
-	}
+	if (m->survey != NULL && (!needs_survey(m) || m->survey->ticket != q->ask.ticket))
+		member_survey_end(m);
 	if (!needs_survey(m))
 		return;
 	member_note_standing(m);
-	if (m->survey == NULL) {
-		m->survey = calloc(1, sizeof(*m->survey));
-		if (m->survey == NULL)
-			return;
-		m->survey->ticket = q->ask.ticket;
-		m->roster.calling = 0;
-		list_contacts(m, m->survey);
-	}
-	if (call_contacts(m, m->survey) && absent_are_fenced(m, m->survey) &&
-	    list_empty(&m->all_jobs))
+	if (m->survey == NULL && begin_survey(m) < 0)
+		return;
+	if (call_contacts(m, m->survey) && may_found_here(m, m->survey) &&
+	    absent_are_fenced(m, m->survey) && list_empty(&m->all_jobs))
 		found(m, m->survey);
 }
 

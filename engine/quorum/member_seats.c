@@ -22,7 +22,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/base/size.h"
 #include "engine/quorum/authority_mail.h"
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member_summary.h"
 
 /* One line of the members in the log. */
 struct seat {
@@ -148,6 +148,19 @@ static int seats_read(const struct member *m, const void *conf, uint32_t bytes,
 			snprintf(s->address, sizeof(s->address), "%s", local);
 	}
 	return n < 0 ? n : 0;
+}
+
+int member_seats_list(const struct member *m, const void *conf, uint32_t bytes,
+		      struct member_seat ret[QUORUM_PEERS_MAX + 1])
+{
+	struct seat seat[QUORUM_PEERS_MAX + 1];
+	int rc = seats_read(m, conf, bytes, seat);
+
+	for (uint32_t i = 1; rc == 0 && i <= QUORUM_PEERS_MAX; i++) {
+		memcpy(ret[i].name, seat[i].name, sizeof(ret[i].name));
+		memcpy(ret[i].address, seat[i].address, sizeof(ret[i].address));
+	}
+	return rc;
 }
 
 void member_seat_format(struct consensus_server *s, const char *name, const struct uuid *disk,

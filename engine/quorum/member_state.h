@@ -280,10 +280,11 @@ void member_probe_job_ended(struct member *m, const struct disk_job *job);
 void member_recover_run(struct member *m);
 bool member_recover_finish(struct member *m, struct roster *next); /* true: propose `next` */
 void member_note_standing(struct member *m);
+void member_survey_end(struct member *m);
 
 /* member_generation.c */
-/* Start the generation of that roster.  No disk job may be in flight. */
-MUST_CHECK int member_found(struct member *m, const struct roster *roster,
+/* Start the generation of that roster from `state`, which is changed.  No disk job may be in flight. */
+MUST_CHECK int member_found(struct member *m, struct fsm *state, const struct roster *roster,
 			    const struct consensus_server *servers, uint32_t count);
 void member_found_run(struct member *m);
 /* Forget the present quorum, and wait for the log of a later generation.  The same holds. */

@@ -67,10 +67,18 @@ bool membership_predecessor_ended(const struct membership_facts *f, uint64_t old
 	       (old_lineage == 0 || f->peer_wait_reboot_ms != MEMBERSHIP_WAIT_FOREVER);
 }
 
+struct lsn membership_known_commit(const struct membership_facts *f,
+				   const struct journal_evidence *e)
+{
+	if (SEEDED_BUG(f->mutant, MEMBERSHIP_MUTANT_IGNORE_REPLICAS))
+		return e->quorum_commit;
+	return lsn_max(e->quorum_commit, e->replica_commit);
+}
+
 uint64_t membership_missing_bytes(const struct membership_facts *f,
 				  const struct journal_evidence *e)
 {
-	struct lsn expected = e->peer_supplies ? (struct lsn){0} : e->quorum_commit;
+	struct lsn expected = e->peer_supplies ? (struct lsn){0} : membership_known_commit(f, e);
 
 	if (f->whole || f->decides_alone || !vg_in_isr(f->view, f->self))
 		return 0;

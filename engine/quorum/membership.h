@@ -7,6 +7,13 @@
 
 #define MEMBERSHIP_WAIT_FOREVER UINT32_MAX
 
+/* Seeded bugs; they share a selector with enum rules_mutant. */
+enum membership_mutant {
+	MEMBERSHIP_MUTANT_ANY_PEER_SUPPLIES =
+		3600,			   /* J16: a connected member has what is missing */
+	MEMBERSHIP_MUTANT_IGNORE_REPLICAS, /* J16: the other replicas are no evidence */
+};
+
 /* One process and one group.  Sets of sites are masks of indexes in the view. */
 struct membership_facts {
 	const struct vg_view *view;
@@ -31,9 +38,10 @@ struct membership_facts {
 /* The end of a journal, and the evidence of where it should be. */
 struct journal_evidence {
 	struct lsn tail;
-	struct lsn watermark;	  /* 0: none */
-	struct lsn quorum_commit; /* as the members noted it in this epoch; 0: unknown */
-	bool peer_supplies;	  /* a connected in-sync peer can provide what is missing */
+	struct lsn watermark;	   /* 0: none */
+	struct lsn quorum_commit;  /* as the members noted it in this epoch; 0: unknown */
+	struct lsn replica_commit; /* the highest that another replica has reported */
+	bool peer_supplies;	   /* a connected member has the journal up to both */
 };
 
 /* R12: the in-sync set refers to a later life of this store, or to a copy of it. */
@@ -45,6 +53,9 @@ uint32_t membership_untrusted(const struct membership_facts *f);
 /* R12: whether a peer's old process has certainly ended.  A lineage of 0 is unknown. */
 bool membership_predecessor_ended(const struct membership_facts *f, uint64_t old_lineage,
 				  uint64_t new_lineage, bool closed_session);
+/* J16: the position that the quorum and the other replicas know to be committed. */
+struct lsn membership_known_commit(const struct membership_facts *f,
+				   const struct journal_evidence *e);
 /* J4: bytes that were acknowledged and that the journal lacks.  With any, the site does not claim. */
 uint64_t membership_missing_bytes(const struct membership_facts *f,
 				  const struct journal_evidence *e);

@@ -37,6 +37,7 @@
 #define SEND_BYTES_MAX (6u << 20)
 #define INBOX_MAX 256u
 #define HANDSHAKE_MS 3000u
+#define SUMMARY_MS 60000u /* for the largest one, on the slowest link to a witness */
 #define DRAIN_MS 500u
 #define BACKOFF_MIN_MS 100u
 #define BACKOFF_MAX_MS 1000u
@@ -54,7 +55,6 @@ static const char *hello_fault(const struct qlinks *l, const struct quorum_hello
 			       const struct uuid *cluster);
 static void note_refusal(struct qlinks *l, uint32_t id, const char *who, const char *why);
 static bool conn_invited(struct qconn *c, struct qlink_frame *in);
-static void conn_answered(struct qconn *c, const void *payload, uint32_t bytes);
 static bool cluster_fits(struct qlinks *l, uint32_t id, const struct uuid *cluster);
 static void conn_open(struct qconn *c);
 static void conn_tick(struct qconn *c);
@@ -148,19 +148,16 @@ bool qlinks_call(struct qlinks *l, const char *address, const struct quorum_invi
 	if (c == NULL)
 		return false;
 	l->invite_bytes = (uint32_t)bytes;
+	free(l->answer.summary);
 	l->answer = (struct qlinks_answer){.busy = true};
 	c->call = true;
+	c->wants_summary = invite->id == 0 && invite->index == QUORUM_INVITE_SUMMARY;
 	c->state = CONN_CONNECT;
 	snprintf(c->connect.address, sizeof(c->connect.address), "%s", address);
 	completion_arm(&c->connect.done, &c->op, WAIT_CONNECT);
 	c->connecting = true;
 	net_connect(l->env->net, &c->connect);
 	return true;
-}
-
-const struct qlinks_answer *qlinks_answer(const struct qlinks *l)
-{
-	return &l->answer;
 }
 
 bool qlinks_was_removed(const struct qlinks *l)
@@ -243,6 +240,7 @@ void qlinks_discard(struct qlinks **pl)
 		conn_free(container_of(n, struct qconn, link));
 	LIST_FOR_EACH_SAFE(n, &l->inbox)
 		free(container_of(n, struct qlink_frame, link));
+	free(l->answer.summary);
 	free(l);
 	*pl = NULL;
 }
@@ -474,7 +472,10 @@ static void conn_tick(struct qconn *c)
 
 	if (c->state == CONN_ENDING || c->tick.done.rc < 0)
 		return;
-	if (c->state == CONN_HELLO && now - c->born.v >= HANDSHAKE_MS * MS_NS)
+	if (c->state == CONN_HELLO &&
+	    now - c->born.v >= (c->in_summary ? SUMMARY_MS : HANDSHAKE_MS) * MS_NS)
+		conn_end(c);
+	if (c->call && c->in_summary && now - c->heard.v >= HANDSHAKE_MS * MS_NS)
 		conn_end(c);
 	if (c->state != CONN_OPEN)
 		return;
@@ -502,7 +503,8 @@ static void conn_tick(struct qconn *c)
 /* Some bytes came. false: end. */
 static bool conn_received(struct qconn *c)
 {
-	uint32_t limit = c->state == CONN_OPEN ? QUORUM_PAYLOAD_BYTES_MAX : EARLY_PAYLOAD_MAX;
+	uint32_t limit = c->state == CONN_OPEN || (c->call && c->in_summary) ? QUORUM_PAYLOAD_BYTES_MAX
+									: EARLY_PAYLOAD_MAX;
 
 	if (c->recv.done.rc <= 0) {
 		char why[91];
@@ -563,10 +565,14 @@ static bool conn_frame(struct qconn *c)
 			snprintf(l->answer.why, sizeof(l->answer.why), "%.90s",
 				 (char *)in->payload);
 		good = false;
+	} else if (c->call && c->in_summary && c->frame.type == QUORUM_SUMMARY) {
+		in->cluster = c->frame.cluster;
+		l->answer.summary = in;
+		l->answer.busy = false;
+		return false;
 	} else if (c->call) {
-		if (c->frame.type == QUORUM_HELLO)
-			conn_answered(c, in->payload, in->bytes);
-		good = false;
+		good = c->frame.type == QUORUM_HELLO && !c->in_summary &&
+		       qconn_answered(c, in->payload, in->bytes);
 	} else if (c->state == CONN_HELLO && c->peer == 0 && c->frame.type == QUORUM_INVITE) {
 		return conn_invited(c, in);
 	} else if (c->state == CONN_HELLO) {
@@ -616,7 +622,7 @@ static void conn_say_hello(struct qconn *c)
 				 .site = me->site};
 	uint8_t payload[QUORUM_HELLO_BYTES];
 
-	h.features |= QUORUM_FEATURE_RECOVERY | QUORUM_FEATURE_RELAY;
+	h.features |= QUORUM_FEATURE_RECOVERY | QUORUM_FEATURE_RELAY | QUORUM_FEATURE_SUMMARY;
 	if (me->standing != NULL)
 		h.standing = *me->standing;
 	if (c->links->opts.is_site)
@@ -674,6 +680,8 @@ static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint
 	if (rc == 0 && c->peer == 0 && !roster_was_removed(l->identity.roster, h.site))
 		fault = duplicate_fault(c, &h, fault, text, sizeof(text));
 	if (fault != NULL) {
+		if (rc == 0)
+			qconn_note_stranger(c, &h);
 		if (rc == 0 && h.id != l->opts.self)
 			note_refusal(l, h.id, "was rejected", fault);
 		c->end_after_send = true;
@@ -696,6 +704,15 @@ static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint
 	return true;
 }
 
+static void conn_say_summary(struct qconn *c)
+{
+	uint8_t *payload = NULL;
+	int bytes = c->links->opts.summarize(c->links->opts.owner, &payload);
+
+	c->in_summary = bytes > 0 && conn_queue(c, QUORUM_SUMMARY, payload, (uint32_t)bytes);
+	free(payload);
+}
+
 /* Whoever says INVITE first hears who we are; the owner decides what to make of an invitation. */
 static bool conn_invited(struct qconn *c, struct qlink_frame *in)
 {
@@ -708,6 +725,8 @@ static bool conn_invited(struct qconn *c, struct qlink_frame *in)
 		return false;
 	}
 	conn_say_hello(c);
+	if (v.id == 0 && v.index == QUORUM_INVITE_SUMMARY && !c->end_after_send)
+		conn_say_summary(c);
 	c->end_after_send = true;
 	if (v.id == 0 || l->inbox_count >= INBOX_MAX) {
 		free(in);
@@ -720,19 +739,6 @@ static bool conn_invited(struct qconn *c, struct qlink_frame *in)
 	l->inbox_count++;
 	op_wake(l->opts.owner);
 	return true;
-}
-
-static void conn_answered(struct qconn *c, const void *payload, uint32_t bytes)
-{
-	struct qlinks_answer *a = &c->links->answer;
-	int rc = quorum_hello_decode(payload, bytes, &a->hello);
-
-	if (rc == 0 && net_peer_named(c->conn, a->hello.name) == NET_NAMED_OTHER) {
-		rc = -ERR_REFUSED;
-		snprintf(a->why, sizeof(a->why), "its certificate belongs to another member");
-	}
-	a->rc = rc;
-	a->busy = false;
 }
 
 /* A peer may be formed in the middle of a session, never change clusters. */
@@ -817,6 +823,8 @@ static void conn_end(struct qconn *c)
 	if (c->call && l->answer.busy) {
 		l->answer.busy = false;
 		l->answer.rc = -ERR_UNREACHABLE;
+		if (c->in_summary)
+			snprintf(l->answer.why, sizeof(l->answer.why), "its state did not arrive");
 		op_wake(l->opts.owner);
 	}
 	if (c->peer != 0 && l->current[c->peer] == c) {

@@ -31,6 +31,8 @@ struct qlinks_opts {
 	bool join;	  /* while empty, it connects to nobody */
 	uint32_t ping_ms; /* while a session is open */
 	uint32_t dead_ms; /* nothing heard: the session ends */
+	/* Allocates the payload of a SUMMARY, and returns its size or an error. */
+	int (*summarize)(struct op *owner, uint8_t **ret_payload);
 	struct op
 		*owner; /* woken when a frame came, a session opened or ended, or all is stopped */
 };
@@ -74,6 +76,14 @@ struct qlinks_answer {
 	int rc;	   /* -ERR_UNREACHABLE: nobody, or nobody who understands; -ERR_REFUSED */
 	struct quorum_hello hello; /* rc 0: who is there */
 	char why[96];		   /* rc < 0: in words, or "" */
+	struct qlink_frame *summary; /* if it was asked for and has come; valid until the next call */
+};
+
+/* Of the sites that keep calling and are refused, the one with the newest roster. */
+struct qlinks_stranger {
+	char name[QUORUM_NAME_BYTES];
+	uint64_t roster_version;
+	struct mono_ns heard;
 };
 
 struct qlink_frame {
@@ -82,7 +92,7 @@ struct qlink_frame {
 	uint64_t generation;
 	uint16_t
 		type; /* PROPOSE, RAFT, HEADS, LEAD, RENEW, RENEWED; INVITE: from and generation are 0 */
-	struct uuid cluster; /* INVITE: of who sent it */
+	struct uuid cluster; /* INVITE, SUMMARY: of who sent it */
 	uint32_t bytes;
 	uint8_t payload[];
 };
@@ -106,6 +116,7 @@ void qlinks_seats(struct qlinks *l, uint32_t self,
 /* Ask who is at an address, or invite it; one at a time.  The owner is woken; qlinks_answer tells.  false: not now. */
 bool qlinks_call(struct qlinks *l, const char *address, const struct quorum_invite *invite);
 const struct qlinks_answer *qlinks_answer(const struct qlinks *l);
+const struct qlinks_stranger *qlinks_stranger(const struct qlinks *l); /* NULL: none */
 
 /* The oldest received frame of a session that is still open, to be freed by the caller; or NULL. */
 struct qlink_frame *qlinks_take(struct qlinks *l);

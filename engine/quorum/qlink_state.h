@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state of the quorum's links and of each connection.  Private to qlink.c. */
+/* The state of the quorum's links and of each connection.  Private to qlink*.c. */
 #ifndef TS_QUORUM_QLINK_STATE_H
 #define TS_QUORUM_QLINK_STATE_H
 
@@ -24,6 +24,7 @@ struct qconn {
 	enum conn_state state;
 	uint32_t peer; /* 0: accepted, not known yet, or a call */
 	bool call;     /* says INVITE in the place of HELLO, and ends with the answer */
+	bool wants_summary, in_summary; /* a call asks for one; it is being sent or received */
 	struct net_conn *conn;
 	struct net_connect_req connect;
 	struct net_io_req recv, send;
@@ -66,8 +67,14 @@ struct qlinks {
 	struct list inbox;
 	uint32_t inbox_count;
 	struct qlinks_answer answer;
+	struct qlinks_stranger stranger;
 	uint8_t invite[QUORUM_INVITE_BYTES_MAX]; /* of the call under way */
 	uint32_t invite_bytes;
 };
+
+/* qlink_call.c */
+/* Takes the HELLO that answers a call.  Returns true if a SUMMARY follows. */
+bool qconn_answered(struct qconn *c, const void *payload, uint32_t bytes);
+void qconn_note_stranger(struct qconn *c, const struct quorum_hello *h);
 
 #endif

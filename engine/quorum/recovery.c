@@ -8,6 +8,9 @@
  * which nothing changes until the group is registered.  The longest journal of the newest epoch then
  * has every acknowledged write.  A primary that is still serving needs no answer from a fenced site,
  * because no other site can have claimed its group (S2).  tests/model/recovery.pml checks this.
+ *
+ * Two sites can recover the quorum in turn, each with the other fenced.  Neither knows of the other,
+ * so each adds an offset of its own to the epoch, cfg and content generation (rule R22).
  */
 #include "engine/quorum/recovery.h"
 
@@ -20,7 +23,13 @@
 
 /* For each generation: above what a fenced site may have seen, and below a forced promotion. */
 #define EPOCH_STEP (VG_GENERATION >> 10)
-#define CONTENT_STEP 256U
+/* An offset consists of the site, a gap for later epochs, and a nonce for images of one site. */
+#define OFFSET_SITES 64U
+#define OFFSET_SITE_STEP (1U << 15)
+#define OFFSET_NONCES (1U << 14)
+#define RIVAL_DISTANCE_MIN 1024U /* a floor that is closer shows a quorum that was rolled back */
+
+_Static_assert(2ULL * OFFSET_SITES * OFFSET_SITE_STEP <= EPOCH_STEP, "generations do not overlap");
 
 #define FOR_EACH_SITE(s, f)                                                                    \
 	for (const struct recovery_site *(s) = (f)->sites; (s) < (f)->sites + (f)->site_count; \
@@ -40,20 +49,35 @@ static struct recovery_copy highest_floors(const struct recovery_facts *f)
 	return top;
 }
 
-static bool is_better(const struct recovery_facts *f, const struct recovery_site *s)
+struct copy_rank recovery_rank(uint32_t site, const struct recovery_copy *copy)
 {
-	const struct recovery_copy *other = &s->copy, *own = &f->own;
+	return (struct copy_rank){.epoch = copy->epoch,
+				  .end = copy->tail,
+				  .eligible = (copy->flags & RECOVERY_CANDIDATE) != 0,
+				  .traits = copy->flags,
+				  .cfg = copy->floor_cfg,
+				  .site = site};
+}
 
-	if (other->epoch != own->epoch)
-		return other->epoch > own->epoch;
-	if (other->tail != own->tail)
-		return other->tail > own->tail;
-	if ((other->flags & RECOVERY_CANDIDATE) == 0)
-		return false;
-	if (other->flags != own->flags)
-		return other->flags > own->flags;
-	return other->floor_cfg != own->floor_cfg ? other->floor_cfg > own->floor_cfg
-						  : s->id < f->self;
+/* The site with the best copy, if that is ahead of ours or could resume the group instead; or 0. */
+static uint32_t better_site(const struct recovery_facts *f)
+{
+	const struct copy_rank own = recovery_rank(f->self, &f->own);
+	struct copy_rank best = own;
+
+	FOR_EACH_SITE(s, f)
+		if (s->answered && copy_compare(recovery_rank(s->id, &s->copy), best) > COPY_SAME)
+			best = recovery_rank(s->id, &s->copy);
+	if (best.site == f->self || SEEDED_BUG(f->mutant, RECOVERY_MUTANT_ANY_COPY))
+		return 0;
+	return best.eligible || copy_compare(best, own) == COPY_AHEAD ? best.site : 0;
+}
+
+/* Every copy that answers may be an old image, which only the quorum's members can tell. */
+static bool lacks_noted_writes(const struct recovery_facts *f)
+{
+	return copy_compare(f->noted, recovery_rank(f->self, &f->own)) == COPY_AHEAD &&
+	       !SEEDED_BUG(f->mutant, RECOVERY_MUTANT_IGNORE_NOTED);
 }
 
 static bool has_lost_its_copy(const struct recovery_facts *f, const struct recovery_site *s)
@@ -76,14 +100,13 @@ struct recovery_decision recovery_decide(const struct recovery_facts *f)
 {
 	const struct recovery_copy top = highest_floors(f);
 	bool serving = f->serving && top.floor_epoch == f->view->epoch;
-	uint32_t silent = 0, doubtful = 0;
+	uint32_t silent = 0, doubtful = lacks_noted_writes(f) ? f->noted.site : 0;
 
+	if (better_site(f) != 0)
+		return (struct recovery_decision){RECOVERY_ELSEWHERE, better_site(f)};
 	FOR_EACH_SITE(s, f) {
 		bool answered = s->answered && s->copy.generation == f->own.generation;
 
-		if (s->answered && is_better(f, s) &&
-		    !SEEDED_BUG(f->mutant, RECOVERY_MUTANT_ANY_COPY))
-			return (struct recovery_decision){RECOVERY_ELSEWHERE, s->id};
 		if (s->distant || (vg_site_index(f->view, s->id) < 0 &&
 				   (serving || !may_have_moved_to(f, &top, s->id))))
 			continue;
@@ -104,16 +127,50 @@ struct recovery_decision recovery_decide(const struct recovery_facts *f)
 		f->accepts_loss ? RECOVERY_RESUME_WITH_LOSS : RECOVERY_NEEDS_CONSENT, doubtful};
 }
 
+static uint64_t step_of(const struct recovery_facts *f)
+{
+	uint64_t offset = f->self % OFFSET_SITES * OFFSET_SITE_STEP + f->nonce % OFFSET_NONCES;
+
+	return f->own.generation * EPOCH_STEP +
+	       (SEEDED_BUG(f->mutant, RECOVERY_MUTANT_SAME_EPOCH) ? 0 : offset);
+}
+
+/* The other members rejoin by R6. */
+static void leave_alone(struct vg_view *v)
+{
+	int primary = vg_site_index(v, v->primary);
+
+	for (uint32_t i = 0; i < v->site_count; i++)
+		if ((v->isr >> i & 1U) != 0)
+			v->site[i].joined = v->cfg;
+	v->isr = 1U << primary;
+	v->site[primary].joined = 0;
+}
+
+bool recovery_outrank(const struct vg_view *view, const struct recovery_copy *copy,
+		      struct vg_view *ret)
+{
+	uint64_t distance = max_u64(sub_or_zero(copy->floor_epoch, view->epoch),
+				    sub_or_zero(copy->floor_cfg, view->cfg));
+
+	/* Only an accepted loss permits it, and a promotion without the quorum still wins. */
+	if (view->last_forced_epoch == 0 || distance < RIVAL_DISTANCE_MIN ||
+	    distance >= VG_GENERATION / 2)
+		return false;
+	*ret = *view;
+	ret->cfg = max_u64(view->cfg, copy->floor_cfg) + 1;
+	ret->epoch = ret->last_forced_epoch = max_u64(view->epoch, copy->floor_epoch) + 1;
+	leave_alone(ret);
+	return true;
+}
+
 void recovery_view(const struct recovery_facts *f, enum recovery_verdict verdict,
 		   uint64_t incarnation, struct vg_view *ret)
 {
 	const struct recovery_copy top = highest_floors(f);
-	uint64_t step = SEEDED_BUG(f->mutant, RECOVERY_MUTANT_LOW_EPOCH)
-				? 0
-				: f->own.generation * EPOCH_STEP;
-	int self = vg_site_index(f->view, f->self);
+	uint64_t step = SEEDED_BUG(f->mutant, RECOVERY_MUTANT_LOW_EPOCH) ? 0 : step_of(f);
 
-	assert(verdict >= RECOVERY_CONTINUE && self >= 0);
+	assert(verdict >= RECOVERY_CONTINUE && vg_site_index(f->view, f->self) >= 0);
 	*ret = *f->view;
 	ret->cfg = top.floor_cfg + step + 1;
 	if (verdict == RECOVERY_CONTINUE)
@@ -121,15 +178,11 @@ void recovery_view(const struct recovery_facts *f, enum recovery_verdict verdict
 	ret->epoch = top.floor_epoch + step + 1;
 	ret->primary = f->self;
 	ret->primary_incarnation = incarnation;
-	for (uint32_t i = 0; i < ret->site_count; i++)
-		if ((ret->isr >> i & 1U) != 0)
-			ret->site[i].joined = ret->cfg;
-	ret->isr = 1U << self;
-	ret->site[self].joined = 0;
+	leave_alone(ret);
 	if (verdict == RECOVERY_RESUME_WITH_LOSS &&
 	    !SEEDED_BUG(f->mutant, RECOVERY_MUTANT_UNFORCED)) {
 		ret->last_forced_epoch = ret->epoch;
-		ret->content_generation += f->own.generation * CONTENT_STEP;
+		ret->content_generation += step_of(f);
 		ret->flags = (ret->flags & ~VG_FLAG_PLANNED) | VG_FLAG_DATA_LOSS;
 	} else if (ret->config.ack == VG_ACK_RECEIVED &&
 		   (f->own.flags & RECOVERY_HAS_MEMORY) == 0) {

@@ -3,6 +3,7 @@
 #ifndef TS_QUORUM_RECOVERY_H
 #define TS_QUORUM_RECOVERY_H
 
+#include "engine/quorum/copy_rank.h"
 #include "engine/quorum/view.h"
 
 /* Seeded bugs; they share a selector with enum rules_mutant. */
@@ -11,6 +12,10 @@ enum recovery_mutant {
 	RECOVERY_MUTANT_ANY_COPY,		/* copies are not compared */
 	RECOVERY_MUTANT_LOW_EPOCH,		/* only the floors that were reported count */
 	RECOVERY_MUTANT_UNFORCED,		/* an accepted loss is not recorded as a FORCE */
+	RECOVERY_MUTANT_SAME_EPOCH,		/* two recoveries choose the same numbers */
+	RECOVERY_MUTANT_IGNORE_NOTED, /* the commit position that members noted is ignored */
+	RECOVERY_MUTANT_STAY_BELOW,   /* the floors of another recovery are not outranked */
+	RECOVERY_MUTANT_OWN_STATE,    /* R19: the other members' states are ignored */
 };
 
 /* These values are sent (proto/repl.md).  The last two break ties, the greater one first. */
@@ -45,7 +50,9 @@ struct recovery_facts {
 	const struct vg_view *view;	   /* the last one that this site has acted on */
 	const struct vg_view *placeholder; /* NULL: the quorum has none */
 	struct recovery_copy own;
-	bool serving; /* with a lease, or needing none */
+	struct copy_rank noted; /* the last commit position that a member noted, and its primary */
+	uint32_t nonce;		/* differs between the starts of a site, even from one image */
+	bool serving;		/* with a lease, or needing none */
 	bool accepts_loss;
 	uint32_t site_count; /* the other sites */
 	struct recovery_site sites[CLUSTER_SITES_MAX + SITES_MAX];
@@ -67,9 +74,16 @@ struct recovery_decision {
 	uint32_t site;
 };
 
+struct copy_rank recovery_rank(uint32_t site, const struct recovery_copy *copy);
 struct recovery_decision recovery_decide(const struct recovery_facts *f);
 /* The view that this site registers, in the process of that incarnation. */
 void recovery_view(const struct recovery_facts *f, enum recovery_verdict verdict,
 		   uint64_t incarnation, struct vg_view *ret);
+/*
+ * A site that has followed another recovery of the same quorum can have floors above `view`, and then
+ * could never follow it.  If `copy` is such a site's, this gives the view that outranks it.
+ */
+bool recovery_outrank(const struct vg_view *view, const struct recovery_copy *copy,
+		      struct vg_view *ret);
 
 #endif

@@ -133,6 +133,9 @@ static void check_group(struct cluster_run *r, struct run_group *g)
 
 		if (g->view.config.ack == VG_ACK_RECEIVED && !(run_probe(n, g, &p) && p.is_open))
 			continue; /* its restart may have lost what was in memory (J12) */
+		if (n - r->pool.nodes < 32 && (r->restored >> (n - r->pool.nodes) & 1U) != 0 &&
+		    !(run_probe(n, g, &p) && p.is_open))
+			continue; /* it must have caught up before it serves (J16) */
 		if (vg_in_isr(&g->view, n->id) && pool_conductor(n) != NULL &&
 		    (run_probe(n, g, &p) ? p.tail.v : 0) < g->acknowledged.v)
 			pool_fail(&r->pool, "%s is in sync for %s and lacks an acknowledged write",

@@ -39,6 +39,7 @@ struct cluster_run {
 	bool keeps_copies;     /* no fault at all, so no in-sync set may shrink */
 	bool clients_follow;   /* they name a session, as attach does */
 	bool clients_saturate; /* they keep a queue of large requests */
+	uint32_t restored;     /* a bit for each node whose store was replaced by an old image */
 	uint64_t rebuilds, drained;
 };
 

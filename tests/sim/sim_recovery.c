@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Recovering a lost quorum (rules R19 and R20).
+ * Recovering a lost quorum (rules R19 to R22).
  *
  * Four sites and a witness serve groups with checking clients.  Twice in a run, some machines that
  * include a majority of the voters are cut off, go on for a while and then stop.  The survivors may
  * restart or lose their quorum state.  An operator recovers the quorum at one or two of them, while
  * they crash, and may accept the loss.  Some recoveries are forced on a working quorum.
- * In the end the fenced sites return.
+ * Then the fenced sites return.  Some runs end with three machines that are restored from images at
+ * once, and some with two sites that recover the quorum in turn.
  *
  * After every event, a generation has one cluster UUID, at most one site serves a group, and that
- * site has every acknowledged write unless a loss was accepted and is recorded in the view.
+ * site has every acknowledged write unless a loss was accepted and is recorded in the view.  A new
+ * generation starts from a state that is no older than that of any survivor.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -40,6 +42,7 @@ struct tracked {
 	struct lsn acknowledged;
 	uint64_t forced_epoch, generation;
 	struct client *client;
+	uint64_t known_cfg; /* by a survivor, before the recovery */
 	bool must_resume;
 };
 
@@ -53,23 +56,41 @@ struct run {
 	bool force; /* a majority may have survived */
 };
 
-enum { RECOVERIES, CONCURRENT, INTERRUPTED, WIPED, RESUMED, WAITED, FORCED, KINDS };
+enum {
+	RECOVERIES,
+	CONCURRENT,
+	INTERRUPTED,
+	WIPED,
+	RESUMED,
+	WAITED,
+	FORCED,
+	RESTORED,
+	RIVALS,
+	KINDS
+};
 static struct runner_kind kinds[KINDS] = {{"recoveries", 0, true},
 					  {"concurrent commands", 0, true},
 					  {"crashes during the command", 0, true},
 					  {"survivors without quorum state", 0, true},
 					  {"groups that resumed at once", 0, true},
 					  {"groups that waited", 0, true},
-					  {"accepted losses", 0, true}};
+					  {"accepted losses", 0, true},
+					  {"restored machines", 0, true},
+					  {"recoveries in turn", 0, true}};
 
-static const char *const mutants[] = {"none",	  "fenced-is-empty", "any-copy", "low-epoch",
-				      "unforced", "recover-twice",   NULL};
+static const char *const mutants[] = {"none",	    "fenced-is-empty", "any-copy",  "low-epoch",
+				      "unforced",   "recover-twice",   "own-state", "ignore-noted",
+				      "same-epoch", "stay-below",      NULL};
 static const uint32_t mutant_numbers[] = {0,
 					  RECOVERY_MUTANT_FENCED_IS_EMPTY,
 					  RECOVERY_MUTANT_ANY_COPY,
 					  RECOVERY_MUTANT_LOW_EPOCH,
 					  RECOVERY_MUTANT_UNFORCED,
-					  MEMBER_MUTANT_RECOVER_TWICE};
+					  MEMBER_MUTANT_RECOVER_TWICE,
+					  RECOVERY_MUTANT_OWN_STATE,
+					  RECOVERY_MUTANT_IGNORE_NOTED,
+					  RECOVERY_MUTANT_SAME_EPOCH,
+					  RECOVERY_MUTANT_STAY_BELOW};
 
 static uint32_t draw(struct run *r, uint32_t below)
 {
@@ -367,6 +388,22 @@ static void return_victims(struct run *r)
 	}
 }
 
+/* The newest view of the group that a survivor has applied, or has as a placeholder. */
+static uint64_t newest_cfg(struct run *r, const struct tracked *g)
+{
+	uint64_t cfg = 0;
+
+	FOR_EACH_NODE(n, r) {
+		const struct vg_view *v = n->running && n->member != NULL
+						  ? fsm_find(n->member->fsm, &g->view.vg)
+						  : NULL;
+
+		if (v != NULL && v->cfg > cfg)
+			cfg = v->cfg;
+	}
+	return cfg;
+}
+
 static void play_round(struct run *r)
 {
 	struct vg_view before[GROUPS];
@@ -375,7 +412,12 @@ static void play_round(struct run *r)
 		before[g - r->groups] = g->view;
 	lose_quorum(r);
 	r->consent = false;
+	FOR_EACH_GROUP(g, r)
+		g->known_cfg = newest_cfg(r, g);
 	recover(r, true);
+	FOR_EACH_GROUP(g, r)
+		if (newest_cfg(r, g) < g->known_cfg)
+			pool_fail(&r->pool, "R19: a survivor knew a later view of %s", g->name);
 	kinds[RECOVERIES].count++;
 	FOR_EACH_GROUP(g, r)
 		g->must_resume = !r->disturbed && surviving_copies(r, &before[g - r->groups]) ==
@@ -395,6 +437,84 @@ static void play_round(struct run *r)
 	pass(r, 8000);
 	await(r, is_whole, "does not get all its copies back");
 	pass(r, 5000);
+}
+
+/* The checks fail if a group resumes from an image without consent. */
+static void restore_three_machines(struct run *r)
+{
+	struct pool_node *intact = &r->pool.nodes[draw(r, SITES)], *nodes = r->pool.nodes;
+	uint8_t **stores[SITES], **files[SITES];
+
+	for (uint32_t i = 0; i < SITES; i++) {
+		stores[i] = &nodes[i] != intact ? sim_disk_save(nodes[i].disk) : NULL;
+		files[i] = &nodes[i] != intact ? sim_disk_save(nodes[i].own_disk) : NULL;
+	}
+	pass(r, 4000);
+	for (uint32_t i = 0; i < SITES; i++) {
+		if (&nodes[i] == intact)
+			continue;
+		pool_crash(&nodes[i], WORLD_CRASH_POWER, 0);
+		wipe(&nodes[i]);
+		sim_disk_load_take(nodes[i].disk, &stores[i]);
+		sim_disk_load_take(nodes[i].own_disk, &files[i]);
+		pool_boot(&nodes[i]);
+		kinds[RESTORED].count++;
+	}
+	r->pool.restarts_stale_sites = r->force = true;
+	r->fenced = nodes[SITES].running ? 0 : 1U << SITES;
+	r->consent = false;
+	recover(r, false);
+	pass(r, 8000);
+	r->consent = true;
+	recover(r, false);
+	await(r, is_whole, "does not get all its copies back after the images");
+}
+
+static const struct vg_view *view_at(const struct pool_node *n, const struct tracked *g)
+{
+	return pool_conductor(n) != NULL ? authority_base_view(site_authority(n->site), &g->view.vg)
+					 : NULL;
+}
+
+/* Returns the view with which that site alone has resumed the group. */
+static struct vg_view recover_alone(struct run *r, struct pool_node *at, const struct tracked *g)
+{
+	FOR_EACH_NODE(n, r)
+		if (n->running)
+			pool_crash(n, WORLD_CRASH_POWER, 0);
+	wipe(at);
+	pool_boot(at);
+	r->fenced = ((1U << NODES) - 1) & ~(1U << (at - r->pool.nodes));
+	r->consent = true;
+	recover(r, false);
+	pass(r, 6000);
+	if (view_at(at, g) == NULL)
+		pool_fail(&r->pool, "%s does not resume at %s", g->name, at->name);
+	return view_at(at, g) != NULL ? *view_at(at, g) : g->view;
+}
+
+/* R22.  Two quorums then have one generation, so the usual checks do not apply. */
+static void recover_in_turn(struct run *r)
+{
+	const struct tracked *g = &r->groups[1];
+	uint32_t order = draw(r, 2);
+	struct pool_node *first = pool_site(&r->pool, g->view.site[order].id);
+	struct pool_node *second = pool_site(&r->pool, g->view.site[!order].id);
+	struct vg_view earlier, later;
+
+	r->pool.w->check = NULL;
+	earlier = recover_alone(r, first, g);
+	later = recover_alone(r, second, g);
+	kinds[RIVALS].count++;
+	if (earlier.epoch == later.epoch || earlier.content_generation == later.content_generation)
+		pool_fail(&r->pool, "R22: two recoveries of %s look the same", g->name);
+	wipe(first);
+	pool_boot(first);
+	pass(r, 30000);
+	if (view_at(second, g) == NULL || !vg_in_isr(view_at(second, g), first->id)) {
+		show_group(r, g);
+		pool_fail(&r->pool, "R22: %s does not follow the later recovery", first->name);
+	}
 }
 
 static void must(struct run *r, struct pool_node *at)
@@ -439,16 +559,20 @@ static void create_group(struct run *r, struct tracked *g, uint64_t seed)
 	client_start(g->client);
 }
 
-static void play(struct run *r)
+static void play(struct run *r, uint64_t seed)
 {
 	r->pool.w->check = check;
 	r->pool.w->check_ctx = r;
 	pass(r, 3000);
 	for (uint32_t i = 0; i < ROUNDS && !r->pool.failed; i++)
 		play_round(r);
+	if (seed % 4 == 1 && !r->pool.failed)
+		restore_three_machines(r);
 	FOR_EACH_GROUP(g, r)
 		client_verify(g->client);
 	await(r, is_verified, "cannot be verified");
+	if (seed % 2 == 0 && !r->pool.failed)
+		recover_in_turn(r);
 }
 
 static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
@@ -461,7 +585,10 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	assert(r != NULL);
 	p = &r->pool;
 	prng_init(&r->prng, seed, 71);
-	*(mutant == MEMBER_MUTANT_RECOVER_TWICE ? &p->member_mutant : &p->mutant) = mutant;
+	if (mutant == MEMBER_MUTANT_RECOVER_TWICE || mutant == RECOVERY_MUTANT_OWN_STATE)
+		p->member_mutant = mutant;
+	else
+		p->mutant = mutant;
 	p->snapshot_entries = draw(r, 2) * 16;
 	pool_open(p, seed,
 		  &(struct pool_spec){seed % 3 == 0 ? POOL_FIXED : POOL_RAFT, SITES, zones, 16});
@@ -469,7 +596,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	FOR_EACH_GROUP(g, r)
 		create_group(r, g, seed);
 	if (!p->failed)
-		play(r);
+		play(r, seed);
 	*ret = (struct runner_result){.failed = p->failed, .hash = p->w->hash, .sim_ns = p->w->now};
 	memcpy(ret->what, p->what, sizeof(ret->what));
 	FOR_EACH_GROUP(g, r)

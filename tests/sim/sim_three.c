@@ -10,6 +10,7 @@
 
 #include "engine/ops/request_role.h"
 #include "engine/ops/request_store.h"
+#include "engine/quorum/membership.h"
 #include "engine/quorum/rules.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"
@@ -17,11 +18,11 @@
 
 #define STORM_FAULTS 10u
 
-/* In the order of enum copies_mutant. */
-static const char *const mutants[] = {"none",		"ack-any",     "lease-any",
-				      "keep-shorter",	"keep-nobody", "no-yield",
-				      "received-two",	"add-blocked", "drop-below-minimum",
-				      "claim-isolated", NULL};
+/* In the order of enum copies_mutant, and then one of enum membership_mutant. */
+static const char *const mutants[] = {"none",		"ack-any",	     "lease-any",
+				      "keep-shorter",	"keep-nobody",	     "no-yield",
+				      "received-two",	"add-blocked",	     "drop-below-minimum",
+				      "claim-isolated", "any-peer-supplies", NULL};
 
 /* A group and its sites when a phase begins; the secondaries are in random order. */
 struct scene {
@@ -275,6 +276,42 @@ static void storm(const struct scene *s)
 	}
 }
 
+/* J16: two machines return to disk snapshots of one time, and start before the intact site. */
+static void two_are_restored(const struct scene *s)
+{
+	struct pool_node *sites[] = {s->primary, s->first, s->second};
+	uint32_t intact = run_draw(s->run, 3);
+	uint8_t **stores[3], **files[3];
+	uint64_t epoch = s->group->view.epoch;
+
+	if (s->run->pool.spec.kind == POOL_ETCD) /* which keeps no commit position */
+		return;
+	for (uint32_t i = 0; i < 3; i++) {
+		stores[i] = i != intact ? sim_disk_save(sites[i]->disk) : NULL;
+		files[i] = i != intact ? sim_disk_save(sites[i]->own_disk) : NULL;
+	}
+	pass_ms(s, 3000);
+	for (uint32_t i = 0; i < 3; i++)
+		pool_crash(sites[i], WORLD_CRASH_POWER, 0);
+	for (uint32_t i = 0; i < 3; i++) {
+		if (i == intact)
+			continue;
+		sim_disk_load_take(sites[i]->disk, &stores[i]);
+		sim_disk_load_take(sites[i]->own_disk, &files[i]);
+		s->run->restored |= 1U << (sites[i] - s->run->pool.nodes);
+		pool_boot(sites[i]);
+	}
+	pass_ms(s, 8000);
+	expect(s, s->group->view.epoch == epoch, "the restored copies wait for the intact one");
+}
+
+static uint32_t mutant_number(uint32_t index)
+{
+	if (index == ARRAY_COUNT(mutants) - 2)
+		return MEMBERSHIP_MUTANT_ANY_PEER_SUPPLIES;
+	return index != 0 ? COPIES_MUTANT_FIRST + index - 1 : 0;
+}
+
 static void compare_copies(const struct scene *s)
 {
 	struct verify_result *v =
@@ -338,13 +375,13 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 								replica_moves,
 								two_copies_and_back,
 								two_are_destroyed,
-								storm};
+								storm,
+								two_are_restored};
 	static const enum pool_kind kinds[] = {POOL_RAFT, POOL_FIXED, POOL_ETCD};
 	enum pool_kind kind = kinds[seed % 3];
 	uint8_t ack = seed % 4 == 0 ? VG_ACK_RECEIVED : VG_ACK_JOURNALED;
-	struct cluster_run *r =
-		run_open(seed, kind, kind == POOL_FIXED ? POOL_FIXED_MAX : 6, 16,
-			 opts->mutant != 0 ? COPIES_MUTANT_FIRST + opts->mutant - 1 : 0);
+	struct cluster_run *r = run_open(seed, kind, kind == POOL_FIXED ? POOL_FIXED_MAX : 6, 16,
+					 mutant_number(opts->mutant));
 
 	r->think_ns = 30 * MS_NS;
 	if (r->pool.etcd != NULL)

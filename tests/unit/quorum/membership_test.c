@@ -5,6 +5,7 @@
  */
 #include <check.h>
 
+#include "engine/base/seeded_bug.h"
 #include "engine/quorum/membership.h"
 #include "engine/quorum/promotion.h"
 #include "tests/unit/quorum/rules_fixture.h"
@@ -80,6 +81,13 @@ START_TEST(a_journal_must_reach_its_watermark_and_the_noted_commit)
 	ck_assert_uint_eq(membership_missing_bytes(&f, &e), WITH_BUG ? 0 : 10);
 	e = (struct journal_evidence){.tail = {100}, .quorum_commit = {150}};
 	ck_assert_uint_eq(membership_missing_bytes(&f, &e), 50);
+	e.replica_commit.v = 170;
+	ck_assert_uint_eq(membership_missing_bytes(&f, &e), 70);
+	ck_assert_uint_eq(
+		membership_known_commit(
+			&(struct membership_facts){.mutant = MEMBERSHIP_MUTANT_IGNORE_REPLICAS}, &e)
+			.v,
+		SEEDED_BUG(true, true) ? 150 : 170);
 	e.peer_supplies = true;
 	ck_assert_uint_eq(membership_missing_bytes(&f, &e), 0);
 }
