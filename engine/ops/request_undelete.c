@@ -140,7 +140,8 @@ static int check_existing(struct conductor_request *r, const struct group *g,
 	struct uuid uuid;
 
 	snprintf(text, sizeof(text), "%s", from != NULL ? from : "");
-	if (!has_entry && uuid_parse(text, &uuid) == 0 && strlen(from) > UUID_TEXT_BYTES &&
+	if (!has_entry && from != NULL && uuid_parse(text, &uuid) == 0 &&
+	    strlen(from) > UUID_TEXT_BYTES &&
 	    is_wanted(volume_args(r), &uuid, from + UUID_TEXT_BYTES))
 		return await_labels(g, &v->uuid);
 	r->hint = "Choose another name with --as.";
@@ -309,8 +310,11 @@ static int undelete_group(struct conductor_request *r)
 		return 0;
 	}
 	rc = request_group_refusal(r, g, r->group);
-	if (rc < 0 || g->catalog.volumes_at.v != UINT64_MAX)
-		return rc < 0 ? rc : -ERR_AGAIN;
+	if (rc < 0)
+		return rc;
+	assert(g != NULL);
+	if (g->catalog.volumes_at.v != UINT64_MAX)
+		return -ERR_AGAIN;
 	if (!group_is_deleted(g))
 		return request_fail(r, -ERR_EXISTS, "cannot undelete group %s: it is not deleted",
 				    g->name);

@@ -143,7 +143,8 @@ def check_backups():
     expect("a pool outside the cluster is refused", "backup needs sites" in render(values).stderr)
     values["sites.members"] = [EAST]
     found = objects(values)
-    target, schedule = json.loads(found["ConfigMap", "t-operator"]["data"]["operator.json"])["backup"]
+    target, schedule, keep = json.loads(found["ConfigMap", "t-operator"]["data"]["operator.json"])["backup"]
+    expect("deleted claims are kept", keep["command"] == ["settings", "set", "--keep-deleted=3d"], keep)
     expect("keys become options", {"--keep-backups-monthly=12", "--daily=02:00", "--selector=csi/schedule=nightly"}
            <= set(schedule["command"]), schedule)
     expect("the operator can read the Secret",

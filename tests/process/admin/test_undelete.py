@@ -197,7 +197,8 @@ def test_entries_survive_a_primary_of_the_previous_release():
         c.do("group", "delete", "pg")
         kept_in = entries(c)[0]["kept_in"]
         for old, new in ("east", "west"), ("west", "east"):
-            wait_for(f"a switchover to {new}", 60, lambda o=old, n=new: c.run(o, "switchover", kept_in, "--to", n)[0] == 0)
+            wait_for(f"a switchover to {new}", 60,
+                     lambda o=old, n=new: c.run(o, "switchover", kept_in, "--to", n)[0] == 0)
         wait_for("the group", 60, lambda: c.run("east", "group", "undelete", "pg", "--volumes")[0] == 0)
         assert c.data() == content
         c.in_sync()

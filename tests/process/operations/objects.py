@@ -172,7 +172,8 @@ def delete_and_undelete_group(run, group):
     for _ in run.attempts(f"{group.name} to be deleted"):
         site = pick(run, run.cluster.sites)
         code, _ = run.ask(site, "group", "delete", group.name, "--force")
-        if code in (None, "in_use") or entries_of(run, site, group, group.name) or was_purged_for_space(run, f"({uuid})"):
+        if (code in (None, "in_use") or entries_of(run, site, group, group.name)
+                or was_purged_for_space(run, f"({uuid})")):
             break
     for _ in run.attempts(f"{group.name} to be undeleted"):
         if was_purged_for_space(run, f"({uuid})"):
