@@ -140,6 +140,7 @@ static void leave_alone(struct vg_view *v)
 {
 	int primary = vg_site_index(v, v->primary);
 
+	assert(primary >= 0);
 	for (uint32_t i = 0; i < v->site_count; i++)
 		if ((v->isr >> i & 1U) != 0)
 			v->site[i].joined = v->cfg;
