@@ -17,6 +17,7 @@
 
 #include "engine/base/err.h"
 #include "engine/controller/cluster.h"
+#include "engine/controller/copy_search.h"
 #include "engine/controller/group_recovery.h"
 #include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
@@ -294,6 +295,8 @@ void lost_group_status(struct group *g, struct group_status *s)
 
 	unregistered_status(g, s);
 	s->outlook.superseded = namesake_is_superseded(g);
+	if (s->outlook.site_ahead == 0 && s->state == GROUP_BLOCKED && !s->outlook.superseded)
+		s->outlook.site_ahead = copy_choice_site(g);
 	if (s->outlook.superseded || !g->known.view_seen || g->open_epoch != 0 ||
 	    has_data_here(g) || s->state == GROUP_FAILED)
 		return;
@@ -308,6 +311,8 @@ void lost_group_status(struct group *g, struct group_status *s)
 		holder = site;
 	}
 	s->outlook.all_replaced = true;
+	if (s->outlook.site_ahead != 0)
+		return;
 	if (holder != 0 ||
 	    (former_copy_find(g->c, &g->view, g->c->boot, &holder) == 0 && holder != 0))
 		s->outlook.site_ahead = holder;

@@ -42,8 +42,10 @@ def test_a_recovery_at_a_lagging_site_finds_the_sites_that_were_added(witness_su
             fleet.at_primary("g", "group", "move", "g", "--from", old, "--to", new)
             fleet.settled()
         fenced = ["a1", "b1"] + ["witness"] * (not witness_survives)
-        for machine in fenced:
+        for machine in "witness", "a1", "b1":
             fleet.kill(machine)
+        if witness_survives:  # as a leader, it would still bring b2 up to date
+            fleet.start("witness")
         fleet.start("b2")
         wait_for("b2 answers", 60, lambda: fleet.run(*fleet.admin("b2"), "ping")[0] == 0)
         command = "quorum", "recover", "--accept-loss=unknown", *(f"--fenced={name}" for name in fenced)
@@ -51,7 +53,8 @@ def test_a_recovery_at_a_lagging_site_finds_the_sites_that_were_added(witness_su
         rc, doc = fleet.run(*fleet.admin("b2"), *command)
         if not witness_survives:
             assert rc == 1 and "3 has a later state" in doc["error"]["message"], doc
-            fleet.ctl("a3", *command)
+            rc, doc = fleet.run(*fleet.admin("a3"), *command)
+        assert rc == 0, doc
         fleet.wait_connected()
         fleet.settled()
         assert fleet.groups_at("a3") == fleet.groups_at("b3") == ["g"]
@@ -159,10 +162,14 @@ def test_the_quorum_exposes_two_restored_copies_of_three():
         c.wait("east", "in-sync")
         images = images_of(c, ("east", "west"))
         let_positions_be_noted()
-        lose_power(c, ("east", "west", "north"), images)
+        lose_power(c, ("east", "west", "north"), {})
+        for site, image in images.items():  # the quorum directories are on other disks, and stay
+            shutil.move(c.path(site, "quorum"), image / "current")
+            restore_image(c, site, image)
+            shutil.move(c.path(site, "current"), c.path(site, "quorum"))
         resume(c, "east", "west")
-        rc, doc = c.run("south", "quorum", "recover", "--fenced", "north")
-        assert rc == 3 and not any(serves(c.group(site)) for site in images), doc
+        for site in images:
+            find(c, site, "store-stale")
         resume(c, "north")
         primary = wait_for("pg is served", 60, lambda: next((s for s in c.sites if serves(c.group(s))), None))
         c.do_io(primary, "read -P 2 0 64k")
@@ -193,7 +200,8 @@ def test_a_replica_that_is_ahead_of_the_survivor_is_named_and_can_be_promoted(cl
     c.kill("east")
     resume(c, "west")
 
-    find(c, "west", "primary-unreachable")
+    assert "--to south" in find(c, "west", "replica-ahead")["advice"]
+    assert "--to west" not in str(c.run("west", "explain", "pg")[1])
     rc, doc = c.run("west", "failover", "pg", "--to", "west")
     assert rc == 3 and "south has a newer copy" in doc["error"]["message"], doc
     assert "'newer_at': 'south'" in str(doc)
