@@ -74,6 +74,8 @@ static void member_fill(const struct authority_member *from, uint64_t now, Adm__
 	to->address = (char *)(uintptr_t)from->address;
 	to->note = (char *)(uintptr_t)from->note;
 	to->joining = from->joining;
+	to->disk_fault = (char *)(uintptr_t)disk_fault_text(from->disk_fault);
+	to->restart_fault = (char *)(uintptr_t)restart_fault_text(from->restart_fault);
 	to->heard = from->heard.v != 0;
 	if (to->heard && now > from->heard.v)
 		to->heard_seconds = (double)(now - from->heard.v) / SEC_NS;
@@ -132,6 +134,8 @@ static bool quorum_followers(struct arena *a, const struct authority *authority,
 		for (uint32_t i = 0; i < q->follower_count; i++) {
 			x->admitted |= q->follower[i].id == s->id;
 			x->reachable |= q->follower[i].id == s->id && q->follower[i].reachable;
+			if (q->follower[i].id == s->id)
+				x->disk_fault = arena_text(a, disk_fault_text(q->follower[i].disk_fault));
 		}
 		x->linked = !x->admitted || x->reachable || is_member(q, q->self);
 		m->followers[m->n_followers++] = x;
@@ -154,6 +158,7 @@ Adm__Quorum *status_quorum(struct arena *a, const struct admin_server *s)
 	m->cluster = arena_text(a, UUID_TEXT(&q->cluster));
 	m->error = arena_text(a, q->rc < 0 ? err_text(q->rc) : "");
 	m->notice = arena_text(a, q->notice);
+	m->weak_zone = arena_text(a, authority_weak_zone(s->o.authority));
 	m->authority = (char *)(uintptr_t)(q->foreign ? "etcd"
 					   : q->alone ? "site"
 					   : q->told  ? "others"
@@ -427,6 +432,21 @@ static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__
 	return true;
 }
 
+/* The text output shows warnings, and nothing else in it would reveal these causes. */
+static void warn_of_readiness(struct arena *a, Adm__StatusReply *m, const struct diagnosis *d)
+{
+	char text[2 * FINDING_TEXT_BYTES + 2];
+
+	for (const struct finding *f = d->findings; f < d->findings + d->count; f++) {
+		if (m->n_warnings >= WARNINGS_MAX ||
+		    (f->cause != CAUSE_QUORUM_DISK_FAULT && f->cause != CAUSE_QUORUM_WEAK_ZONE &&
+		     f->cause != CAUSE_MEMBER_RESTART_AT_RISK))
+			continue;
+		snprintf(text, sizeof(text), "%s; %s", f->text, f->advice);
+		m->warnings[m->n_warnings++] = arena_text(a, text);
+	}
+}
+
 bool status_head(struct arena *a, const struct admin_server *s, Adm__StatusReply *m)
 {
 	struct diagnosis d;
@@ -449,6 +469,7 @@ bool status_head(struct arena *a, const struct admin_server *s, Adm__StatusReply
 	diagnose_site(m,
 		      m->certificate_end_ns != 0 ? clock_wall(s->env->clock) : (struct wall_ns){0},
 		      &d);
+	warn_of_readiness(a, m, &d);
 	problems_append(a, &d, &m->n_problems, &m->problems);
 	return !a->failed;
 }

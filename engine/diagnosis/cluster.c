@@ -81,5 +81,7 @@ void diagnose_remote_site(const Adm__ClusterSite *site, struct diagnosis *ret)
 		  CAUSE_SITE_FULL, .site = site->name);
 	REPORT_IF(&x, site->state_code == ADM__SITE_STATE__CODE__OLDER_VERSION, CAUSE_SITE_OLDER,
 		  .site = site->name);
+	REPORT_IF(&x, site->restart_fault != NULL && site->restart_fault[0] != '\0',
+		  CAUSE_MEMBER_RESTART_AT_RISK, .site = site->name, .detail = site->restart_fault);
 	REPORT_IF(&x, expected, CAUSE_SITE_MAINTENANCE, .site = site->name);
 }

@@ -421,6 +421,9 @@ static void check_failover(const struct group_context *x)
 			  !m->reachable && !m->joining && m->id != q->self &&
 				  m->id != x->g->primary,
 			  CAUSE_NO_AUTOMATIC_FAILOVER, .site = m->name);
+	for (const struct authority_member *m = q->member; m < q->member + q->member_count; m++)
+		REPORT_IF(x, m->disk_fault != DISK_FAULT_NONE && m->id != x->g->primary,
+			  CAUSE_VOTER_CANNOT_WRITE, .site = m->name);
 }
 
 static void check_placement(const struct group_context *x)

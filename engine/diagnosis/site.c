@@ -17,6 +17,27 @@
 #define QUORUM(state) ADM__QUORUM_STATE__CODE__##state
 #define TASK(state) ADM__TASK_STATE__CODE__##state
 
+static bool is_set(const char *text)
+{
+	return text != NULL && text[0] != '\0';
+}
+
+static void check_readiness(const struct context *x, const Adm__Quorum *q)
+{
+	for (size_t i = 0; i < q->n_members; i++) {
+		const Adm__Member *m = q->members[i];
+
+		REPORT_IF(x, is_set(m->disk_fault), CAUSE_QUORUM_DISK_FAULT, .site = m->name,
+			  .detail = m->disk_fault);
+		REPORT_IF(x, is_set(m->restart_fault), CAUSE_MEMBER_RESTART_AT_RISK,
+			  .site = m->name, .detail = m->restart_fault);
+	}
+	for (size_t i = 0; i < q->n_followers; i++)
+		REPORT_IF(x, is_set(q->followers[i]->disk_fault), CAUSE_QUORUM_DISK_FAULT,
+			  .site = q->followers[i]->name, .detail = q->followers[i]->disk_fault);
+	REPORT_IF(x, is_set(q->weak_zone), CAUSE_QUORUM_WEAK_ZONE, .name = q->weak_zone);
+}
+
 static void check_quorum(const struct context *x, const Adm__Quorum *q)
 {
 	bool failed = q->state_code == QUORUM(FAILED);
@@ -27,6 +48,7 @@ static void check_quorum(const struct context *x, const Adm__Quorum *q)
 	REPORT_IF(x, !failed && q->state_code != QUORUM(OK), CAUSE_QUORUM_LOST, .detail = q->state);
 	REPORT_IF(x, q->n_members == 2 && strcmp(q->authority, "etcd") != 0,
 		  CAUSE_QUORUM_TWO_VOTERS);
+	check_readiness(x, q);
 	REPORT_IF(x, q->notice[0] != '\0', CAUSE_QUORUM_NOTICE, .evidence = q->notice);
 	for (size_t i = 0; i < q->n_members; i++)
 		REPORT_IF(x, !q->members[i]->reachable, CAUSE_QUORUM_MEMBER_DOWN,

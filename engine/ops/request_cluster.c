@@ -224,12 +224,23 @@ static bool keeps_majority(const struct conductor *c, uint32_t site)
 	uint32_t voters = 0, remaining = 0;
 
 	if (q->foreign || q->alone || q->told)
-		return true;
+		return !q->read_only;
 	for (const struct authority_member *m = q->member; m < q->member + q->member_count; m++) {
 		voters += !m->joining;
-		remaining += !m->joining && m->id != site && (m->reachable || m->id == q->self);
+		remaining += m->id != site && authority_member_can_vote(q, m);
 	}
 	return remaining > voters / 2;
+}
+
+static void describe_voter_fault(const struct conductor *c, char *text, size_t bytes)
+{
+	const struct authority_status *q = authority_status(c->site.authority);
+
+	text[0] = '\0';
+	for (const struct authority_member *m = q->member; m < q->member + q->member_count; m++)
+		if (m->disk_fault != DISK_FAULT_NONE)
+			snprintf(text, bytes, "%s cannot vote: %s", m->name,
+				 disk_fault_text(m->disk_fault));
 }
 
 static void ask_stop(struct answer *x, uint32_t site)
@@ -510,6 +521,7 @@ static void fill_site(const struct answer *x, const struct plan_site *s, Adm__Cl
 	m->primaries = s->primaries;
 	m->replicas = s->replicas;
 	m->incoming = s->incoming;
+	m->restart_fault = (char *)restart_fault_text(cluster_restart_fault(x->c, s->id));
 }
 
 static bool add_health(struct answer *x, const struct cluster_args *a, Adm__ClusterReply *reply)
@@ -560,6 +572,7 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 	Adm__ClusterReply reply = ADM__CLUSTER_REPLY__INIT;
 	Adm__ClusterSite sites[CLUSTER_SITES_MAX], *site_list[CLUSTER_SITES_MAX];
 	struct answer x = {.c = c};
+	char voter_fault[RELOCATION_TEXT_BYTES];
 	size_t site_count = 0;
 	bool complete;
 
@@ -578,6 +591,8 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 	reply.confirmed = a->confirmed;
 	reply.loses_quorum =
 		a->stop_site[0] != '\0' && !keeps_majority(c, request_site_named(c, a->stop_site));
+	describe_voter_fault(c, voter_fault, sizeof(voter_fault));
+	reply.voter_fault = voter_fault;
 	reply.primary = name_of(&x, a->placement.primary);
 	reply.peer = name_of(&x, a->placement.peer);
 	reply.second_peer = name_of(&x, a->placement.second_peer);

@@ -23,6 +23,7 @@
 #include "engine/quorum/authority_mail.h"
 #include "engine/quorum/authority_state.h"
 #include "engine/quorum/roster_change.h"
+#include "engine/quorum/voters.h"
 
 static void mail_step(struct op *op);
 static bool take_mail(struct authority *a, const struct authority_mail *mail);
@@ -471,6 +472,19 @@ bool authority_member_can_vote(const struct authority_status *s, const struct au
 {
 	return !m->joining && (m->reachable || m->id == s->self) &&
 	       m->disk_fault == DISK_FAULT_NONE;
+}
+
+const char *authority_weak_zone(const struct authority *a)
+{
+	const struct authority_status *s = &a->status;
+	const struct roster *r = s->foreign || s->told ? NULL : authority_roster(a);
+	uint32_t witnesses = 0;
+	const char *zone;
+
+	for (uint32_t i = 0; i < s->member_count; i++)
+		witnesses += roster_named(r, s->member[i].name) == NULL;
+	zone = r != NULL ? voters_weak_zone(r, witnesses) : NULL;
+	return zone != NULL ? zone : "";
 }
 
 void authority_set_restart_fault(struct authority *a, enum restart_fault fault)

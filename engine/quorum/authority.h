@@ -310,6 +310,8 @@ uint64_t authority_flushes(const struct authority *a); /* of all its files */
 bool authority_has_quorum(const struct authority *a);
 /* Whether a member of the built-in quorum would take part in the next decision. */
 bool authority_member_can_vote(const struct authority_status *s, const struct authority_member *m);
+/* The zone of voters_weak_zone, or "".  It is valid like a view. */
+const char *authority_weak_zone(const struct authority *a);
 /* Kept in the status, from which every shard reports it to the other sites. */
 void authority_set_restart_fault(struct authority *a, enum restart_fault fault);
 

@@ -410,6 +410,8 @@ static bool add_witness(struct survey *s, json_t *page)
 		adm__member__init(&members[i]);
 		members[i].name = m->member[i].name;
 		members[i].reachable = m->member[i].reachable || m->member[i].id == m->self;
+		members[i].disk_fault = (char *)disk_fault_text(m->member[i].disk_fault);
+		members[i].restart_fault = (char *)restart_fault_text(m->member[i].restart_fault);
 		list[quorum.n_members++] = &members[i];
 		if (m->member[i].id == m->leader)
 			quorum.leader = m->member[i].name;

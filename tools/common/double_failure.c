@@ -18,7 +18,8 @@ static bool keeps_majority(const Adm__Quorum *q)
 
 	for (size_t i = 0; i < q->n_members; i++) {
 		voters += !q->members[i]->joining;
-		reachable += !q->members[i]->joining && q->members[i]->reachable;
+		reachable += !q->members[i]->joining && q->members[i]->reachable &&
+			     q->members[i]->disk_fault[0] == '\0';
 	}
 	return reachable > voters / 2 + 2;
 }

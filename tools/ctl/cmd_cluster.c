@@ -108,6 +108,12 @@ static const char *or_dash(const char *text)
 	return text[0] != '\0' ? text : "-";
 }
 
+static void print_restart_fault(const char *site, const char *fault)
+{
+	if (fault[0] != '\0')
+		printf("warning: %s may not be able to start again: %s\n", site, fault);
+}
+
 static void print_sites(const struct ctl *ctl, const Adm__ClusterReply *r)
 {
 	struct columns table;
@@ -196,6 +202,10 @@ int cluster_show_status(const struct ctl *ctl, const char *group)
 		printf("warning: %s has no quorum, so what follows may be out of date\n\n",
 		       r->site);
 	print_sites(ctl, r);
+	if (r->voter_fault[0] != '\0')
+		printf("warning: %s\n", r->voter_fault);
+	for (size_t i = 0; i < r->n_sites; i++)
+		print_restart_fault(r->sites[i]->name, r->sites[i]->restart_fault);
 	if (r->n_groups > 0) {
 		putchar('\n');
 		print_groups(r);
@@ -233,6 +243,21 @@ int cluster_show_placed(const struct ctl *ctl, const char *group)
 	return 0;
 }
 
+static const char *restart_fault_of(const Adm__ClusterReply *r, const char *site)
+{
+	for (size_t i = 0; i < r->n_sites; i++)
+		if (strcmp(r->sites[i]->name, site) == 0)
+			return r->sites[i]->restart_fault;
+	return "";
+}
+
+static void print_stop_warnings(const char *site, const Adm__ClusterReply *r)
+{
+	if (r->voter_fault[0] != '\0')
+		printf("warning: %s\n", r->voter_fault);
+	print_restart_fault(site, restart_fault_of(r, site));
+}
+
 static int report_stop(const struct ctl *ctl, const char *site, const Adm__ClusterReply *r)
 {
 	size_t blocking = 0;
@@ -250,6 +275,8 @@ static int report_stop(const struct ctl *ctl, const char *site, const Adm__Clust
 		json_text(&j, "site", site);
 		json_bool(&j, "safe", blocking == 0);
 		json_bool(&j, "loses_quorum", r->loses_quorum);
+		json_text_or_null(&j, "voter_fault", r->voter_fault);
+		json_text_or_null(&j, "restart_fault", restart_fault_of(r, site));
 		json_array(&j, "groups");
 		for (size_t i = 0; i < r->n_groups; i++)
 			cluster_group_json(&j, r->groups[i]);
@@ -259,6 +286,7 @@ static int report_stop(const struct ctl *ctl, const char *site, const Adm__Clust
 	for (size_t i = 0; i < r->n_groups; i++)
 		if (r->groups[i]->blocks)
 			printf("%s: %s\n", r->groups[i]->name, r->groups[i]->note);
+	print_stop_warnings(site, r);
 	if (blocking != 0) {
 		fflush(stdout);
 		return ctl_fail(ctl, CTL_FAILED, "in_use", "", "%s", message);

@@ -57,6 +57,11 @@ static uint32_t count_voters(const Adm__Quorum *q, const Adm__ClusterReply *clus
 	return count;
 }
 
+static bool is_working(const Adm__Member *m)
+{
+	return m->reachable && m->disk_fault[0] == '\0';
+}
+
 /* The connected voters outside a zone; all of them if `zone` is empty. */
 static uint32_t count_survivors(const Adm__Quorum *q, const Adm__ClusterReply *cluster,
 				const char *zone)
@@ -64,7 +69,7 @@ static uint32_t count_survivors(const Adm__Quorum *q, const Adm__ClusterReply *c
 	uint32_t count = 0;
 
 	for (size_t i = 0; i < q->n_members; i++)
-		count += !q->members[i]->joining && q->members[i]->reachable &&
+		count += !q->members[i]->joining && is_working(q->members[i]) &&
 			 (zone[0] == '\0' ||
 			  strcmp(zone_of(cluster, q->members[i]->name), zone) != 0);
 	return count;
@@ -73,7 +78,7 @@ static uint32_t count_survivors(const Adm__Quorum *q, const Adm__ClusterReply *c
 static const char *absent_voter(const Adm__Quorum *q)
 {
 	for (size_t i = 0; i < q->n_members; i++)
-		if (!q->members[i]->reachable)
+		if (!is_working(q->members[i]))
 			return q->members[i]->name;
 	return NULL;
 }
@@ -97,7 +102,7 @@ static bool check_zone(struct doctor *d, const Adm__Quorum *q, const Adm__Cluste
 	if (absent_voter(q) != NULL)
 		doctor_report(d, DOCTOR_WARNING, "zones",
 			      "no majority survives the loss of zone %s while the voter %s is not "
-			      "connected",
+			      "connected, or cannot write",
 			      zone, absent_voter(q));
 	else
 		doctor_report(

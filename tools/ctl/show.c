@@ -28,6 +28,8 @@ static void quorum_json(struct json *j, const Adm__Quorum *q)
 		json_real(j, "heard_seconds",
 			  q->members[i]->heard ? q->members[i]->heard_seconds : -1);
 		json_text(j, "note", q->members[i]->note);
+		json_text_or_null(j, "disk_fault", q->members[i]->disk_fault);
+		json_text_or_null(j, "restart_fault", q->members[i]->restart_fault);
 		json_close_object(j);
 	}
 	json_close_array(j);
@@ -35,6 +37,7 @@ static void quorum_json(struct json *j, const Adm__Quorum *q)
 	for (size_t i = 0; i < q->n_followers; i++) {
 		json_object(j, NULL);
 		json_fields(j, &q->followers[i]->base, "name id address admitted");
+		json_text_or_null(j, "disk_fault", q->followers[i]->disk_fault);
 		if (q->followers[i]->linked)
 			json_bool(j, "reachable", q->followers[i]->reachable);
 		else

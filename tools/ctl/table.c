@@ -334,9 +334,14 @@ void show_quorum(FILE *out, const Adm__Quorum *q)
 	for (size_t i = 0; i < q->n_followers; i++)
 		follower_row(rows, q->followers[i]);
 	columns_end(&table);
-	for (size_t i = 0; i < q->n_members; i++)
-		if (q->members[i]->note[0] != '\0')
-			fprintf(out, "%s\n", q->members[i]->note);
+	for (size_t i = 0; i < q->n_members; i++) {
+		const Adm__Member *m = q->members[i];
+
+		if (m->note[0] != '\0')
+			fprintf(out, "%s\n", m->note);
+		if (m->disk_fault[0] != '\0')
+			fprintf(out, "%s cannot vote: %s\n", m->name, m->disk_fault);
+	}
 	if (q->notice[0] != '\0')
 		fprintf(out, "%s\n", q->notice);
 }

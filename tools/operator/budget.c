@@ -34,7 +34,8 @@ static const char *quorum_obstacle(const struct pass *p, const char *site)
 
 	for (size_t i = 0; p->quorum != NULL && i < p->quorum->n_members; i++) {
 		const Adm__Member *m = p->quorum->members[i];
-		bool present = !m->joining && (m->reachable || equal(m->name, p->quorum->self));
+		bool present = !m->joining && m->disk_fault[0] == '\0' &&
+			       (m->reachable || equal(m->name, p->quorum->self));
 
 		voters += !m->joining;
 		remaining += present && !equal(m->name, site);

@@ -80,6 +80,7 @@ bool fails_over_automatically(const struct assessment *a)
 		return false;
 	for (size_t i = 0; i < a->quorum->n_members; i++)
 		reachable += a->quorum->members[i]->reachable &&
+			     a->quorum->members[i]->disk_fault[0] == '\0' &&
 			     strcmp(a->quorum->members[i]->name, a->status->primary) != 0;
 	return strcmp(a->quorum->authority, "etcd") == 0 || 2 * reachable > a->quorum->n_members;
 }

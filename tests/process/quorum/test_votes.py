@@ -54,6 +54,34 @@ def test_a_change_of_the_voter_count_waits_for_sites_that_are_connecting():
         assert fleet.voters() == {*SIX[:4], "witness"}
 
 
+def has_weak_zone(fleet):
+    return "quorum-weak-zone" in str(fleet.ctl("a1", "status")["problems"])
+
+
+def test_votes_that_were_added_for_a_lost_witness_end_with_its_absence():
+    with Fleet(BUILD, sites=SIX[:2], size="128MiB") as fleet:
+        for site in ("a2", "b2"):
+            fleet.add(site)
+        fleet.create(["g"], "--rebuild-after", "3s")
+        fleet.kill("witness")
+        wait_for("all sites vote", PATIENCE_S, lambda: fleet.voters() >= set(SIX[:4]))
+        fleet.start("witness")
+        fleet.wait_voters("abw")
+
+
+def test_chosen_votes_that_depend_on_one_zone_are_reported_with_a_remedy():
+    with Fleet(BUILD, sites=SIX[:2], size="128MiB") as fleet:
+        for site in ("a2", "b2"):
+            fleet.add(site)
+        fleet.ctl("a1", "quorum", "voters", "5")
+        assert not has_weak_zone(fleet)
+        fleet.remove("a2")
+        assert has_weak_zone(fleet) and "quorum voters 3" in str(fleet.ctl("a1", "status")["warnings"])
+        fleet.ctl("a1", "quorum", "voters", "3")
+        fleet.wait_voters("abw")
+        assert not has_weak_zone(fleet)
+
+
 @pytest.mark.full
 def test_votes_follow_the_loss_and_return_of_a_zone_and_of_the_witness():
     with Fleet(BUILD, sites=SIX[:4], size="128MiB") as fleet:

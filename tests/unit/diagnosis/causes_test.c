@@ -132,6 +132,8 @@ static const struct group_case groups[] = {
 	{CAUSE_ETCD_UNREACHABLE, GROUP_IN_SYNC, .o.no_takeover = true, .q.foreign = true},
 	{CAUSE_NO_AUTOMATIC_FAILOVER, GROUP_IN_SYNC, .o.no_takeover = true,
 	 MEMBER(WITNESS, "witness")},
+	{CAUSE_VOTER_CANNOT_WRITE, GROUP_IN_SYNC, .o.no_takeover = true, .q.member_count = 1,
+	 .q.member = {{WITNESS, "witness", .reachable = true, .disk_fault = DISK_FAULT_STALLED}}},
 	{CAUSE_SNAPSHOTS_MISSING, GROUP_IN_SYNC, .o.lacks_snapshots = WEST},
 	{CAUSE_RELOCATION_BLOCKED, GROUP_IN_SYNC, .g.relocation = GROUP_RELOCATION_BLOCKED,
 	 .g.relocation_text = "x"},
@@ -186,10 +188,10 @@ static const struct {
 
 /* The daemon names these where it meets them, so they have no facts. */
 static const enum cause named_by_daemon[] = {
-	CAUSE_CONFIG_REJECTED,	  CAUSE_CONFIG_PENDING,	  CAUSE_NETWORK_NOT_LISTENING,
-	CAUSE_PROTECTION_STOPPED, CAUSE_STORE_LIMITED,	  CAUSE_WEBHOOK_FAILING,
-	CAUSE_ACCESS_OPEN,	  CAUSE_SETTINGS_FAILING, CAUSE_CRL_FOREIGN,
-	CAUSE_ACCESS_CLOSED,	  CAUSE_ACCESS_DIFFERS};
+	CAUSE_RESTART_AT_RISK,	     CAUSE_CONFIG_REJECTED,    CAUSE_CONFIG_PENDING,
+	CAUSE_NETWORK_NOT_LISTENING, CAUSE_PROTECTION_STOPPED, CAUSE_STORE_LIMITED,
+	CAUSE_WEBHOOK_FAILING,	     CAUSE_ACCESS_OPEN,	       CAUSE_SETTINGS_FAILING,
+	CAUSE_CRL_FOREIGN,	     CAUSE_ACCESS_CLOSED,      CAUSE_ACCESS_DIFFERS};
 
 static struct diagnosis result;
 static bool produced[CAUSE_COUNT];
@@ -304,6 +306,12 @@ static void produce_site_causes(void)
 	diagnosis_init(&result);
 	diagnose_site(&status, (struct wall_ns){2}, &result);
 	expect(CAUSE_QUORUM_TWO_VOTERS);
+	member->disk_fault = member->restart_fault = quorum.weak_zone = x;
+	diagnosis_init(&result);
+	diagnose_site(&status, (struct wall_ns){2}, &result);
+	expect(CAUSE_QUORUM_DISK_FAULT);
+	expect(CAUSE_MEMBER_RESTART_AT_RISK);
+	expect(CAUSE_QUORUM_WEAK_ZONE);
 	expect_at_remote_site(ADM__SITE_STATE__CODE__DOWN, ADM__SERVICE_MODE__CODE__NORMAL,
 			      CAUSE_SITE_DOWN);
 	expect_at_remote_site(ADM__SITE_STATE__CODE__NO_SPACE, ADM__SERVICE_MODE__CODE__NORMAL,
