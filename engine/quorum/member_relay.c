@@ -53,16 +53,15 @@ void member_report_run(struct member *m)
 {
 	struct member_relay *relay = &m->relay;
 	uint8_t payload[QUORUM_REPORT_BYTES_MAX];
-	struct quorum_report now;
+	struct quorum_report now = {(uint8_t)m->probe.fault, (uint8_t)m->probe.restart_fault};
 
-	memset(&now, 0, sizeof(now));
-	now.disk_fault = (uint8_t)m->probe.fault;
-	now.restart_fault = (uint8_t)m->probe.restart_fault;
 	for (uint32_t i = 1; i <= m->count; i++)
 		if (has_relay_session(m, i))
 			now.sessions[i] = (uint32_t)qlinks_peer(m->links, i)->generation;
-	if (memcmp(&now, &relay->own, sizeof(now)) != 0) {
-		memcpy(&relay->own, &now, sizeof(now));
+	if (now.disk_fault != relay->own.disk_fault ||
+	    now.restart_fault != relay->own.restart_fault ||
+	    memcmp(now.sessions, relay->own.sessions, sizeof(now.sessions)) != 0) {
+		relay->own = now;
 		relay->version++;
 	}
 	for (uint32_t i = 1; i <= m->count; i++)

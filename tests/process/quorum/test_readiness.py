@@ -47,7 +47,8 @@ def test_a_witness_whose_disk_hangs_is_not_counted_on():
             for site in c.sites:
                 found = wait_for(f"{site} knows", 60, lambda site=site: problem(c, site, "quorum-disk-fault"))
                 assert found["site"] == "witness"
-            verdict = wait_for("the quorum answers", 60, lambda: (v := stop_verdict(c, "west", "east")).get("groups") and v)
+            verdict = wait_for("the quorum answers", 60,
+                               lambda: (v := stop_verdict(c, "west", "east")).get("groups") and v)
             assert not verdict["safe"] and "witness cannot vote" in verdict["voter_fault"]
             assert "witness cannot record decisions" in text_of(c, "east", "status")
             assert "automatic failover is unavailable" in c.group("west")["reason"]
@@ -76,7 +77,8 @@ def test_a_site_that_could_not_start_again_says_so_before_it_is_stopped(quorum):
         c.create("8MiB")
         for path, fault in ((c.path("east", "config"), "configuration"), (c.store_paths("east")[0], "stores")):
             os.rename(path, f"{path}.away")
-            wait_for(f"west knows: {fault}", 60, lambda fault=fault: fault in (stop_verdict(c, "west", "east")["restart_fault"] or ""))
+            wait_for(f"west knows: {fault}", 60,
+                     lambda fault=fault: fault in (stop_verdict(c, "west", "east")["restart_fault"] or ""))
             assert path in problem(c, "east", "config-restart-at-risk")["evidence"]
             assert "east may not be able to start again" in text_of(c, "west", "site", "safe-to-stop", "east")
             assert "east may not be able to start again" in text_of(c, "west", "status", "--cluster")
