@@ -63,9 +63,9 @@ enum {
 	MEMBER_MUTANT_RECOVER_TWICE,	 /* R19: a recovery ignores another one */
 	MEMBER_MUTANT_STALE_ANSWER,	 /* member_reconcile.c: an old reply unseats a newer disk */
 	MEMBER_MUTANT_DEMOTE_EARLY,	 /* member_reconcile.c: a vote goes before its successor's comes */
-	MEMBER_MUTANT_NO_RELAY,		 /* R21: only a direct session carries messages */
-	MEMBER_MUTANT_RELAY_STALE,	 /* R21: a rolled-back member is heard through a relay */
-	MEMBER_MUTANT_GROWTH_STAYS,	 /* R22: automatic growth is not recorded */
+	MEMBER_MUTANT_NO_RELAY,		 /* R24: only a direct session carries messages */
+	MEMBER_MUTANT_RELAY_STALE,	 /* R24: a rolled-back member is heard through a relay */
+	MEMBER_MUTANT_GROWTH_STAYS,	 /* R25: automatic growth is not recorded */
 	MEMBER_MUTANT_NO_PROBE,		 /* R23: an idle disk is not checked */
 };
 

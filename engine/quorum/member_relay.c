@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reaching a member through another one (R21).
+ * Reaching a member through another one (R24).
  *
  * Each member tells its neighbors in a REPORT with whom it has a session, and how its disk is doing.
  * A message for a member without a session is wrapped in a RELAY frame and sent to a neighbor that has

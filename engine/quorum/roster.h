@@ -57,7 +57,7 @@ struct roster {
 	uint32_t next_id;  /* at least ROSTER_FIRST_ID */
 	uint32_t used_ids; /* a bit for each id below ROSTER_FIRST_ID that was ever in use */
 	bool vacant;	   /* a voter was removed, and the leader has not chosen a successor yet */
-	bool grown;	   /* the voters beyond three were added for a lost witness (R22) */
+	bool grown;	   /* the voters beyond three were added for a lost witness (R25) */
 	char vacant_zone[ROSTER_NAME_BYTES];
 	uint32_t count, removed_count;
 	struct roster_site sites[CLUSTER_SITES_MAX];

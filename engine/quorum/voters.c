@@ -7,7 +7,7 @@
  * only yields keeps its vote rather than make the majority depend on one zone.  A witness or an
  * asynchronous voter breaks ties from a third place, which no other site can do, so it is never
  * replaced.  If it is lost, the quorum grows to five instead, and can again lose one more voter.
- * The roster records that growth, and it is undone when a tie-breaker has been stable again (R22).
+ * The roster records that growth, and it is undone when a tie-breaker has been stable again (R25).
  */
 #include "engine/quorum/voters.h"
 

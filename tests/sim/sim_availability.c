@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Service and redundancy that the layout promises (rules R21 and PL15).
+ * Service and redundancy that the layout promises (rules R24 and PL15).
  *
  * Eight sites in two zones hold a pair and a group with three copies, which are never rebuilt without a
  * command.  A site is lost while single links to voters are cut, and its groups must continue.  Changes

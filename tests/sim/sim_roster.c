@@ -9,7 +9,7 @@
  * committed before it was requested (R17), and that ids are permanent and no group has a removed
  * site (R16).  When the faults end, every site must follow the log and three members must vote.
  * Races that random faults seldom produce are then staged, and so are lasting cuts of single links
- * to voters (R21) and a witness that is down or cannot write (R22, R23).
+ * to voters (R24) and a witness that is down or cannot write (R25, R23).
  * Finally, voters are destroyed in turn, and their votes must pass on without a command.
  */
 #include <stdio.h>
@@ -612,7 +612,7 @@ static void expect_decision(struct sim *s, uint32_t node)
 		if (consensus_applied(m->consensus) > before && m->session.renewed >= mark)
 			return;
 		if (s->now_ms > end)
-			fail(s, "R21: %s reaches a majority, but learns no decision",
+			fail(s, "R24: %s reaches a majority, but learns no decision",
 			     s->c.names[node]);
 		cmd.cfg = s->now_ms;
 		(void)authority_propose(s->c.n[node].authority, &cmd, 1);
@@ -663,7 +663,7 @@ static void stage_stale_relay(struct sim *s, uint32_t follower)
 	cut(s, follower, 1U << leader, true);
 	run_for(s, 2 * STAGE_MS);
 	if (member_is_connected(m, member_seat_named(m, s->c.names[follower])))
-		fail(s, "R21: %s has lost entries, and is heard through a relay",
+		fail(s, "R24: %s has lost entries, and is heard through a relay",
 		     s->c.names[follower]);
 	wipe(s, follower);
 }
@@ -714,7 +714,7 @@ static void stage_witness_fault(struct sim *s, uint32_t follower)
 	expect_disk_fault(s, s->c.names[witness]);
 	run_for(s, DECISION_MS);
 	if (grows && (leader_of(s) == NULL || member_voter_count(leader_of(s)) != VOTERS_LARGE))
-		fail(s, "R22: the quorum has not grown without its witness");
+		fail(s, "R25: the quorum has not grown without its witness");
 	if (grows && s->c.fault[0] == '\0' && pick(s, 2) == 0) {
 		s->step.kind = MEMBERS_SITE_REMOVE;
 		s->step.node = (uint32_t)find_site(s, true);
@@ -728,7 +728,7 @@ static void stage_witness_fault(struct sim *s, uint32_t follower)
 	await_recovery(s);
 	if (grows && s->c.fault[0] == '\0' &&
 	    (count_in_zone(s, "z0", true) != 1 || count_in_zone(s, "z1", true) != 1))
-		fail(s, "R22: the votes no longer survive the loss of a zone");
+		fail(s, "R25: the votes no longer survive the loss of a zone");
 }
 
 static void shorten_vote_timeout(struct sim *s)
