@@ -14,7 +14,9 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/crc.h"
+#include "engine/uring/resolver_curl.h"
 #include "tools/backup/s3.h"
+#include "tools/client/host_names.h"
 #include "tools/common/http.h"
 
 #define ATTEMPTS_MAX 10
@@ -126,10 +128,12 @@ static CURLcode transfer(struct attempt *a)
 	struct s3_request *r = a->r;
 	char text[sizeof(r->query) + 4 * PATH_BYTES];
 	CURL *curl = a->s->curl;
+	struct resolver_curl addresses;
 	struct curl_slist *headers;
 	CURLcode result;
 
 	set_connection_options(a);
+	resolver_curl_supply(tsi_resolver(), curl, a->s->url, RESOLVER_GRACE_NS, &addresses);
 	a->s->bucket.clock_s = wall_s();
 	FORMAT(text, "%s/%s%s", a->s->url, r->key != NULL ? a->s->prefix : "",
 	       r->key != NULL ? r->key : "");

@@ -27,6 +27,7 @@
 #include "engine/tls/tls_words.h"
 #include "engine/tls/trust.h"
 #include "engine/uring/address_input.h"
+#include "tools/client/host_names.h"
 
 #define TLS_CHUNK_BYTES 16384
 #define BACKLOG_RETRY_MS 10
@@ -308,16 +309,31 @@ static int socket_connect(struct tsi_connection *c, const struct address_socket 
 	return getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &result, &bytes) < 0 ? errno : result;
 }
 
+/* A first lookup can take longer than a connection may, so its time is added to the deadline. */
+static void resolve(struct tsi_connection *c, struct resolver_answer *ret)
+{
+	struct resolver *resolver = tsi_resolver();
+	uint64_t began_ms = tsi_now_ms();
+
+	*ret = (struct resolver_answer){.count = -ERR_UNRESOLVED};
+	if (resolver != NULL)
+		resolver_lookup(resolver, &c->address, RESOLVER_FIRST_NS, ret);
+	if (c->deadline_ms != TSI_NEVER)
+		c->deadline_ms += tsi_now_ms() - began_ms;
+}
+
 static int socket_open(struct tsi_connection *c, struct ts_error *error)
 {
-	struct address_socket sockets[ADDRESS_RESOLVED_MAX];
-	int count = address_resolve(&c->address, false, sockets), result = 0;
+	struct resolver_answer found;
+	int result = 0;
 	char text[128];
 
-	for (int i = 0; i < count; i++) {
+	resolve(c, &found);
+	for (int i = 0; i < found.count; i++) {
 		uint64_t now = tsi_now_ms(), left = c->deadline_ms > now ? c->deadline_ms - now : 0;
 
-		result = socket_connect(c, &sockets[i], now + left / (uint64_t)(count - i));
+		result = socket_connect(c, &found.sockets[i],
+					now + left / (uint64_t)(found.count - i));
 		if (result == 0)
 			return 0;
 	}

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 client_sources = files('accessors.c', 'client.c', 'cluster.c', 'cluster_route.c',
-                       'connection.c', 'error.c', 'groups.c', 'holders.c', 'router.c', 'sites.c')
+                       'connection.c', 'error.c', 'groups.c', 'holders.c', 'host_names.c', 'router.c', 'sites.c')
 client_lib = static_library('ts_client', client_sources, c_args: admin_c_args, include_directories: root_inc,
                             dependencies: [admin_alone_dep, certs_dep, endpoints_dep])
 client_dep = declare_dependency(link_with: client_lib, include_directories: root_inc,
@@ -13,6 +13,7 @@ client_pic = static_library('ts_client_pic', client_sources, admin_pb, admin_com
         '../../engine/base/err.c', '../../engine/config/certs.c', '../../engine/tls/identity.c', '../../engine/tls/names.c',
         '../../engine/tls/principal.c', '../../engine/tls/tls_words.c', '../../engine/tls/trust.c',
         '../../engine/uring/address.c', '../../engine/uring/address_input.c', '../../engine/uring/file.c',
+        '../../engine/uring/resolver.c',
         '../../proto/endpoints.c'),
   c_args: admin_c_args + ['-ffunction-sections', '-fdata-sections'], include_directories: root_inc, pic: true,
   dependencies: [dep_protobuf, dep_ssl])
@@ -24,7 +25,8 @@ client_libraries = []
 foreach library : [['twinshore', 'exports.map', client_abi, 'Client of the Twinshore admin API', ['libprotobuf-c']],
                    ['twinshore-stable', 'exports_stable.map', '1', 'Typed client of Twinshore with a stable ABI', []]]
   client_libraries += shared_library(library[0], link_whole: client_pic, dependencies: [dep_protobuf, dep_ssl, dependency('threads')],
-    link_args: ['-Wl,--gc-sections', '-Wl,--version-script=' + meson.current_source_dir() / library[1]],
+    # A name lookup may still be running at dlclose.
+    link_args: ['-Wl,--gc-sections', '-Wl,-z,nodelete', '-Wl,--version-script=' + meson.current_source_dir() / library[1]],
     link_depends: library[1], override_options: ['b_lundef=@0@'.format(get_option('b_sanitize') == 'none')],
     soversion: library[2], install: true)
   import('pkgconfig').generate(name: library[0], description: library[3], subdirs: ['.', 'twinshore'],

@@ -18,6 +18,7 @@
 #include "engine/admin/codes.h"
 #include "engine/admin/frame.h"
 #include "engine/base/err.h"
+#include "tools/client/host_names.h"
 
 #define TIMEOUT_DEFAULT_MS 30000U
 #define PATIENCE_MS 2000U
@@ -68,6 +69,8 @@ static int parse_addresses(struct tsi_sites *t, const char *list, struct ts_erro
 		if (tsi_parse(&s->link, list, bytes, error) < 0)
 			return -1;
 		uses_tls |= !s->link.address.is_unix;
+		if (!s->link.address.is_unix)
+			tsi_prefetch(s->link.text);
 		list += bytes;
 	} while (*list++ == ',');
 	if (uses_tls && tsi_identity(&t->options, &identity, error) < 0)
@@ -185,6 +188,7 @@ static void learn_site(struct tsi_sites *t, const Adm__SiteAddress *site, const 
 	    strcmp(site->admin, s->listed.admin) != 0) {
 		snprintf(s->listed.admin, sizeof(s->listed.admin), "%s", site->admin);
 		s->retry_ms = 0;
+		tsi_prefetch(s->listed.admin);
 	}
 	if (endpoint_text_is_valid(site->nbd))
 		snprintf(s->listed.nbd, sizeof(s->listed.nbd), "%s", site->nbd);

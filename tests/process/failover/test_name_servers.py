@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """With host names everywhere, silent name servers delay no reconnection and no failover."""
 import contextlib
+import json
 
 import pytest
 
@@ -83,3 +84,13 @@ def test_members_without_a_name_server_reach_one_that_has_restarted(servers):
             c.in_sync()
             wait_for("every member is reachable", 60, lambda: all(
                 member["reachable"] for site in c.sites for member in c.status(site)["quorum"]["members"]))
+
+
+def test_a_command_reaches_a_site_with_only_the_second_name_server(servers):
+    with Named(servers, admin_tcp=True) as c:
+        c.create("8MiB")
+        identity = map("=".join, zip(("--admin-ca", "--admin-cert", "--admin-key"), c.make_admin_cert("ann", "admin")))
+        output = c.sh([c.bin("twinshore"), "--json", "--admin", f"east:{c.port_of('east', 'admin')}",
+                       *identity, "group", "list"], timeout=120,
+                      preexec_fn=resolving_with(c.path("client", "resolv.conf"), servers(silent=True), servers()))
+        assert [g["name"] for g in json.loads(output)["groups"]] == ["pg"]
