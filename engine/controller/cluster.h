@@ -109,6 +109,14 @@ struct group_cluster {
 		uint64_t cfg; /* last proposed */
 		struct mono_ns propose_at;
 	} recovery;
+	/* Of the snapshots that only a retired replica has (salvage.c). */
+	struct salvage {
+		uint32_t site;		/* that was last asked to rejoin */
+		struct mono_ns expires; /* of the wait for its list of snapshots */
+		struct site_set tried;
+		struct mono_ns retry_at; /* `tried` is emptied then */
+		uint32_t rounds;
+	} salvage;
 	/* At a retired site (cluster_release.c). */
 	struct {
 		uint64_t cfg;

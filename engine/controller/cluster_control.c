@@ -13,6 +13,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/base/size.h"
 #include "engine/controller/cluster.h"
+#include "engine/controller/salvage.h"
 #include "engine/controller/unreliable.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot_catalog.h"
@@ -152,7 +153,8 @@ static void gather_replicas(struct group *g, struct plan_group *ret)
 		r->streaming = r->available && cluster_replica_streams(g, site);
 		r->complete =
 			(site == g->view.config.relocation.to || g->view.config.three_copies) &&
-			group_site_has_snapshots(g, site);
+			group_site_has_snapshots(g, site) &&
+			(site != g->c->o.site || !salvage_awaits_list(g));
 		for (uint32_t k = 0; k < SITES_MAX; k++)
 			if (own->lost[k].site == site)
 				lost[i] = own->lost[k];

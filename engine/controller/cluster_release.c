@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "engine/controller/cluster.h"
+#include "engine/controller/salvage.h"
 #include "engine/store/snapshot_catalog.h"
 
 #define PAGE_SNAPSHOTS 24u
@@ -118,7 +119,8 @@ static void ask(struct group *g)
 	for (uint32_t count = 0; count < PAGE_SNAPSHOTS && !own->release.last_page;) {
 		if (!replica_snapshot_next(group_replica(g), &own->release.next_cursor, &info)) {
 			own->release.last_page = true;
-		} else if (!info.missing && !snapshot_is_shipping_base(&info)) {
+		} else if (!info.missing && !snapshot_is_shipping_base(&info) &&
+			   (info.flags & RECORD_SNAP_BRANCH) == 0) {
 			put_bytes(&out, info.uuid.b, sizeof(info.uuid.b));
 			count++;
 		}
@@ -160,10 +162,11 @@ void cluster_release_progress(struct group *g)
 		return;
 	}
 	verdict = local_verdict(g);
-	if (verdict == PLAN_RELEASE_OK)
-		ask(g);
-	else
+	if (verdict != PLAN_RELEASE_OK)
 		keep(g, verdict);
+	/* A replica that stays asks too, so that the primary fetches the snapshots that it lacks. */
+	if (!group_local_status(g).has_hole && group_is_idle(g))
+		ask(g);
 }
 
 void cluster_release_answered(struct conductor *c, const struct link_msg *m, struct cursor *in)
@@ -186,12 +189,14 @@ void cluster_release_answered(struct conductor *c, const struct link_msg *m, str
 	if (m->site != g->view.primary || cfg != g->view.cfg || cfg != own->release.cfg ||
 	    cursor != own->release.cursor)
 		return;
-	if (verdict != PLAN_RELEASE_OK) {
-		keep(g, verdict < PLAN_RELEASES ? verdict : PLAN_RELEASE_UNCONFIRMED);
-	} else if (!own->release.last_page) {
+	if (verdict == PLAN_RELEASE_OK && !own->release.last_page) {
 		own->release.cursor = own->release.next_cursor;
 		ask(g);
-	} else if (local_verdict(g) == PLAN_RELEASE_OK) {
+	} else if (local_verdict(g) != PLAN_RELEASE_OK) {
+		keep(g, local_verdict(g));
+	} else if (verdict != PLAN_RELEASE_OK) {
+		keep(g, verdict < PLAN_RELEASES ? verdict : PLAN_RELEASE_UNCONFIRMED);
+	} else {
 		release(g);
 	}
 }
@@ -265,7 +270,7 @@ static enum plan_release judge(const struct group *g, uint32_t site, uint64_t cf
 void cluster_release_asked(struct conductor *c, const struct link_msg *m, struct cursor *in)
 {
 	enum plan_release verdict;
-	const struct group *g;
+	struct group *g;
 	struct uuid group;
 	struct cursor out;
 	uint32_t cursor;
@@ -278,6 +283,8 @@ void cluster_release_asked(struct conductor *c, const struct link_msg *m, struct
 	if (g == NULL)
 		return;
 	verdict = judge(g, m->site, cfg, in);
+	if (verdict == PLAN_RELEASE_SNAPSHOT && salvage_request(g, m->site))
+		verdict = PLAN_RELEASE_UNCONFIRMED;
 	cluster_message_begin(c, CLUSTER_RELEASE_ANSWER, &out);
 	put_bytes(&out, group.b, sizeof(group.b));
 	put_u64(&out, cfg);

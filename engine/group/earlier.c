@@ -507,6 +507,18 @@ void earlier_forget_lacks(struct group *g, uint32_t site)
 	g->features->earlier.sites[place].copied = true;
 }
 
+void earlier_announce(struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count && g->open_phase == OPEN_DONE; i++) {
+		uint32_t site = g->view.site[i].id;
+
+		if (site == g->features->earlier.site || !snapshot_sync_is_partner(g, site))
+			continue;
+		earlier_forget_lacks(g, site);
+		answer(g, site, 0);
+	}
+}
+
 uint32_t earlier_lagging_site(const struct group *g)
 {
 	const struct group_earlier *e = &g->features->earlier;

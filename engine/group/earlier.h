@@ -80,6 +80,8 @@ struct group_earlier {
 
 /* The site is being resynced by a copy, so what it reported about its snapshots no longer holds. */
 void earlier_forget_lacks(struct group *g, uint32_t site);
+/* At a primary that has fetched snapshots: have the other replicas compare their lists again. */
+void earlier_announce(struct group *g);
 MUST_CHECK int earlier_ask_send(struct group *g, uint32_t site, const struct earlier_ask *a);
 void earlier_list_send(struct group *g, uint32_t site, enum link_kind kind,
 		       const struct earlier_told *t);

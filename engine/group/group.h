@@ -74,6 +74,7 @@ void earlier_link(struct conductor *c, const struct link_msg *m);
 void exchange_request(struct group *g);
 /* At the primary: whether the site is known to have every snapshot that can be copied. */
 bool group_site_has_snapshots(const struct group *g, uint32_t site);
+bool group_knows_snapshots_of(const struct group *g, uint32_t site); /* has read its list */
 /* A number that changes while earlier snapshots are arriving at the site. */
 uint64_t group_snapshot_copy_position(const struct group *g, uint32_t site);
 bool snapshot_is_shipping_base(const struct snapshot_info *info); /* new replicas do not get it */

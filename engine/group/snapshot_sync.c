@@ -122,6 +122,13 @@ bool snapshot_sync_is_pending(const struct group *g)
 	return g->features->earlier.follower != NULL || g->features->earlier.closing;
 }
 
+bool group_knows_snapshots_of(const struct group *g, uint32_t site)
+{
+	const struct snapshot_scan *s = scan_of(g, site);
+
+	return s != NULL && s->epoch == g->view.epoch && s->known;
+}
+
 uint32_t snapshot_sync_wanted(const struct group *g, struct earlier_one *ret)
 {
 	uint32_t site = 0;
@@ -198,8 +205,10 @@ void snapshot_sync_copied(struct group *g)
 		if (!more)
 			break;
 	}
-	if (!more)
-		snapshot_sync_rescan(g);
+	if (more)
+		return;
+	snapshot_sync_rescan(g);
+	earlier_announce(g);
 }
 
 void snapshot_sync_free(struct group *g)

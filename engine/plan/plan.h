@@ -247,6 +247,11 @@ struct plan_retired {
 };
 enum plan_release plan_release(const struct plan_retired *r);
 
+/* --- salvage.c --- */
+
+/* The view in which the primary fetches the snapshots of a retired site.  False if it cannot now. */
+bool plan_salvage(const struct vg_view *v, uint32_t site, struct vg_view *ret);
+
 /* --- stop.c --- */
 
 enum plan_stop {

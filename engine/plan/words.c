@@ -166,6 +166,10 @@ void plan_describe_step(const struct plan_cluster *c, const struct vg_view *v,
 
 	text[0] = '\0';
 	describe_relocation(c, &step->relocation, what, sizeof(what));
+	if (step->relocation.kind == VG_RELOCATION_REBUILD && step->relocation.to == v->primary &&
+	    step->relocation.from != 0 && step->reason == PLAN_COPYING)
+		snprintf(what, sizeof(what), "the copy of the snapshots from %s",
+			 plan_site_name(c, step->relocation.from));
 	if (step->reason == PLAN_IDLE || describe_loss(v, step, site, text, bytes))
 		return;
 	if (step->reason == PLAN_LEFT_ALONE) {

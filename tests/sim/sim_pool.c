@@ -47,11 +47,12 @@ struct run {
 	bool keeps_copies; /* no fault at all, so no in-sync set may shrink */
 };
 
-enum { REBUILDS, EXCHANGES, REVERSALS, DRAINS, KINDS };
+enum { REBUILDS, EXCHANGES, REVERSALS, DRAINS, STRANDINGS, KINDS };
 static struct runner_kind kinds[KINDS] = {{"rebuilds", 0, true},
 					  {"exchanges", 0, true},
 					  {"reversals", 0, true},
-					  {"drained replicas", 0, false}};
+					  {"drained replicas", 0, false},
+					  {"stranded snapshots", 0, false}};
 
 static const char *const mutants[] = {"none",
 				      "same-zone",
@@ -109,12 +110,12 @@ static void check_limits(struct run *r)
 	}
 }
 
-static bool has_snapshot(struct conductor *c, const struct tracked *g)
+static bool has_snapshot(struct conductor *c, const struct tracked *g, const char *name)
 {
 	const struct replica *replica = conductor_replica(c, g->name);
 	struct snapshot_info info;
 
-	return replica != NULL && replica_snapshot_by_name(replica, "kept", &info) == 0 &&
+	return replica != NULL && replica_snapshot_by_name(replica, name, &info) == 0 &&
 	       !info.missing;
 }
 
@@ -135,7 +136,7 @@ static void take_view(struct run *r, struct tracked *g, const struct vg_view *v)
 		pool_fail(&r->pool, "%s has lost a copy in a planned move", g->name);
 	if (g == &r->groups[SINGLE] && now->to != 0 && vg_in_isr(v, now->to) &&
 	    pool_conductor(node_of(r, now->to)) != NULL &&
-	    !has_snapshot(pool_conductor(node_of(r, now->to)), g))
+	    !has_snapshot(pool_conductor(node_of(r, now->to)), g, "kept"))
 		pool_fail(&r->pool, "site %u can take over %s without its snapshot", now->to,
 			  g->name);
 	g->copies_started += grew;
@@ -690,7 +691,8 @@ static const struct tracked *lacks_snapshot(struct run *r)
 {
 	for (const struct tracked *g = r->groups; g < r->groups + GROUPS; g++)
 		for (uint32_t i = 0; i < g->view.site_count; i++)
-			if (!has_snapshot(pool_conductor(node_of(r, g->view.site[i].id)), g))
+			if (!has_snapshot(pool_conductor(node_of(r, g->view.site[i].id)), g,
+					  "kept"))
 				return g;
 	return NULL;
 }
@@ -706,6 +708,48 @@ static void healthy_cluster_is_still(struct run *r)
 		pool_fail(&r->pool, "a group has moved in a healthy cluster");
 }
 
+static bool has_rebuilt_copy(void *context)
+{
+	struct run *r = context;
+	const struct vg_view *v = &r->groups[FORCED].view;
+
+	return r->pool.failed || vg_in_isr(v, v->config.relocation.to);
+}
+
+static const struct tracked *lacks_late_snapshot(struct run *r)
+{
+	const struct tracked *g = &r->groups[FORCED];
+
+	for (uint32_t i = 0; i < g->view.site_count; i++)
+		if (!has_snapshot(pool_conductor(node_of(r, g->view.site[i].id)), g, "late"))
+			return g;
+	return has_copies(r, g) ? NULL : g;
+}
+
+/* PL16: the primary is lost as its new peer joins, and is replaced before it returns. */
+static void stranded_snapshots_return(struct run *r)
+{
+	struct tracked *g = &r->groups[FORCED];
+	uint32_t source = g->view.primary, lost = peer_of(g);
+
+	pool_crash(node_of(r, lost), WORLD_CRASH_KILL, 0);
+	pool_run(&r->pool, 2500 * MS_NS);
+	for (char name[] = "a"; name[0] < 'g'; name[0]++)
+		snapshot(r, g, REQUEST_SNAPSHOT_CREATE, name);
+	snapshot(r, g, REQUEST_SNAPSHOT_CREATE, "late");
+	set_latency(r, 30 * MS_NS);
+	if (!world_run_until(r->pool.w, r->pool.w->now + PATIENCE_NS, has_rebuilt_copy, r))
+		report_stuck(r, g, "the rebuilt copy joins");
+	pool_crash(node_of(r, source), WORLD_CRASH_KILL, 0);
+	pool_boot(node_of(r, lost));
+	for (uint32_t i = 0; i < 900 && vg_site_index(&g->view, source) >= 0; i++)
+		pool_run(&r->pool, 100 * MS_NS);
+	kinds[STRANDINGS].count += vg_site_index(&g->view, source) < 0 && lacks_late_snapshot(r);
+	if (heal(r))
+		await(r, lacks_late_snapshot,
+		      "the snapshots of the replaced primary have returned");
+}
+
 typedef void phase(struct run *r);
 
 static void play(struct run *r, uint64_t seed)
@@ -718,7 +762,8 @@ static void play(struct run *r, uint64_t seed)
 					       : returning_copy_keeps_its_place,
 				 seed % 2 != 0 ? mass_loss_moves_nothing : forked_replica_is_kept,
 				 storm,
-				 healthy_cluster_is_still};
+				 healthy_cluster_is_still,
+				 stranded_snapshots_return};
 
 	pool_run(&r->pool, 4 * SEC_NS);
 	for (uint32_t i = 0; i < GROUPS && !r->pool.failed; i++)

@@ -2,6 +2,8 @@
 """What a moved or rebuilt replica knows of the past: its history, its snapshots and their deletions."""
 import datetime
 
+import itertools
+
 import pytest
 
 from cluster import wait_for
@@ -110,15 +112,33 @@ def test_a_rebuilt_copy_counts_only_with_its_snapshots():
         c.ctl("east", "site", "safe-to-stop")
 
 
+def strand_snapshots_at_east(c):
+    rebuild_without_snapshots(c)
+    c.kill("east")
+    c.link.say("--delay-us 0")
+    wait_for("north ends its rebuild", 60, lambda: not c.placement()["pg"]["move"])
+    move(c, "east", "south")
+    assert len(c.snapshots("north")) < 30
+    c.do_io("north", "write -P 99 0 1M")
+    c.resume("east")
+
+
 @pytest.mark.full
-def test_snapshots_that_stay_in_a_retired_replica_are_named_and_recovered():
-    with Pool(4, stores=1, zones=ZONES, link={}) as c:
-        rebuild_without_snapshots(c)
-        c.kill("east")
-        c.link.say("--delay-us 0")
-        wait_for("north ends its rebuild", 60, lambda: not c.placement()["pg"]["move"])
-        move(c, "east", "south")
-        c.resume("east")
+@pytest.mark.parametrize("stores", [1, {"east": ["store", "second"]}], ids=["one-store", "two-stores"])
+def test_snapshots_that_stay_in_a_retired_replica_return_with_it(stores):
+    with Pool(4, stores=stores, zones=ZONES, link={}) as c:
+        strand_snapshots_at_east(c)
+        c.wait_released("east", "pg")
+        assert set(c.sites_of("pg")) == {"north", "south"}
+        c.do_io("north", "read -P 99 0 1M")
+        for site, i in itertools.product(("north", "south"), range(30)):
+            c.do_io(site, f"read -P {i + 1} 0 1M", volume=f"pg/db@s{i}")
+
+
+@pytest.mark.full
+def test_snapshots_that_an_older_primary_leaves_in_a_retired_replica_are_named_and_recovered():
+    with Pool(4, stores=1, zones=ZONES, link={}, builds={"north": "681c9f8"}) as c:
+        strand_snapshots_at_east(c)
         c.wait_reason("east", "pg", "a snapshot that the primary lacks")
         c.refuses("north", "a snapshot that the primary lacks", "site", "remove", "east")
         assert "group set pg --async east" in str(c.run("east", "explain", "pg")[1])
