@@ -23,6 +23,7 @@
 struct admin_server;
 struct authority;
 struct conductor;
+struct log_recent;
 struct member;
 struct nbd_server;
 struct net_conn;
@@ -60,6 +61,9 @@ struct admin_server_opts {
 	bool (*listener_fault)(void *listeners, uint32_t index, char *text, size_t bytes,
 			       enum cause *ret_cause);
 	void *listeners;
+	/* As log_recent_copy of engine/node; may be NULL. */
+	char *(*copy_log)(struct log_recent *log, size_t *ret_bytes);
+	struct log_recent *recent_log;
 	struct settings_port *settings; /* may be NULL */
 	uint32_t keep_deleted_s;	/* for a shard, which has no `settings`: the value there */
 	const struct agent_settings *agent; /* may be NULL */

@@ -21,7 +21,7 @@ admin_sources = files(
   'metrics_manual.c',
   'object_list.c',
   'problem_metrics.c',
-  'problems.c',
+  'problems.c', 'recent_log.c',
   'protect.c',
   'task_health.c',
   'protect_request.c',

@@ -541,6 +541,7 @@ void diagnose_group(const struct group_facts *facts, struct diagnosis *ret)
 	if (ret->count > 0 && g->state != GROUP_FAILED)
 		check_links(&x);
 	check_content(&x);
+	diagnosis_put_outage_first(ret);
 }
 
 void diagnose_peer(const struct group_facts *facts, const struct group_peer_status *peer,
@@ -566,7 +567,8 @@ unsigned diagnosis_reason_code(const struct diagnosis *d, enum group_state state
 			return ADM__REASON__CODE__PEER_OUT_OF_SYNC;
 		if (code == REASON_OF_STATE && state == GROUP_RESYNCING)
 			return ADM__REASON__CODE__RESYNCING;
-		if (code != REASON_OF_STATE && code != ADM__REASON__CODE__OTHER)
+		if (code != REASON_OF_STATE &&
+		    (code != ADM__REASON__CODE__OTHER || cause_is_outage(f->cause)))
 			return code;
 	}
 	return d->count > 0 ? ADM__REASON__CODE__OTHER : ADM__REASON__CODE__NONE;

@@ -36,4 +36,8 @@ void group_context_init(struct group_context *x, const struct group_facts *facts
 /* The policy that requires two copies, and the options that lift it. */
 struct cause_arguments policy_arguments(const struct vg_config *config);
 
+/* outage.c */
+bool cause_is_outage(enum cause cause);
+void diagnosis_put_outage_first(struct diagnosis *d); /* after the last diagnosis_add */
+
 #endif

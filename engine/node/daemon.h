@@ -5,6 +5,7 @@
 
 #include "engine/config/config_access.h"
 #include "engine/config/site_roster.h"
+#include "engine/node/client_certificates.h"
 #include "engine/node/crl_guard.h"
 #include "engine/node/desk.h"
 #include "engine/node/log_stderr.h"
@@ -39,6 +40,7 @@ struct daemon {
 	struct webhook *webhook;
 	struct site_settings *settings;
 	struct crl_guard crl_guard;
+	struct client_certificates client_certificates;
 	struct wall_ns started, certificate_end;
 	char peer_listener[CONFIG_ADDRESS_BYTES]; /* "": not open */
 	bool sharded;

@@ -17,15 +17,29 @@
 #include "engine/base/log.h"
 #include "engine/web/http_server.h"
 #include "engine/config/socket_access.h"
+#include "engine/node/log_recent.h"
 #include "engine/node/supervisor.h"
 #include "engine/port/net.h"
 #include "engine/tls/principal.h"
+#include "engine/uring/ticker.h"
+#include "engine/web/dashboard_reports.h"
+#include "engine/web/http_server.h"
+
+#define PUBLISH_INTERVAL_S 2u
+#define PUBLISH_TIMEOUT_S 5u
+
+/* It writes this site's bulletin for the pages of all sites, even if this one has no page. */
+struct publisher {
+	struct ticker ticker;
+	const struct admin_server *server;
+};
 
 struct desk {
 	struct admin_server *server;
 	struct uring_loop *loop;
 	struct http_server *http;
 	struct supervisor *supervisor;
+	struct publisher *publisher; /* may be NULL */
 	char admin[CONFIG_PATH_BYTES + 8];
 };
 
@@ -56,6 +70,25 @@ static void desk_explain(const struct desk_opts *o, const char *which, int rc)
 	log_error(o->log, "node", "cannot listen on %s: %s%s", which, err_text(rc), why);
 }
 
+static uint32_t publish(struct ticker *t)
+{
+	dashboard_publish(container_of(t, struct publisher, ticker)->server, t->loop,
+			  PUBLISH_TIMEOUT_S);
+	return PUBLISH_INTERVAL_S;
+}
+
+static void start_publisher(struct desk *d, struct log *log)
+{
+	d->publisher = calloc(1, sizeof(*d->publisher));
+	if (d->publisher != NULL)
+		d->publisher->server = d->server;
+	if (d->publisher != NULL && ticker_start(&d->publisher->ticker, d->loop, publish) == 0)
+		return;
+	log_error(log, "node", "cannot report to the web pages: out of resources");
+	free(d->publisher);
+	d->publisher = NULL;
+}
+
 int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	      struct desk **ret_desk)
 {
@@ -79,6 +112,8 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	o.remote_net = opts->remote_net;
 	o.settings = opts->settings;
 	o.identify = principal_identify;
+	o.copy_log = log_recent_copy;
+	o.recent_log = opts->recent_log;
 	o.listener_fault = opts->fault;
 	o.listeners = opts->owner;
 	d->supervisor = supervisor_start(opts->loop, config, &d->server);
@@ -98,6 +133,7 @@ int desk_open(struct env *env, struct site *site, const struct desk_opts *opts,
 	socket_access_apply(config, opts->log);
 	d->loop = opts->loop;
 	desk_set_metrics(d, config);
+	start_publisher(d, opts->log);
 	*ret_desk = d;
 	return 0;
 }
@@ -145,6 +181,9 @@ const char *desk_metrics_fault(const struct desk *d)
 
 void desk_stop(struct desk *d, struct completion *done)
 {
+	if (d->publisher != NULL && ticker_stop(&d->publisher->ticker))
+		free(d->publisher);
+	d->publisher = NULL;
 	supervisor_stop(d->supervisor);
 	http_server_stop(d->http);
 	admin_server_stop(d->server, done);

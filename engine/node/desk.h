@@ -13,11 +13,13 @@
 struct admin_server;
 struct desk;
 struct log;
+struct log_recent;
 struct uring_loop;
 
 struct desk_opts {
 	const struct config *config; /* borrowed for life */
 	struct log *log;
+	struct log_recent *recent_log;
 	struct uring_loop *loop;
 	struct shard_directory *shards;
 	struct settings_port *settings;

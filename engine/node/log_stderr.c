@@ -16,6 +16,7 @@
 
 #include "engine/base/utf8.h"
 #include "engine/node/log_queue.h"
+#include "engine/node/log_recent.h"
 
 static const char *const priorities[] = {"<3>", "<4>", "<6>", "<7>", "<7>"};
 
@@ -96,6 +97,7 @@ static void log_stderr_write(struct log *log, enum log_level level, const char *
 	char out[LOG_QUEUE_LINE_BYTES];
 	size_t bytes = line_format(l->journal ? priorities[level] : "", l->json, level, room, line, out);
 
+	log_recent_add(l->recent, out, bytes);
 	if (l->queue != NULL)
 		log_queue_put(l->queue, out, bytes);
 	else
@@ -107,6 +109,7 @@ void log_stderr_init(struct log_stderr *ret_log, int fd, enum log_level level, b
 	ret_log->log.level = level;
 	ret_log->log.write = log_stderr_write;
 	ret_log->fd = fd;
+	ret_log->recent = log_recent_open();
 	ret_log->json = json;
 	ret_log->journal = log_priority_prefix(fd, LOG_ERROR)[0] != '\0';
 	if (log_queue_open(fd, json ? notice_json : notice_text, &ret_log->queue) < 0)
@@ -117,4 +120,5 @@ void log_stderr_fini(struct log_stderr *log)
 {
 	if (log->queue != NULL)
 		log_queue_close(&log->queue);
+	log_recent_close(&log->recent);
 }

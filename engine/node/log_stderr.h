@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "engine/base/log.h"
+#include "engine/node/log_recent.h"
 
 /* May be used by several threads at once; level may be changed at any time (SIGHUP). */
 struct log_stderr {
@@ -15,6 +16,7 @@ struct log_stderr {
 	bool json, journal;
 	struct log_queue
 		*queue; /* NULL: no thread could be started, so lines are written directly */
+	struct log_recent *recent; /* the daemon also gives it to the admin server */
 };
 
 /* What a line must begin with to get this priority in systemd's journal; "" if `fd` leads elsewhere. */

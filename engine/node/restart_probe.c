@@ -14,10 +14,12 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/log.h"
+#include "engine/config/certs.h"
 #include "engine/config/site_files.h"
 #include "engine/uring/ticker.h"
 
@@ -25,6 +27,7 @@
 #define CONFIRM_S 1U
 #define CALL_TIMEOUT_S 5U
 #define FREE_BYTES_MIN (1U << 20)
+#define CERTIFICATE_WARNING_S (30 * UINT64_C(86400))
 #define PATH_BYTES (CONFIG_PATH_BYTES + 16)
 #define DETAIL_BYTES 320U
 
@@ -112,6 +115,18 @@ static bool check_quorum_file(struct restart_probe *p)
 	return true;
 }
 
+static void check_certificate(struct restart_probe *p)
+{
+	struct identity_fault fault;
+	struct identity *identity;
+
+	if (p->file.tls_ca[0] == '\0' || certs_load(&p->file, IDENTITY_LINK, &identity, &fault) < 0)
+		return;
+	if (identity_expires(identity).v / SEC_NS < (uint64_t)time(NULL) + CERTIFICATE_WARNING_S)
+		(void)report(p, RESTART_FAULT_CERTIFICATE, "renew it with 'twinshore pki renew'");
+	identity_close(&identity);
+}
+
 static void check(struct restart_probe *p)
 {
 	struct config_error error;
@@ -125,6 +140,8 @@ static void check(struct restart_probe *p)
 	else if ((p->kind == CONFIG_WITNESS || check_stores(p)) && p->has_member &&
 		 config_has_member(&p->file))
 		(void)check_quorum_file(p);
+	if (p->kind == CONFIG_WITNESS && p->found.fault == RESTART_FAULT_NONE)
+		check_certificate(p);
 }
 
 static void set_result(struct restart_probe *p, const struct result *r)

@@ -85,6 +85,7 @@ static int serve(struct daemon *d)
 	int flusher_error = io_flusher_set(true) ? 0 : errno; /* before any thread starts */
 	int rc;
 
+	client_certificates_init(&d->client_certificates);
 	log_stderr_init(&d->log, STDERR_FILENO, (enum log_level)d->config.log_level,
 			d->config.log_format == CONFIG_LOG_JSON);
 	if (flusher_error != 0)
@@ -99,6 +100,7 @@ static int serve(struct daemon *d)
 		rc = uring_loop_run(d->loop, &d->stop);
 	watchdog_stop(&d->watchdog);
 	daemon_close(d);
+	client_certificates_fini(&d->client_certificates);
 	log_stderr_fini(&d->log);
 	/* The unit's RestartPreventExitStatus needs a status of its own; scripts still get 1. */
 	if (d->removed && getenv("NOTIFY_SOCKET") != NULL)
@@ -400,7 +402,10 @@ int daemon_open_seal(struct daemon *d, enum seal_use use, const struct config *c
 	if (rc < 0)
 		log_error(&d->log.log, "node", "cannot load certificates: %s", fault.text);
 	else
-		rc = seal_open(uring_loop_env(d->loop), daemon_with_sites(d, config), use, &identity, &d->seals[use]);
+		rc = seal_open(uring_loop_env(d->loop), daemon_with_sites(d, config), use,
+			       &identity, &d->seals[use]);
+	if (rc == 0 && seal_identity_use(use) != IDENTITY_LINK)
+		tls_observe(seal_tls(d->seals[use]), &d->client_certificates.observer);
 	if (rc == 0)
 		d->certificate_end = *seal_end(d->seals[use]);
 	identity_close(&identity);
@@ -529,6 +534,9 @@ static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 		if (faults[i].evidence != NULL && index-- == 0)
 			return snprintf(text, bytes, "%s", faults[i].evidence) > 0;
 	}
+	*ret_cause = CAUSE_CLIENT_CERTIFICATE;
+	if (client_certificates_warning(&d->client_certificates, &index, text, bytes))
+		return true;
 	*ret_cause = CAUSE_NETWORK_NOT_LISTENING;
 	return rebind_list_describe(&d->listener_retries, index, text, bytes);
 }
@@ -543,6 +551,7 @@ static void daemon_serving(struct daemon *d)
 	struct desk_opts o = {.loop = d->loop,
 			      .config = &d->config,
 			      .log = &d->log.log,
+			      .recent_log = d->log.recent,
 			      .shards = shard_set_directory(shard_threads_set(d->shards)),
 			      .certificate_end = &d->certificate_end,
 			      .access_warning = &d->access_warning,

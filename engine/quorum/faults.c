@@ -29,7 +29,8 @@ const char *restart_fault_text(uint8_t fault)
 		[RESTART_FAULT_REGISTRY] = "its group registry is missing or not writable",
 		[RESTART_FAULT_QUORUM_FILE] =
 			"its quorum file is missing, replaced or not writable",
-		[RESTART_FAULT_FULL] = "the filesystem of its quorum directory is full"};
+		[RESTART_FAULT_FULL] = "the filesystem of its quorum directory is full",
+		[RESTART_FAULT_CERTIFICATE] = "its certificate expires within 30 days"};
 
 	return fault < ARRAY_COUNT(texts) ? texts[fault] : "its log has the cause";
 }

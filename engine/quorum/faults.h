@@ -16,6 +16,7 @@ enum restart_fault {
 	RESTART_FAULT_REGISTRY,
 	RESTART_FAULT_QUORUM_FILE,
 	RESTART_FAULT_FULL,
+	RESTART_FAULT_CERTIFICATE, /* of a witness, which has no status of its own to say so */
 };
 
 /* These return "" for no fault, and a general text for one of a later version. */

@@ -14,6 +14,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/saturate.h"
+#include "engine/shard/bulletin.h"
 #include "engine/shard/private.h"
 #include "proto/repl.h"
 
@@ -48,6 +49,7 @@ struct settings_exchange {
 		uint64_t digest;
 		struct mono_ns moved;
 	} transfer;
+	struct bulletins *bulletins; /* NULL until a page asks for them */
 };
 
 static void send_step(struct conductor *c, uint32_t link, struct header h, uint32_t data_bytes)
@@ -211,7 +213,8 @@ uint32_t settings_exchange_peers(struct conductor *c, struct settings_peer ret[C
 
 void settings_exchange_progress(struct conductor *c)
 {
-	if (c->settings == NULL || c->settings->link_changes == c->link_changes)
+	if (c->settings == NULL || c->settings->own.arrived == NULL ||
+	    c->settings->link_changes == c->link_changes)
 		return;
 	c->settings->link_changes = c->link_changes;
 	announce_to_peers(c, false);
@@ -266,8 +269,8 @@ void settings_exchange_receive(struct conductor *c, const struct link_msg *m)
 	struct cursor in;
 	struct header h = {0};
 
-	if (c->settings == NULL || c->settings->own.arrived == NULL || peer == NULL ||
-	    m->shard >= SHARDS_MAX)
+	if (bulletin_receive(c, m) || c->settings == NULL || c->settings->own.arrived == NULL ||
+	    peer == NULL || m->shard >= SHARDS_MAX)
 		return;
 	cursor_init_read(&in, m->view, m->view_bytes);
 	h.step = get_u32(&in);
@@ -286,11 +289,19 @@ void settings_exchange_receive(struct conductor *c, const struct link_msg *m)
 		take_data(c, h, &in);
 }
 
+struct bulletins **settings_exchange_bulletins(struct conductor *c)
+{
+	if (c->settings == NULL)
+		c->settings = calloc(1, sizeof(*c->settings));
+	return c->settings != NULL ? &c->settings->bulletins : NULL;
+}
+
 void settings_exchange_free(struct conductor *c)
 {
 	if (c->settings == NULL)
 		return;
 	drop_transfer(c->settings);
+	bulletins_free(c->settings->bulletins);
 	free(c->settings->own.image.data);
 	free(c->settings);
 	c->settings = NULL;

@@ -95,6 +95,11 @@ void tls_require_client_cert(struct tls *t, bool required)
 	t->opts.client_cert_required = required;
 }
 
+void tls_observe(struct tls *t, struct tls_observer *observer)
+{
+	t->observer = observer;
+}
+
 struct wall_ns tls_expires(const struct tls *t)
 {
 	return identity_expires(t->identity);

@@ -41,6 +41,13 @@ struct tls_peer {
 	char address[128];
 };
 
+/* It is told of each client's certificate, in any thread.  `opened` may return NULL. */
+struct tls_observer {
+	void *(*opened)(struct tls_observer *o, const char *name, bool is_admin,
+			struct wall_ns end);
+	void (*closed)(struct tls_observer *o, void *record);
+};
+
 struct tls_opts {
 	struct tls_peer peers[TLS_PEERS_MAX]; /* of links; none: anybody the CA vouches for */
 	uint32_t peer_count;
@@ -56,7 +63,8 @@ MUST_CHECK int tls_open(struct env *env, const struct tls_opts *opts, struct ide
 void tls_renew(struct tls *t, struct identity **identity); /* takes it */
 /* They are others from now on: for new connections. */
 void tls_peers_set(struct tls *t, const struct tls_peer *peers, uint32_t count);
-void tls_require_client_cert(struct tls *t, bool required); /* for new connections */
+void tls_require_client_cert(struct tls *t, bool required);	/* for new connections */
+void tls_observe(struct tls *t, struct tls_observer *observer); /* it outlives all connections */
 struct wall_ns tls_expires(const struct tls *t);
 
 struct net *tls_net(struct tls *t);

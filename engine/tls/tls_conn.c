@@ -207,6 +207,8 @@ static void conn_free(struct tls_conn *c)
 	op_unqueue(&c->op);
 	list_remove(&c->link);
 	t->busy_buffers -= c->busy_buffers;
+	if (c->observed != NULL)
+		c->observer->closed(c->observer, c->observed);
 	SSL_free(c->ssl);
 	free(c->in);
 	free(c->out);
@@ -344,6 +346,20 @@ static void conn_timed(struct tls_conn *c)
 
 /* --- the handshake --- */
 
+static void conn_observe(struct tls_conn *c)
+{
+	const X509 *cert = SSL_get0_peer_certificate(c->ssl);
+	char name[NAMES_TEXT_BYTES];
+
+	c->observer = c->tls->observer;
+	if (c->observer == NULL || cert == NULL)
+		return;
+	tls_conn_peer_subject(&c->conn, name, sizeof(name));
+	c->observed = c->observer->opened(c->observer, name,
+					  identity_use(c->tls->identity) == IDENTITY_ADMIN,
+					  (struct wall_ns){names_end_ns(cert)});
+}
+
 static void conn_shake(struct tls_conn *c)
 {
 	int ret;
@@ -359,6 +375,7 @@ static void conn_shake(struct tls_conn *c)
 		return;
 	}
 	c->state = TLS_OPEN; /* S1: conn_verify has accepted it */
+	conn_observe(c);
 	conn_time(c, 0);
 }
 

@@ -30,6 +30,7 @@ struct tls {
 	struct env *env;
 	struct tls_opts opts;
 	struct identity *identity;
+	struct tls_observer *observer; /* may be NULL */
 	BIO_METHOD *method;
 	struct list conns; /* also those whose owner is gone */
 	uint32_t lingering;
@@ -71,6 +72,8 @@ struct tls_conn {
 	uint32_t peer;	/* of opts.peers, 1..; 0: not known */
 	bool is_clear;	/* dialed so */
 	bool must_recheck; /* the revocation lists may differ from those of its handshake */
+	struct tls_observer *observer;
+	void *observed; /* its record of the peer's certificate, or NULL */
 	bool has_begun; /* its first byte was looked at */
 
 	/* the owner's */

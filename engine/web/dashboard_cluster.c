@@ -14,7 +14,7 @@
 #include "engine/ops/handler.h"
 #include "engine/ops/request_cluster.h"
 #include "engine/uring/call.h"
-#include "engine/web/dashboard.h"
+#include "engine/web/dashboard_reports.h"
 #include "engine/web/event_json.h"
 #include "proto/cluster_group.h"
 
@@ -202,9 +202,10 @@ char *dashboard_cluster_json(const struct admin_server *admin, struct call_queue
 	char *text;
 
 	if (!o.failed)
-		page = json_pack("{so sO}", "cluster",
+		page = json_pack("{so sO so}", "cluster",
 				 reply != NULL ? cluster_to_json(reply, filter) : json_null(),
-				 "store_moves", o.store_moves);
+				 "store_moves", o.store_moves, "reports",
+				 dashboard_reports_json(admin, engine, timeout_s, filter));
 	text = page != NULL ? json_dumps(page, JSON_COMPACT) : NULL;
 	json_decref(page);
 	json_decref(o.store_moves);

@@ -3,13 +3,16 @@
  * `status --cluster` and `site safe-to-stop`.
  *
  * The daemon answers each with one reply, from the views of all groups and the reports of the other sites.
+ * What only one site knows, such as a rejected reload, we fetch from that site's status.
  */
 #include "tools/ctl/cmd_cluster.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
+#include "engine/base/utf8.h"
 #include "proto/cluster_group.h"
 #include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/columns.h"
@@ -26,7 +29,110 @@ int cluster_query(const struct ctl *ctl, Adm__Request *request, const Adm__Clust
 	return rc;
 }
 
-void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
+struct problem_list {
+	Adm__Problem **items;
+	size_t count;
+};
+
+/* The problems of each site and each group of a reply, in its order. */
+struct survey {
+	struct problem_list *sites, *groups;
+	struct name_list unknown; /* sites that are up, and have not answered */
+	const char *cause;	  /* of the first of those */
+};
+
+static bool is_down(const Adm__ClusterReply *r, const char *site)
+{
+	for (size_t i = 0; i < r->n_sites; i++)
+		if (strcmp(r->sites[i]->name, site) == 0)
+			return r->sites[i]->state_code == ADM__SITE_STATE__CODE__DOWN;
+	return false;
+}
+
+static void add_problem(const struct ctl *ctl, struct problem_list *list, Adm__Problem *p,
+			bool once_per_cause)
+{
+	for (size_t i = 0; p != NULL && once_per_cause && i < list->count; i++)
+		if (strcmp(list->items[i]->cause, p->cause) == 0)
+			return;
+	(void)client_gather(ctl, &list->items, &list->count, &p, p != NULL);
+}
+
+static int compare_name(const void *name, const void *group)
+{
+	return strcmp(name, (*(Adm__ClusterGroup *const *)group)->name);
+}
+
+/* The texts of a response come from malloc, and are freed with it. */
+static void name_group(Adm__Problem *p, const char *group)
+{
+	char *text;
+
+	if (p->text[0] == '\0' || asprintf(&text, "group %s: %s", group, p->text) < 0)
+		return;
+	free(p->text);
+	p->text = text;
+}
+
+/* A group that the quorum does not know is local to the site, and its problems count as the site's. */
+static void survey_status(const struct ctl *ctl, const Adm__ClusterReply *r, struct survey *s,
+			  struct problem_list *own, const Adm__StatusReply *m)
+{
+	for (size_t i = 0; i < m->n_problems; i++)
+		if (!is_down(r, m->problems[i]->site))
+			add_problem(ctl, own, m->problems[i], false);
+	for (size_t i = 0; i < m->n_groups; i++) {
+		const Adm__Group *g = m->groups[i];
+		Adm__ClusterGroup **row = r->n_groups == 0
+						  ? NULL
+						  : bsearch(g->name, r->groups, r->n_groups,
+							    sizeof(void *), compare_name);
+
+		for (size_t k = 0; k < g->n_problems; k++) {
+			if (row == NULL)
+				name_group(g->problems[k], g->name);
+			add_problem(ctl, row != NULL ? &s->groups[row - r->groups] : own,
+				    g->problems[k], row != NULL);
+		}
+	}
+}
+
+static int survey_sites(const struct ctl *ctl, const Adm__ClusterReply *r, const char *group,
+			struct survey *s)
+{
+	struct ts_error ignored;
+	struct ts_cluster *cluster = cluster_handle(ctl, &ignored);
+
+	*s = (struct survey){calloc(r->n_sites + r->n_groups + 1, sizeof(*s->sites))};
+	if (s->sites == NULL) {
+		(void)!ctl_fail(ctl, CTL_FAILED, "no_memory", "", "out of memory");
+		return CTL_FAILED;
+	}
+	s->groups = s->sites + r->n_sites;
+	for (size_t i = 0; i < r->n_groups; i++)
+		add_problem(ctl, &s->groups[i], r->groups[i]->problem, false);
+	if (cluster != NULL)
+		ts_cluster_ask(cluster, REQUEST_OF(STATUS, status, .group = (char *)group));
+	for (size_t i = 0; i < r->n_sites; i++) {
+		const char *name = r->sites[i]->name;
+		const struct ts_site *site =
+			cluster != NULL ? ts_cluster_site_named(cluster, name) : NULL;
+
+		add_problem(ctl, &s->sites[i], r->sites[i]->problem, false);
+		for (size_t k = 0; site != NULL && k < site->response_count; k++)
+			if (site->responses[k]->body_case == ADM__RESPONSE__BODY_STATUS)
+				survey_status(ctl, r, s, &s->sites[i], site->responses[k]->status);
+		if ((site == NULL || site->failed) && !is_down(r, name)) {
+			if (s->unknown.count == 0)
+				s->cause = site != NULL ? site->error.message : "it is not listed";
+			name_list_add(&s->unknown, name);
+		}
+	}
+	return 0;
+}
+
+static void group_json(struct json *j, const Adm__ClusterGroup *g, size_t problem_count,
+		       Adm__Problem *const *problems)
 {
 	json_object(j, NULL);
 	json_text(j, "name", g->name);
@@ -48,7 +154,7 @@ void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
 	}
 	json_bool(j, "blocked", g->blocks);
 	json_text_or_null(j, "note", g->note);
-	problems_json(j, g->problem != NULL, &g->problem);
+	problems_json(j, problem_count, problems);
 	if (g->plan_from[0] != '\0') {
 		json_text(j, "from", g->plan_from);
 		json_text_or_null(j, "to", g->plan_to);
@@ -56,22 +162,34 @@ void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
 	json_close_object(j);
 }
 
-/* "" if it is not known. */
-static const char *version_of(const struct ctl *ctl, const Adm__ClusterSite *s)
+void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
+{
+	group_json(j, g, g->problem != NULL, &g->problem);
+}
+
+static const struct ts_site *site_named(const struct ctl *ctl, const char *name)
 {
 	struct ts_error ignored;
 	struct ts_cluster *cluster = cluster_handle(ctl, &ignored);
-	const struct ts_site *site =
-		cluster != NULL ? ts_cluster_site_named(cluster, s->name) : NULL;
 
-	if (site != NULL && site->version[0] == '\0' &&
-	    s->state_code != ADM__SITE_STATE__CODE__DOWN)
-		ts_cluster_select(cluster, s->name,
-				  &ignored); /* an older site tells only when asked */
-	return site != NULL ? site->version : "";
+	return cluster != NULL ? ts_cluster_site_named(cluster, name) : NULL;
 }
 
-static void status_json(const struct ctl *ctl, const Adm__ClusterReply *r)
+/* "" if it is not known. */
+static const char *version_of(const struct ctl *ctl, const Adm__ClusterSite *s)
+{
+	return site_named(ctl, s->name) != NULL ? site_named(ctl, s->name)->version : "";
+}
+
+static bool has_answered(const struct ctl *ctl, const char *name)
+{
+	const struct ts_site *site = site_named(ctl, name);
+
+	return site != NULL && !site->failed;
+}
+
+static void status_json(const struct ctl *ctl, const Adm__ClusterReply *r,
+			const struct survey *found)
 {
 	struct json j;
 
@@ -92,14 +210,15 @@ static void status_json(const struct ctl *ctl, const Adm__ClusterReply *r)
 		json_number(&j, "primaries", s->primaries);
 		json_number(&j, "replicas", s->replicas);
 		json_number(&j, "incoming", s->incoming);
-		problems_json(&j, s->problem != NULL, &s->problem);
+		problems_json(&j, found->sites[i].count, found->sites[i].items);
+		json_bool(&j, "problems_known", has_answered(ctl, s->name));
 		json_text_or_null(&j, "version", version_of(ctl, s));
 		json_close_object(&j);
 	}
 	json_close_array(&j);
 	json_array(&j, "groups");
 	for (size_t i = 0; i < r->n_groups; i++)
-		cluster_group_json(&j, r->groups[i]);
+		group_json(&j, r->groups[i], found->groups[i].count, found->groups[i].items);
 	json_end(&j);
 }
 
@@ -114,7 +233,29 @@ static void print_restart_fault(const char *site, const char *fault)
 		printf("warning: %s may not be able to start again: %s\n", site, fault);
 }
 
-static void print_sites(const struct ctl *ctl, const Adm__ClusterReply *r)
+static void print_problem(FILE *out, const Adm__Problem *p)
+{
+	char evidence[2048];
+
+	utf8_escape(p->evidence, evidence, sizeof(evidence));
+	if (p->severity >= ADM__PROBLEM__SEVERITY__WARNING)
+		fprintf(out, "  ! %s%s%s%s%s\n", p->text, evidence[0] != '\0' ? ": " : "", evidence,
+			p->advice[0] != '\0' ? "; " : "", p->advice);
+}
+
+/* Every site sees the problems of the witness and of the caller's certificate. */
+static bool is_printed(const struct survey *found, size_t site, const Adm__Problem *p)
+{
+	for (const struct problem_list *l = found->sites; l < found->sites + site; l++)
+		for (size_t i = 0; i < l->count; i++)
+			if (strcmp(l->items[i]->text, p->text) == 0 &&
+			    strcmp(l->items[i]->evidence, p->evidence) == 0)
+				return true;
+	return false;
+}
+
+static void print_sites(const struct ctl *ctl, const Adm__ClusterReply *r,
+			const struct survey *found)
 {
 	struct columns table;
 	FILE *out = columns_begin(&table, stdout);
@@ -129,16 +270,22 @@ static void print_sites(const struct ctl *ctl, const Adm__ClusterReply *r)
 		fprintf(out, "\t%s\t%u\t%u\t%u\t%s\n",
 			s->writable != 0 ? SIZE_SHORT(s->writable) : "-", s->primaries, s->replicas,
 			s->incoming, or_dash(version_of(ctl, s)));
+		for (size_t k = s->problem != NULL; k < found->sites[i].count; k++)
+			if (!is_printed(found, i, found->sites[i].items[k]))
+				print_problem(out, found->sites[i].items[k]);
 	}
 	columns_end(&table);
+	if (found->unknown.count != 0)
+		printf("the problems of %s are not known: %s\n", found->unknown.text, found->cause);
 }
 
-static bool is_down(const Adm__ClusterReply *r, const char *site)
+static const char *down_mark(const Adm__ClusterReply *r, const char *site)
 {
+	bool listed = site[0] == '\0';
+
 	for (size_t i = 0; i < r->n_sites; i++)
-		if (strcmp(r->sites[i]->name, site) == 0)
-			return r->sites[i]->state_code == ADM__SITE_STATE__CODE__DOWN;
-	return site[0] != '\0';
+		listed |= strcmp(r->sites[i]->name, site) == 0;
+	return !listed || is_down(r, site) ? " (down)" : "";
 }
 
 /* The note is about a move, and repeats the problem if that is the only one or the group is lost. */
@@ -157,7 +304,7 @@ static void print_remarks(FILE *out, const Adm__ClusterGroup *g)
 		fputs("  not zone-redundant: all copies are in one zone\n", out);
 }
 
-static void print_groups(const Adm__ClusterReply *r)
+static void print_groups(const Adm__ClusterReply *r, const struct survey *found)
 {
 	struct columns table;
 	FILE *out = columns_begin(&table, stdout);
@@ -166,12 +313,10 @@ static void print_groups(const Adm__ClusterReply *r)
 	for (size_t i = 0; i < r->n_groups; i++) {
 		const Adm__ClusterGroup *g = r->groups[i];
 
-		fprintf(out, "%s\t%s%s\t%s%s", g->name, g->primary,
-			is_down(r, g->primary) ? " (down)" : "", or_dash(g->peer),
-			is_down(r, g->peer) ? " (down)" : "");
+		fprintf(out, "%s\t%s%s\t%s%s", g->name, g->primary, down_mark(r, g->primary),
+			or_dash(g->peer), down_mark(r, g->peer));
 		if (g->second_peer[0] != '\0')
-			fprintf(out, ",%s%s", g->second_peer,
-				is_down(r, g->second_peer) ? " (down)" : "");
+			fprintf(out, ",%s%s", g->second_peer, down_mark(r, g->second_peer));
 		fprintf(out, "\t%u of %u\t%s\t%s", g->in_sync, cluster_group_copies(g),
 			g->copies != 0 ? "placed" : "named", or_dash(g->move));
 		if (g->move_from[0] != '\0')
@@ -180,6 +325,8 @@ static void print_groups(const Adm__ClusterReply *r)
 			fprintf(out, " to %s", g->move_to);
 		fputs(g->move_queued ? " (queued)\n" : "\n", out);
 		print_remarks(out, g);
+		for (size_t k = g->problem != NULL; k < found->groups[i].count; k++)
+			print_problem(out, found->groups[i].items[k]);
 	}
 	columns_end(&table);
 }
@@ -187,29 +334,31 @@ static void print_groups(const Adm__ClusterReply *r)
 int cluster_show_status(const struct ctl *ctl, const char *group)
 {
 	const Adm__ClusterReply *r;
+	struct survey found;
 	int rc = cluster_query(
 		ctl,
 		REQUEST_OF(CLUSTER, cluster, .check_health = true, .only_group = (char *)group),
 		&r);
 
-	if (rc != 0)
+	if (rc != 0 || (rc = survey_sites(ctl, r, group, &found)) != 0)
 		return rc;
 	if (ctl->json) {
-		status_json(ctl, r);
-		return 0;
+		status_json(ctl, r, &found);
+	} else {
+		if (!r->confirmed)
+			printf("warning: %s has no quorum, so what follows may be out of date\n\n",
+			       r->site);
+		print_sites(ctl, r, &found);
+		if (r->voter_fault[0] != '\0')
+			printf("warning: %s\n", r->voter_fault);
+		for (size_t i = 0; i < r->n_sites; i++)
+			print_restart_fault(r->sites[i]->name, r->sites[i]->restart_fault);
+		if (r->n_groups > 0) {
+			putchar('\n');
+			print_groups(r, &found);
+		}
 	}
-	if (!r->confirmed)
-		printf("warning: %s has no quorum, so what follows may be out of date\n\n",
-		       r->site);
-	print_sites(ctl, r);
-	if (r->voter_fault[0] != '\0')
-		printf("warning: %s\n", r->voter_fault);
-	for (size_t i = 0; i < r->n_sites; i++)
-		print_restart_fault(r->sites[i]->name, r->sites[i]->restart_fault);
-	if (r->n_groups > 0) {
-		putchar('\n');
-		print_groups(r);
-	}
+	free(found.sites);
 	return 0;
 }
 

@@ -4,7 +4,8 @@
  *
  * Each member is the output of a query that a viewer may run, made by running this program again, so
  * the archive cannot contain volume data or a secret setting.  A query that fails leaves its error in
- * the member.  Of this machine we add the journal and the configuration, without the webhook's URL.
+ * the member.  We add each site's recent log, and of this machine
+ * the journal and the configuration, without the webhook's URL.
  */
 #include <limits.h>
 #include <stdlib.h>
@@ -53,8 +54,26 @@ static void add_query(struct report *r, const char *site, const char *name,
 	report_add_output(&r->archive, path, argv, 4 * (uint64_t)r->ctl.timeout_ms);
 }
 
+static void add_log(struct report *r, const char *site)
+{
+	struct ts_error error = {.message = "invalid response"};
+	char path[REPORT_NAME_BYTES];
+	struct ctl there = r->ctl;
+	Adm__Response *response;
+
+	there.on = r->ctl.cluster ? site : r->ctl.on;
+	there.last_error = &error;
+	snprintf(path, sizeof(path), "sites/%s/log.txt", site);
+	if (client_ask(&there, REQUEST_OF(LOG, log), ADM__RESPONSE__BODY_LOG, &response) == 0)
+		report_add(&r->archive, path, (const char *)response->log->text.data,
+			   response->log->text.len);
+	else
+		report_add(&r->archive, path, error.message, strlen(error.message));
+}
+
 static void add_site(struct report *r, const char *site)
 {
+	add_log(r, site);
 	add_query(r, site, "status", WORDS("status", "--no-cluster"));
 	add_query(r, site, "events", WORDS("events", "--no-cluster"));
 	add_query(r, site, "df", WORDS("df", "--no-cluster"));

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The volumes, clients and snapshots of the selected group.
-import {bytes, element, timestamp} from "./format.js";
-import {NONE, note, table} from "./table.js";
+// The volumes, clients and snapshots of the selected group, and the volumes of the cluster.
+import {bytes, element, relative, timestamp} from "./format.js";
+import {NONE, groupName, note, table} from "./table.js";
 
 const name = (text) => element("b", "", text);
 
@@ -34,3 +34,17 @@ export const snapshots = (data) => list(data, "snapshots", ["Snapshot", "State",
     name(`${snapshot.group}@${snapshot.name}`), snapshot.state, timestamp(snapshot.time_ns / 1e9), bytes(snapshot.used),
     snapshot.volumes, snapshot.clones || NONE, snapshot.held_until_s > data.time ? timestamp(snapshot.held_until_s) : NONE,
   ], "No snapshots.");
+
+export function inventory({overview, time}, matches) {
+  if (!overview?.reports) return [note("Not known.")];
+  const {volumes: all, unknown, incomplete} = overview.reports;
+  const rows = all.filter(({group}) => matches(group)).sort((a, b) => a.group.localeCompare(b.group, "en", {numeric: true})).map((volume) => [
+    element("span", "", groupName(volume.group), `/${volume.name}`), volume.primary || "unknown", bytes(volume.size), bytes(volume.used),
+    volume.last_backup_s ? `${timestamp(volume.last_backup_s)} (${relative(volume.last_backup_s, time)})` : "none",
+  ]);
+  return [
+    ...table(["Volume", "Primary", "Size", "Used", "Last backup of its group"], rows, unknown.length ? "" : "No volumes.", "There are more; use the filter."),
+    unknown.length ? note(`Not reported: the volumes of ${unknown.join(", ")}.`) : "",
+    incomplete ? note("A site has more volumes or problems than it can report; see twinshore volume list and twinshore doctor.") : "",
+  ];
+}

@@ -12,7 +12,7 @@ const LATE_MS = 4000;
 const TIMEOUT_MS = 15000;
 const OBJECTS_MS = 5000;
 const FILTER_MS = 200;
-const OVERVIEW = ["totals", "problems", "sites", "groups", "space", "events"];
+const OVERVIEW = ["totals", "problems", "sites", "groups", "inventory", "space", "events"];
 const DETAIL = ["group", "problems", "replicas", "volumes", "clients", "snapshots", "backups", "tasks", "events"];
 
 const byId = (id) => document.getElementById(id);
@@ -20,6 +20,7 @@ let data = null;
 let objects = null;
 let overview = null;
 let objectsTimer = null;
+let quickPolls = 8; // the sites begin to report when a page asks
 let hasHistory = false;
 let fault = null;
 let staleAt = Date.now() + LATE_MS;
@@ -89,7 +90,7 @@ async function pollObjects() {
   const loaded = [selection() ? await filtered("objects.json", "=") : null, await filtered("cluster.json")];
   if (timer !== objectsTimer) return;
   [objects, overview] = loaded;
-  objectsTimer = setTimeout(pollObjects, OBJECTS_MS);
+  objectsTimer = setTimeout(pollObjects, overview?.reports?.unknown.length && quickPolls-- > 0 ? POLL_MS : OBJECTS_MS);
   draw();
 }
 

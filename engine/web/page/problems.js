@@ -11,15 +11,28 @@ export const severityOf = (found) => [...found].sort(worstFirst)[0]?.severity ??
 export const hasCluster = ({store, quorum}) => Boolean(store) && !["alone", "none"].includes(quorum.state);
 
 // What this site says about its own groups is more recent than the overview.
-export function allProblems({problems: own, groups = [], overview}) {
+export function allProblems({site: self, problems: own, groups = [], overview}) {
   const local = groups.flatMap((group) => group.problems.map((problem) => ({...problem, group: group.name})));
   const served = new Set(groups.filter((group) => group.role === "primary").map((group) => group.name));
   const known = new Set(local.map((problem) => `${problem.group} ${problem.cause}`));
   const remote = (overview?.cluster?.problems ?? [])
     .filter((problem) => !served.has(problem.group) && !known.has(`${problem.group} ${problem.cause}`));
   const down = new Set(remote.filter((problem) => problem.cause === "site-down").map((problem) => problem.site));
-  return [...own.filter((problem) => !down.has(problem.site)), ...remote, ...local].sort(worstFirst);
+  const found = [...own.filter((problem) => !down.has(problem.site)), ...remote, ...local];
+  const key = ({group, cause, site}) => group ? `${group} ${cause}` : `/${cause} ${site || self}`;
+  const keys = new Set(found.map(key));
+  for (const reported of overview?.reports?.problems ?? []) {
+    const problem = {...reported, site: reported.site || reported.seen_by};
+    if (problem.seen_by === self || keys.has(key(problem)) || (!problem.group && down.has(problem.site))) continue;
+    keys.add(key(problem));
+    found.push(problem);
+  }
+  const unserved = new Set((overview?.cluster?.groups ?? []).filter((group) => group.unavailable).map((group) => group.name));
+  return found.sort((a, b) => worstFirst(a, b) || unserved.has(b.group) - unserved.has(a.group));
 }
+
+// The connected sites whose own problems have not arrived.
+export const unreported = ({overview, site}) => (overview?.reports?.unknown ?? []).filter((name) => name !== site);
 
 export function summary(data) {
   const found = data.found.filter((problem) => problem.severity !== "notice");
@@ -28,7 +41,8 @@ export function summary(data) {
     return rating(severity, `${count(found.length, "problem")}${found.length > 1 ? ", the most serious" : ""}: ${group ? `${group}: ` : ""}${text}.`);
   }
   if (!hasCluster(data)) return rating("ok", "This site reports no problems.");
-  return data.overview?.cluster?.confirmed ? rating("ok", "The cluster's groups and this site have no problems.")
+  if (unreported(data).length > 0) return rating("unknown", `No problems are known, but ${unreported(data).join(", ")} did not report.`);
+  return data.overview?.cluster?.confirmed && data.overview.reports ? rating("ok", "The cluster's groups and sites have no problems.")
     : rating("unknown", "The state of the cluster is not known.");
 }
 

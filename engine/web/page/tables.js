@@ -5,7 +5,7 @@ import {NONE, note, table} from "./table.js";
 
 export {group, groups, sites, totals} from "./overview.js";
 export {problems} from "./problems.js";
-export {clients, snapshots, volumes} from "./objects.js";
+export {clients, inventory, snapshots, volumes} from "./objects.js";
 
 const SPACE_COLORS = {
   live: "#2b7bd6", snapshots: "#9467d8", journal: "#18a5a7", metadata: "#66788a", reserved: "#e08a2b", writable: "#8fa3b844",

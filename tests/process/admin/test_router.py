@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clients follow the newest epoch of a group, outlive the sites that they were given, and name the cause that matters."""
+"""Clients follow the newest epoch of a group, outlive their first sites, and name the cause that matters."""
 import json
 import subprocess
 from pathlib import Path
@@ -67,7 +67,8 @@ def test_clients_outlive_their_first_site_and_name_the_unreachable_primary(clust
         try:
             wait_for("the first events", 60, output.read_text)
             c.kill("a")
-            wait_for("a later command finds the cluster", 30, lambda: few.run("snapshot", "create", "pg@first").code == 0)
+            wait_for("a later command finds the cluster", 30,
+                     lambda: few.run("snapshot", "create", "pg@first").code == 0)
             wait_for("a running command continues", 30, lambda: "first" in output.read_text())
             w.ok("snapshot", "create", "pg@second")
             wait_for("it keeps running", 30, lambda: "second" in output.read_text())

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The problems and volumes of all sites, for the web page.
+ *
+ * Each site writes the public part of its status into a JSON bulletin, which engine/shard/bulletin.c
+ * carries to the others.  The page gets the problems of all of them, and the volumes of each group as
+ * the site with its newest epoch lists them.  A connected site without a bulletin is named as unknown.
+ */
+#include "engine/web/dashboard_reports.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/admin/frame.h"
+#include "engine/admin/shards.h"
+#include "engine/admin/status.h"
+#include "engine/shard/bulletin.h"
+#include "engine/uring/call.h"
+#include "engine/web/event_json.h"
+
+#define ROWS_MAX 200U
+#define GROUPS_BYTES_MAX (BULLETIN_BYTES_MAX / 2) /* the problems take less than the other half */
+
+struct writer {
+	const struct admin_server *admin;
+	bool wanted, failed, last, incomplete;
+	char after[NAME_BYTES_MAX + 1];
+	json_t *problems, *groups;
+	size_t group_bytes;
+	char *text;
+};
+
+static void add_problems(struct writer *w, const char *group, size_t count,
+			 Adm__Problem *const *list)
+{
+	for (size_t i = 0; i < count; i++)
+		if (json_array_size(w->problems) < ROWS_MAX)
+			w->failed |=
+				json_array_append_new(w->problems,
+						      dashboard_problem_json(group, list[i])) < 0;
+		else
+			w->incomplete = true;
+}
+
+static void add_group(struct writer *w, const Adm__Group *g)
+{
+	json_t *volumes = json_array(), *entry;
+	int64_t backup_s = 0;
+
+	for (size_t i = 0; i < g->n_tasks; i++)
+		if (strcmp(g->tasks[i]->kind, "backup") == 0 && g->tasks[i]->point_s > backup_s)
+			backup_s = g->tasks[i]->point_s;
+	for (size_t i = 0; i < g->n_volumes; i++)
+		w->failed |= json_array_append_new(
+				     volumes, json_pack("[oII]", text_to_json(g->volumes[i]->name),
+							(json_int_t)g->volumes[i]->size,
+							(json_int_t)g->volumes[i]->used)) < 0;
+	entry = json_pack("{sI ss sI so}", "rank", 2 * (json_int_t)g->epoch + !g->is_stale,
+			  "primary", g->primary, "backup_s", (json_int_t)backup_s, "volumes",
+			  volumes);
+	w->group_bytes += strlen(g->name) + json_dumpb(entry, NULL, 0, JSON_COMPACT);
+	w->incomplete |= w->group_bytes > GROUPS_BYTES_MAX;
+	w->failed |= w->group_bytes <= GROUPS_BYTES_MAX &&
+		     json_object_set(w->groups, g->name, entry) < 0;
+	json_decref(entry);
+}
+
+static void add_part(void *arg)
+{
+	struct writer *w = arg;
+	char after[sizeof(w->after)];
+	const Adm__StatusReply *m;
+	struct arena arena;
+
+	memcpy(after, w->after, sizeof(after));
+	arena_init(&arena, FRAME_ARENA_BYTES);
+	m = status_part(&arena, w->admin, "", after, w->after);
+	w->failed |= m == NULL;
+	if (m != NULL) {
+		w->last = m->last;
+		add_problems(w, "", m->n_problems, m->problems);
+	}
+	for (size_t i = 0; m != NULL && i < m->n_groups; i++) {
+		add_problems(w, m->groups[i]->name, m->groups[i]->n_problems,
+			     m->groups[i]->problems);
+		if (!m->groups[i]->orphan)
+			add_group(w, m->groups[i]);
+	}
+	arena_fini(&arena);
+}
+
+static void offer_to_shard(const struct admin_server *shard, void *arg)
+{
+	struct conductor *c = admin_options(shard)->conductor;
+	struct writer *w = arg;
+
+	w->wanted |= bulletin_is_wanted(c);
+	if (w->text != NULL)
+		bulletin_publish(c, w->text, (uint32_t)strlen(w->text));
+}
+
+static void offer(void *writer)
+{
+	admin_visit_all(((struct writer *)writer)->admin, offer_to_shard, writer);
+}
+
+void dashboard_publish(const struct admin_server *admin, struct call_queue *engine,
+		       uint32_t timeout_s)
+{
+	struct writer w = {admin};
+	json_t *bulletin;
+
+	if (call_queue_run(engine, offer, &w, timeout_s) < 0 || !w.wanted)
+		return;
+	w.problems = json_array();
+	w.groups = json_object();
+	while (!w.last && !w.failed)
+		if (call_queue_run(engine, add_part, &w, timeout_s) < 0)
+			w.failed = true;
+	bulletin = json_pack("{so so sb}", "problems", w.problems, "groups", w.groups, "incomplete",
+			     w.incomplete);
+	w.text = bulletin != NULL && !w.failed ? json_dumps(bulletin, JSON_COMPACT) : NULL;
+	if (w.text != NULL)
+		(void)!call_queue_run(engine, offer, &w, timeout_s);
+	free(w.text);
+	json_decref(bulletin);
+}
+
+struct reader {
+	const struct admin_server *admin;
+	json_t *texts; /* by site; null if it has sent none */
+	json_t *problems, *groups, *unknown;
+	bool found, failed, incomplete;
+};
+
+static void copy_bulletin(void *arg, const char *site, const void *data, uint32_t bytes)
+{
+	struct reader *r = arg;
+
+	r->failed |= json_object_set_new(r->texts, site,
+					 data != NULL ? json_stringn_nocheck(data, bytes)
+						      : json_null()) < 0;
+}
+
+static void read_shard(const struct admin_server *shard, void *arg)
+{
+	struct reader *r = arg;
+
+	r->found = r->found || bulletin_read_all(admin_options(shard)->conductor, copy_bulletin, r);
+}
+
+static void read_bulletins(void *reader)
+{
+	admin_visit_all(((struct reader *)reader)->admin, read_shard, reader);
+}
+
+static json_int_t number_of(const json_t *object, const char *key)
+{
+	return json_integer_value(json_object_get(object, key));
+}
+
+static void merge_bulletin(struct reader *r, const char *site, const json_t *text)
+{
+	json_t *bulletin = json_is_string(text) ? json_loadb(json_string_value(text),
+							     json_string_length(text), 0, NULL)
+						: NULL;
+	json_t *problems = json_object_get(bulletin, "problems"), *group;
+	const char *name;
+
+	if (bulletin == NULL)
+		r->failed |= json_array_append_new(r->unknown, json_string(site)) < 0;
+	r->incomplete |= json_is_true(json_object_get(bulletin, "incomplete"));
+	for (size_t i = 0; i < json_array_size(problems); i++)
+		r->failed |= json_object_set_new(json_array_get(problems, i), "seen_by",
+						 json_string(site)) < 0 ||
+			     json_array_append(r->problems, json_array_get(problems, i)) < 0;
+	json_object_foreach(json_object_get(bulletin, "groups"), name, group)
+	{
+		const json_t *known = json_object_get(r->groups, name);
+
+		if (known == NULL || number_of(group, "rank") > number_of(known, "rank"))
+			r->failed |= json_object_set(r->groups, name, group) < 0;
+	}
+	json_decref(bulletin);
+}
+
+/* One row more than the page shows tells it that the list goes on. */
+static json_t *list_volumes(struct reader *r, const char *filter)
+{
+	json_t *rows = json_array(), *group;
+	const char *name;
+
+	json_object_foreach(r->groups, name, group)
+	{
+		const json_t *volumes = json_object_get(group, "volumes");
+
+		for (size_t i = 0;
+		     i < json_array_size(volumes) && strcasestr(name, filter) != NULL &&
+		     (json_array_size(rows) <= ROWS_MAX || strcasecmp(name, filter) == 0);
+		     i++) {
+			const json_t *v = json_array_get(volumes, i);
+
+			r->failed |= json_array_append_new(
+					     rows, json_pack("{ss sO? sO? sO? sO? sI}", "group",
+							     name, "name", json_array_get(v, 0),
+							     "size", json_array_get(v, 1), "used",
+							     json_array_get(v, 2), "primary",
+							     json_object_get(group, "primary"),
+							     "last_backup_s",
+							     number_of(group, "backup_s"))) < 0;
+		}
+	}
+	return rows;
+}
+
+json_t *dashboard_reports_json(const struct admin_server *admin, struct call_queue *engine,
+			       uint32_t timeout_s, const char *filter)
+{
+	struct reader r = {admin, json_object(), json_array(), json_object(), json_array()};
+	json_t *page = NULL, *text;
+	const char *site;
+
+	if (call_queue_run(engine, read_bulletins, &r, timeout_s) == 0 && r.found) {
+		json_object_foreach(r.texts, site, text) merge_bulletin(&r, site, text);
+		page = json_pack("{sO so sb sO}", "problems", r.problems, "volumes",
+				 list_volumes(&r, filter), "incomplete", r.incomplete, "unknown",
+				 r.unknown);
+	}
+	json_decref(r.texts);
+	json_decref(r.problems);
+	json_decref(r.groups);
+	json_decref(r.unknown);
+	if (page != NULL && !r.failed)
+		return page;
+	json_decref(page);
+	return json_null();
+}
