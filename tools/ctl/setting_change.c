@@ -15,6 +15,7 @@
 #include "tools/ctl/name_list.h"
 
 #define POLL_MS 50
+#define RECONNECT_MS 3000 /* a site that has just started is connected within this time */
 
 void setting_add_text(struct setting_draft *d, const char *field, const char *text)
 {
@@ -97,7 +98,7 @@ static bool needs_newer_site(const struct setting_draft *d)
 
 /* Returns whether waiting may help. */
 static bool name_laggards(const Adm__Settings *reply, const struct setting_draft *d,
-			  struct name_list *ret)
+			  uint64_t began_ms, struct name_list *ret)
 {
 	bool under_way = false;
 
@@ -114,13 +115,15 @@ static bool name_laggards(const Adm__Settings *reply, const struct setting_draft
 			name_list_add(ret, text);
 		under_way |=
 			strcmp(site->state, "differs") == 0 || strcmp(site->state, "unknown") == 0;
+		under_way |=
+			strcmp(site->state, "down") == 0 && ctl_now_ms() < began_ms + RECONNECT_MS;
 	}
 	return under_way;
 }
 
 static int await_sites(struct client *c, const struct setting_draft *d)
 {
-	uint64_t deadline_ms = ctl_now_ms() + c->ctl->timeout_ms;
+	uint64_t began_ms = ctl_now_ms(), deadline_ms = began_ms + c->ctl->timeout_ms;
 	struct name_list laggards;
 	Adm__Response *r;
 
@@ -133,7 +136,7 @@ static int await_sites(struct client *c, const struct setting_draft *d)
 				"the change is stored; 'twinshore settings list' shows which sites have it");
 			return rc;
 		}
-	} while (name_laggards(r->settings, d, &laggards) && ctl_now_ms() < deadline_ms &&
+	} while (name_laggards(r->settings, d, began_ms, &laggards) && ctl_now_ms() < deadline_ms &&
 		 poll(NULL, 0, POLL_MS) <= 0);
 	if (laggards.count == 0)
 		return 0;
