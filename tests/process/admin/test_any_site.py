@@ -110,7 +110,8 @@ def keeps_only_held_snapshots(fleet, how):
              lambda: all(g["fold_lsn"] == g["head_lsn"] for g in fleet.ctl("b1", "status")["groups"]))
     fleet.procs["b1"].send_signal(how)
     for group in held, plain:
-        wait_blocked(fleet, "a1", group, "--lost")
+        wait_blocked(fleet, "a1", group, f"explain {group} --on a1")
+        expect("explain names the way out", "--lost" in str(fleet.ctl("a1", "explain", group)))
         fleet.ctl("a1", "group", "delete", group, "--lost", "--force")
     if how == signal.SIGKILL:
         fleet.kill("b1")
