@@ -405,6 +405,11 @@ void fake_members_answer(struct fake_rooms *f, int rc, const char *text)
 	op_wake(a->watch->op);
 }
 
+const char *authority_weak_zone(const struct authority *a)
+{
+	return "";
+}
+
 const struct roster *authority_roster(const struct authority *a)
 {
 	return NULL;
