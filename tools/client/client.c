@@ -346,7 +346,8 @@ static bool is_diverted(struct ts_client *c)
 	snprintf(c->recent.group, sizeof(c->recent.group), "%s", call->group);
 	c->recent.site = site;
 	c->recent.until_ms = site == l.primary ? tsi_now_ms() + LOCATION_MS : 0;
-	if (site == c->current || l.best.status == NULL ||
+	/* While a new primary is still suspended, its secondary can have the better report. */
+	if (site == c->current || l.primary == c->current || l.best.status == NULL ||
 	    (!anywhere && (own.status == NULL || ts_group_role(own.status) != TS_ROLE_PRIMARY ||
 			   !tsi_is_replica(own.status) || !tsi_is_same_group(&own, &l.best))))
 		return false;
