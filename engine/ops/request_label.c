@@ -14,6 +14,17 @@
 #include "engine/ops/label_roles.h"
 #include "engine/ops/request_label.h"
 #include "engine/ops/request_object.h"
+#include "proto/protect.h"
+
+/* Writes may fill the store before the next sweep finds a new last copy, and must wait for it. */
+static void note_last_copy(struct conductor_request *r)
+{
+	struct label_term term;
+
+	for (uint32_t at = 0; label_terms_next(&r->terms, &at, &term);)
+		if (term.kind == TERM_SET && strcmp(term.key, PROTECT_LAST_COPY) == 0)
+			room_note_reclaimable(r->c);
+}
 
 static int change_labels(struct conductor_request *r, struct group *g, struct record_draft *d)
 {
@@ -30,6 +41,8 @@ static int change_labels(struct conductor_request *r, struct group *g, struct re
 	rc = label_roles_admit(r, g);
 	if (rc == 0)
 		rc = draft_terms(r, g, d);
+	if (rc == 0)
+		note_last_copy(r);
 	return rc < 0 ? rc : draft_finish(r, g, d, REQ_WRITTEN);
 }
 
