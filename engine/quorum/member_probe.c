@@ -23,7 +23,7 @@ static void set_fault(struct member *m, enum disk_fault fault)
 	m->probe.fault = fault;
 	if (fault != DISK_FAULT_NONE)
 		log_warn(m->env->log, "quorum", "this member cannot vote: %s",
-			 disk_fault_text(fault));
+			 disk_fault_text((uint8_t)fault));
 	else
 		log_info(m->env->log, "quorum", "the disk of the quorum directory works again");
 }
