@@ -72,6 +72,7 @@ def test_a_recovery_at_a_lagging_site_serves_no_deleted_group(cluster, witness_r
     for name in "pg", "gone":
         wait_for(f"{name} is deleted", 60, lambda name=name: c.run("east", "group", "delete", name, "--force")[0] == 0)
     c.create_local()
+    let_positions_be_noted()
     c.kill("east")
     if witness_restarts:  # it then cannot tell whether the deletions were committed
         c.restart("witness")
