@@ -7,7 +7,8 @@
  *              O2  The journal of a staging replica is not followed: its segments turn out free.  Its trees
  *                  become ghosts, or with keep_staging the start of the next attempt.
  *              O3  The incarnation is raised, by a random step, and durable before the store is ready.
- * States.      SUPER -> ROOT -> TABLE (each) -> VERIFY -> RECOVER (each replica) -> SETTLE -> INCARNATION -> done.
+ * States.      SUPER -> ROOT -> TABLE (each) -> VERIFY -> REPLICAS -> RECOVER (each replica) -> SETTLE
+ *              -> INCARNATION -> done.
  * Ownership.   The opening owns the store until done.
  * Failure.     Whatever does not check out is logged with its place and ends the opening.
  */
@@ -17,30 +18,32 @@
 #include "engine/base/log.h"
 #include "engine/port/random.h"
 #include "engine/store/checkpoint/checkpoint.h"
-#include "engine/store/destage/fold.h"
-#include "engine/store/space/leaks.h"
-#include "engine/store/map/map_edit.h"
-#include "engine/store/destage/past.h"
 #include "engine/store/checkpoint/root_codec.h"
-#include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/checkpoint/tables.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/common/stall.h"
-#include "engine/store/state/store_state.h"
-#include "engine/store/space/table.h"
-#include "engine/store/scrub/twins.h"
 #include "engine/store/core/core.h"
 #include "engine/store/core/discard.h"
-#include "engine/store/checkpoint/tables.h"
+#include "engine/store/destage/fold.h"
+#include "engine/store/destage/past.h"
+#include "engine/store/map/map_edit.h"
 #include "engine/store/replica/replica_fold.h"
+#include "engine/store/scrub/twins.h"
 #include "engine/store/snapshot/past_state.h"
+#include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/space/leaks.h"
+#include "engine/store/space/table.h"
+#include "engine/store/state/store_state.h"
 
 #define INCARNATION_STEP_MAX (1u << 24)
+#define REPLICAS_PER_STEP 32u
 
 enum open_phase {
 	OPEN_SUPER,
 	OPEN_ROOT,
 	OPEN_TABLE,
 	OPEN_VERIFY,
+	OPEN_REPLICAS,
 	OPEN_RECOVER,
 	OPEN_SETTLE,
 	OPEN_INCARNATION,
@@ -60,6 +63,7 @@ struct store_opening {
 	struct table_load load;
 	uint32_t table;
 	struct root_list roots;
+	uint32_t next_root; /* whose replica is to be made */
 	struct snapshot_load snaps;
 	struct label_pages labels;
 	struct replica_entry *recovering;
@@ -70,7 +74,8 @@ static int root_read(struct store_opening *o);
 static int root_check(struct store_opening *o);
 static void table_start(struct store_opening *o);
 static int table_leaf(void *ctx, uint32_t i, const void *page);
-static int replicas_make(struct store_opening *o);
+static int replicas_begin(struct store_opening *o);
+static int replicas_step(struct store_opening *o);
 static int stagings_make(struct store_opening *o);
 static int recover_next(struct store_opening *o);
 static int replicas_recovered(struct store_opening *o);
@@ -135,8 +140,8 @@ static int verify_step(struct store_opening *o)
 			  "the segment table, page bitmaps and reference counts of %s are "
 			  "inconsistent",
 			  o->s->disk->name);
-	o->phase = OPEN_RECOVER;
-	return rc < 0 ? rc : replicas_make(o);
+	o->phase = OPEN_REPLICAS;
+	return rc < 0 ? rc : replicas_begin(o);
 }
 
 /* 0: go on; 1: wait; 2: done; or an error. */
@@ -171,6 +176,8 @@ static int phase_step(struct store_opening *o)
 		return 0;
 	case OPEN_VERIFY:
 		return verify_step(o);
+	case OPEN_REPLICAS:
+		return replicas_step(o);
 	case OPEN_RECOVER:
 		if (o->recovering != NULL && rc < 0)
 			return rc;
@@ -352,16 +359,26 @@ static int ghost_make(struct store_opening *o, const struct volume_root *v)
 	return 0;
 }
 
-static int replicas_make(struct store_opening *o)
+static int replicas_begin(struct store_opening *o)
 {
 	int rc = label_pages_note(&o->labels, o->s);
 
 	for (uint32_t i = 0; i < o->roots.ghost_count && rc == 0; i++)
 		rc = ghost_make(o, &o->roots.ghosts[i]);
-	for (uint32_t i = 0; i < o->roots.count && rc == 0; i++) {
+	return rc;
+}
+
+static int replicas_step(struct store_opening *o)
+{
+	int rc = 0;
+
+	for (uint32_t n = 0; o->next_root < o->roots.count && rc == 0; n++, o->next_root++) {
+		uint32_t i = o->next_root;
 		const struct replica_root *root = &o->roots.roots[i];
 		struct replica *r;
 
+		if (n == REPLICAS_PER_STEP)
+			return breathe(o);
 		if ((root->flags & REPLICA_FLAG_STAGING) != 0)
 			continue; /* stagings_make */
 		rc = replica_from_root(o->s, root, &r);
@@ -372,6 +389,7 @@ static int replicas_make(struct store_opening *o)
 		if (rc == 0)
 			rc = label_pages_attach(&o->labels, i, r);
 	}
+	o->phase = OPEN_RECOVER;
 	return rc;
 }
 
@@ -442,7 +460,7 @@ static int raise_incarnation(struct store_opening *o)
 	next.incarnation += incarnation_step(o->s->env); /* O3 */
 	watermarks_open(o->s, supers_content(o->s->supers)->incarnation, next.incarnation);
 	next.incompat |= STORE_INCOMPAT_BLOCKS;
-	next.incompat |= STORE_INCOMPAT_BY_REFERENCE;	 /* before the first record that needs it */
+	next.incompat |= STORE_INCOMPAT_BY_REFERENCE; /* before the first record that needs it */
 	completion_arm(&o->part, &o->op, 1);
 	supers_write(o->s->supers, &next, &o->part);
 	return 1;

@@ -142,6 +142,45 @@ START_TEST(index_loans_stay_within_the_budget_and_come_back)
 }
 END_TEST
 
+struct opening {
+	struct store *store;
+	uint32_t groups, most_in_a_turn;
+};
+
+static bool count_until_ready(void *arg)
+{
+	struct opening *o = arg;
+
+	if (o->store->entry_count - o->groups > o->most_in_a_turn)
+		o->most_in_a_turn = o->store->entry_count - o->groups;
+	o->groups = o->store->entry_count;
+	return o->store->ready;
+}
+
+START_TEST(a_store_with_many_groups_opens_in_steps)
+{
+	struct scatter *b = scatter_open(GIB, 256 * MIB);
+	struct opening o = {0};
+	struct fake_wait wait;
+	uint32_t groups;
+
+	for (uint8_t i = 0; i < 100; i++) {
+		replica_create(b->store, &(struct uuid){{200, i}}, "g", fake_arm(b->f, &wait));
+		ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	}
+	groups = b->store->entry_count;
+	store_close(&b->store, fake_arm(b->f, &wait));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	store_open(b->f->env, b->f->disk, &b->opts, &b->store, fake_arm(b->f, &wait));
+	o.store = b->store;
+	ck_assert(fake_run_until(b->f, 60 * SEC_NS, count_until_ready, &o));
+	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	ck_assert_uint_eq(o.groups, groups);
+	ck_assert_uint_le(o.most_in_a_turn, 32);
+	scatter_close(&b);
+}
+END_TEST
+
 START_TEST(an_idle_journal_shrinks_when_its_peer_has_caught_up)
 {
 	struct scatter *b = scatter_open(GIB, 64 * MIB);
@@ -203,6 +242,7 @@ int main(void)
 	tcase_add_loop_test(
 		c, a_chunk_released_between_two_steps_waits_for_exactly_one_more_checkpoint, 0, 8);
 	tcase_add_test(c, an_index_finds_the_newest_version_while_it_grows);
+	tcase_add_test(c, a_store_with_many_groups_opens_in_steps);
 	tcase_add_test(c, an_idle_journal_shrinks_when_its_peer_has_caught_up);
 	tcase_add_test(c, index_loans_stay_within_the_budget_and_come_back);
 	tcase_add_loop_test(c, a_deletion_does_not_read_ahead_into_shared_leaves, 0, AHEAD_RUNS);
