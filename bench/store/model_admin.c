@@ -132,6 +132,8 @@ static void leaf_fill(struct model *m, struct map *map, uint64_t leaf_no)
 		struct disk_chunk *entry = &cpage_leaf(&leaf->page)->chunks[i];
 
 		MUST(space_chunk_take(m->store->space, &entry->chunk));
+		if (m->disk.fd < 0) /* a journal may have used the chunk */
+			model_disk_fill(&m->disk, entry->chunk, CHUNK_BYTES);
 		if (m->disk.fd >= 0 && entry->chunk < USED_BYTES_MAX &&
 		    fallocate(m->disk.fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
 			      (off_t)entry->chunk, CHUNK_BYTES) < 0)

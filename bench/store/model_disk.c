@@ -114,6 +114,14 @@ static enum io_class block_write(struct model_disk *d, uint64_t off, const uint6
 		       : IO_OTHER;
 }
 
+void model_disk_fill(struct model_disk *d, uint64_t off, uint64_t bytes)
+{
+	static const uint64_t data[BLOCK_WORDS] = {DATA_WORD};
+
+	for (uint64_t at = off; at < off + bytes; at += BLOCK_BYTES)
+		(void)block_write(d, at, data);
+}
+
 static const uint64_t *block_find(const struct model_disk *d, uint64_t off)
 {
 	uint64_t **row = d->rows[off / BLOCK_BYTES / ROW_BLOCKS];

@@ -53,6 +53,8 @@ uint64_t model_cpu_ns(void);
 
 void model_disk_init(struct model_disk *d);
 void model_disk_reset_counts(struct model_disk *d);
+/* Give this range the pattern of data, whatever was written there before. */
+void model_disk_fill(struct model_disk *d, uint64_t off, uint64_t bytes);
 /* One turn of the loop.  If nothing is ready, time advances to the next event or to `until_ns`. */
 void model_disk_turn(struct model_disk *d, uint64_t until_ns);
 

@@ -7,6 +7,7 @@
  * except cpu_us and step_ms, which are real CPU time and include the model's own.
  */
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/wait.h>
@@ -17,6 +18,8 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/store/state/store_state.h"
+
+#define MMAP_BYTES (128 << 10) /* as in the daemon, so that calloc does not clear large tables */
 
 static const struct word {
 	const char *name, *help;
@@ -150,6 +153,7 @@ int main(int argc, char **argv)
 
 	if (argc < 2)
 		usage("no arguments", "");
+	(void)mallopt(M_MMAP_THRESHOLD, MMAP_BYTES);
 	model_disk_init(&m.disk);
 	op_init(&m.op, m.disk.env.ready, on_wake);
 	for (const struct word *w = words; w->action == NULL; w++)

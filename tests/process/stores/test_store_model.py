@@ -56,6 +56,11 @@ def test_snapshots_add_little_to_a_scrub(model):
     assert shared["depth"] >= 2
 
 
+def test_a_volume_that_is_filled_beside_many_groups_is_intact(model):
+    scrub, = model("groups=250 make fill reopen scrub show:s")
+    assert scrub["read_kib"] >= 1024 * scrub["used_mib"] == 1 << 20
+
+
 def test_all_space_comes_back_after_every_operation(model):
     end, = model("make fill snap write:999 snap drain delta compare:64 usage [ clone ] rollback grow:4096 reopen "
                  "trim:64 unsnap delete show:end")
