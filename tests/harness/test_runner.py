@@ -133,6 +133,14 @@ def test_a_crash_outside_a_cluster_fails_its_test(project):
     assert "crashed with SIGSEGV" in project.output
 
 
+@pytest.mark.timeout(300)
+def test_a_dead_worker_ends_the_run_and_is_remembered(project):
+    project.write("tests/test_a.py", "import os\ndef test_a(): pass\ndef test_b(): pass\n"
+                  "def test_c(): 'UNLUCKY' in os.environ and os._exit(3)\ndef test_d(): pass")
+    assert project.run("--step process", TS_JOBS="1", UNLUCKY="1") == (1, "2 passed, 1 failed, 0 skipped")
+    assert project.run("--step process")[0] == 0 and "FLAKY tests/test_a.py::test_c:" in project.output
+
+
 def test_missing_history_skips_by_name_except_in_ci(project):
     project.write("tests/test_a.py", "def test_new(): pass\ndef test_old(cluster): cluster(versions={'west': '0000'})")
     assert project.run("--step process", GIT_DIR="none") == (0, "1 passed, 0 failed, 1 skipped")
