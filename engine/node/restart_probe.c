@@ -147,7 +147,7 @@ static void check(struct restart_probe *p)
 static void set_result(struct restart_probe *p, const struct result *r)
 {
 	snprintf(p->warning, sizeof(p->warning), "a restart may fail: %.70s: %s",
-		 restart_fault_text(r->fault), r->detail);
+		 restart_fault_text((uint8_t)r->fault), r->detail);
 	if (r->fault == p->reported)
 		return;
 	p->reported = r->fault;
