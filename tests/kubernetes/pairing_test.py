@@ -34,7 +34,7 @@ def secret(name, data):
 
 
 class Side(Scenes):
-    def install(self, name, build, s3, key):
+    def install(self, name, build, s3, key, schedule):
         self.name, self.program = name, find_bin(build, "twinshore")
         shutil.copy(f"{build}/tools/app/twinshore-app", self.kubelets.programs)
         for i in 1, 2, 3:
@@ -44,7 +44,7 @@ class Side(Scenes):
             "cluster": name, "agent": {"enabled": True},
             "sites": {"nodeSelector": STORAGE, **SMALL, "storeSize": "1GiB"},
             "backup": {"targets": {"dr": {"location": "s3://pair", "endpoint": s3.endpoint, "secret": "bucket"}},
-                       "schedules": {"often": {"every": "15s", "keep": 8, "backup": "dr"}},
+                       "schedules": {"often": {**schedule, "backup": "dr"}},
                        "pairing": {"target": "dr", "interval": "10s"}},
             "storageClasses": {"paired": {"parameters": {"schedule": "often", **SECTORS}}}})
 
@@ -136,18 +136,25 @@ def the_failback_loses_nothing(first, second):
     second.wait_recovery_point()
 
 
-def run(arguments):
+@contextlib.contextmanager
+def paired_clusters(build, **schedule):
+    """Yields the bucket's server, the production cluster and the recovery cluster."""
     prepare()
     unwind_on_sigterm()
-    build, key, sides = os.path.abspath(arguments[0]), secrets.token_hex(32), []
-    scenes = (the_application_reaches_the_standby, the_first_cluster_is_lost, it_returns_and_becomes_the_standby,
-              the_failback_loses_nothing)
+    build, key, sides = os.path.abspath(build), secrets.token_hex(32), []
     with Minio() as s3, contextlib.ExitStack() as stack:
         s3.create_bucket("pair")
         for name in "production", "recovery":
             plane = stack.enter_context(ControlPlane())
             sides.append(stack.enter_context(Side(plane, stack.enter_context(Kubelets(plane, build)))))
-            sides[-1].install(name, build, s3, key)
+            sides[-1].install(name, build, s3, key, schedule)
+        yield s3, *sides
+
+
+def run(arguments):
+    scenes = (the_application_reaches_the_standby, the_first_cluster_is_lost, it_returns_and_becomes_the_standby,
+              the_failback_loses_nothing)
+    with paired_clusters(arguments[0], every="15s", keep=8) as (_, *sides):
         play([(scene.__name__, lambda scene=scene: scene(*sides)) for scene in scenes])
     return len(scenes)
 
