@@ -22,16 +22,12 @@ struct worker {
 
 static char group[] = "pg";
 
-#define require(ok, error) require_at(__LINE__, ok, error)
-
-/* exit would tear down OpenSSL under the other threads. */
-static void require_at(int line, bool ok, const struct ts_error *error)
+static void require(bool ok, const struct ts_error *error)
 {
 	if (ok)
 		return;
-	printf("unexpected result in line %d: %s: %s\n", line, error->code, error->message);
-	fflush(stdout);
-	_Exit(1);
+	printf("unexpected result: %s: %s\n", error->code, error->message);
+	exit(1);
 }
 
 static void *create_volume(void *arg)
@@ -48,7 +44,6 @@ static void *create_volume(void *arg)
 	create.bytes = 1 << 20;
 	require(ts_call(w->client, &request, TS_RETRY, NULL, &error) == 0, &error);
 	create.bytes *= 2;
-	error = (struct ts_error){0};
 	require(ts_call(w->client, &request, 0, NULL, &error) < 0 &&
 			ts_error_is(&error, "exists") && !error.uncertain,
 		&error);
