@@ -11,7 +11,7 @@ KEEP, PERIODS = 2, 3
 
 @pytest.mark.pool
 @pytest.mark.timeout(1800)
-def test_a_deleted_namespace_is_restored_from_its_last_backup():
+def test_a_deleted_namespace_is_restored_in_either_cluster():
     with paired_clusters(BUILD, every="10s", keep=KEEP) as (s3, production, recovery):
         def backups():
             return {path for path, _ in s3.versions("pair", "points/")}
@@ -28,3 +28,7 @@ def test_a_deleted_namespace_is_restored_from_its_last_backup():
         recovery.has_rows(1000)
         refusal = production.app("restore", "--backup=dr", *production.as_admin(), code=1)
         assert "app unprotect shop" in refusal["error"]["hint"]
+        production.app("unprotect")
+        production.app("restore", "--backup=dr", *production.as_admin())
+        production.has_rows(1000)
+        production.commit(1001, 2000)
