@@ -317,7 +317,7 @@ static void io_fire(struct wevent *ev)
 
 static uint64_t io_latency(struct sim_disk *d, const struct disk_req *req)
 {
-	uint64_t ns = 0;
+	uint64_t ns = 0, busy_ns = 0;
 
 	switch (req->kind) {
 	case DISK_READ:
@@ -333,9 +333,13 @@ static uint64_t io_latency(struct sim_disk *d, const struct disk_req *req)
 		return (100 * d->write_ns + prng_below(&d->world->prng_disk, d->jitter_ns + 1)) * d->slow;
 	}
 	ns += req->bytes * SEC_NS / d->bytes_per_sec;
-	if (d->total_bytes_per_sec != 0) {
+	if (d->total_bytes_per_sec != 0)
+		busy_ns = req->bytes * SEC_NS / d->total_bytes_per_sec;
+	if (d->total_ios_per_sec != 0 && busy_ns < SEC_NS / d->total_ios_per_sec)
+		busy_ns = SEC_NS / d->total_ios_per_sec;
+	if (busy_ns != 0) {
 		d->busy_until = d->busy_until > d->world->now ? d->busy_until : d->world->now;
-		d->busy_until += req->bytes * SEC_NS / d->total_bytes_per_sec;
+		d->busy_until += busy_ns;
 		ns += d->busy_until - d->world->now;
 	}
 	return (ns + prng_below(&d->world->prng_disk, d->jitter_ns + 1)) * d->slow;

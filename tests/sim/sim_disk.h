@@ -62,6 +62,7 @@ struct sim_disk {
 	/* latency model, ns */
 	uint64_t read_ns, write_ns, flush_ns, jitter_ns, bytes_per_sec;
 	uint64_t total_bytes_per_sec; /* of all requests, which queue for it; 0: no limit */
+	uint64_t total_ios_per_sec;   /* the same for reads and writes of any size */
 	uint64_t busy_until;
 	uint32_t slow; /* multiplies latencies; 1 is normal */
 	struct list in_flight, undo;
