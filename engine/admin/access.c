@@ -198,7 +198,8 @@ bool access_admit(struct session *s, const Adm__Request *request)
 	return !request->primary_only || admit_primary(s);
 }
 
-void access_redirect(const struct session *s, int rc, Adm__Error *error)
+void access_redirect(const struct session *s, int rc, Adm__Error *error,
+		     char uuid[UUID_TEXT_BYTES])
 {
 	struct group_status g;
 
@@ -211,8 +212,11 @@ void access_redirect(const struct session *s, int rc, Adm__Error *error)
 
 		error->no_group = rc == -ERR_NOT_FOUND;
 		if (v != NULL &&
-		    strcmp(admin_site_name(s->server, v->primary), s->server->o.site) != 0)
+		    strcmp(admin_site_name(s->server, v->primary), s->server->o.site) != 0) {
 			error->primary = (char *)admin_site_name(s->server, v->primary);
+			error->epoch = v->epoch;
+			error->group_uuid = (char *)uuid_format(&v->vg, uuid);
+		}
 	} else if (rc == -ERR_NOT_FOUND) { /* it may have arrived since the request was admitted */
 		error->no_group = s->access.primary_only && g.role != GROUP_ROLE_PRIMARY;
 	} else if (g.primary != 0) {

@@ -5,6 +5,7 @@
 
 #include "engine/admin/command_table.h"
 #include "engine/base/types.h"
+#include "engine/base/uuid.h"
 #include "engine/policy/bucket.h"
 
 #define ADMIN_REQUESTS_PER_S 5000u /* for each certificate name */
@@ -45,6 +46,7 @@ bool access_delay(struct session *s);
 bool access_admit(struct session *s, const Adm__Request *request);
 
 /* Adds to an error what a client needs to find the right site. */
-void access_redirect(const struct session *s, int rc, Adm__Error *error);
+void access_redirect(const struct session *s, int rc, Adm__Error *error,
+		     char uuid[UUID_TEXT_BYTES]);
 
 #endif

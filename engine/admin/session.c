@@ -118,7 +118,7 @@ void session_refuse_loss(struct session *s, int rc, const char *hint, char *text
 {
 	Adm__Response response = ADM__RESPONSE__INIT;
 	Adm__Error error = ADM__ERROR__INIT;
-	char code[64], advice[256];
+	char code[64], advice[256], uuid[UUID_TEXT_BYTES];
 
 	assert(rc < 0);
 	error.loss = loss;
@@ -128,7 +128,7 @@ void session_refuse_loss(struct session *s, int rc, const char *hint, char *text
 	error.message = text;
 	error.hint = advice;
 	error.exit_code = error_exit_code(rc);
-	access_redirect(s, rc, &error);
+	access_redirect(s, rc, &error, uuid);
 	if (error.no_group && error.primary[0] != '\0' && strstr(text, s->access.group) != NULL)
 		snprintf(advice, sizeof(advice), "This site has no replica of it. Run the command on %s.",
 			 error.primary);

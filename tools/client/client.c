@@ -314,8 +314,9 @@ static struct tsi_location locate(struct ts_client *c, struct tsi_site *first)
 	round->incomplete |= l.silent != NULL;
 	round->searched = tsi_location_site(&l) == NULL;
 	/* That a site lacks the group or its role matters less than why the primary is out of reach. */
-	if (l.primary != NULL && l.primary->info.failed &&
-	    (round->searched || ts_error_is(&l.primary->info.error, "permission"))) {
+	if ((round->searched && l.successor.primary != NULL) ||
+	    (l.primary != NULL && l.primary->info.failed &&
+	     (round->searched || ts_error_is(&l.primary->info.error, "permission")))) {
 		tsi_fail_primary(&l, c->call.group, &round->failure);
 		round->rank = RANK_FINAL;
 	}
@@ -341,6 +342,10 @@ static bool is_diverted(struct ts_client *c)
 	l = locate(c, c->current);
 	site = tsi_location_site(&l);
 	tsi_reports_of(&c->current->info, &own, 1);
+	if (site == NULL && l.successor.primary != NULL) {
+		call->round.over = true;
+		return true;
+	}
 	if (site == NULL || l.namesakes[0] != NULL)
 		return false;
 	snprintf(c->recent.group, sizeof(c->recent.group), "%s", call->group);
@@ -359,7 +364,8 @@ static bool is_diverted(struct ts_client *c)
 			"To act on the group, repeat the command with --cluster.",
 			"cannot change group %s at %s: that primary is deposed, and %s has epoch %llu",
 			call->group, ts_site_name(c), site->listed.name,
-			(unsigned long long)l.best.status->epoch);
+			(unsigned long long)(l.successor.primary != NULL ? l.successor.epoch
+									 : l.best.status->epoch));
 		round_note(call, RANK_FINAL, &error, NULL);
 		call->round.over = true;
 	}

@@ -203,13 +203,6 @@ static const Adm__ClusterReply *registered_groups(struct tsi_site *m)
 	return reply;
 }
 
-bool tsi_has_quorum(const struct ts_site *site)
-{
-	return site->response_count != 0 &&
-	       site->responses[0]->body_case == ADM__RESPONSE__BODY_STATUS &&
-	       ts_quorum_state(site->responses[0]->status->quorum) == TS_QUORUM_OK;
-}
-
 int ts_cluster_list(struct ts_cluster *cluster, struct ts_cluster_groups *ret,
 		    struct ts_error *error)
 {

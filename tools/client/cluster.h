@@ -16,6 +16,4 @@ struct ts_cluster {
 	} * lists;
 };
 
-bool tsi_has_quorum(const struct ts_site *site); /* according to its status */
-
 #endif

@@ -38,7 +38,7 @@ struct ts_site *ts_cluster_locate(struct ts_cluster *cluster, const char *group,
 			 l.namesakes[0]->name, l.namesakes[1]->name, group);
 	else if (tsi_location_site(&l) != NULL)
 		return &tsi_location_site(&l)->info;
-	else if (l.primary != NULL)
+	else if (l.primary != NULL || l.successor.primary != NULL)
 		tsi_fail_primary(&l, group, error);
 	else
 		tsi_fail(error, "not_found", "", "cannot find group %s at any site", group);

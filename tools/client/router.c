@@ -7,12 +7,14 @@
  *
  * A primary's own word is not enough: after a forced failover behind a broken link, it does not know
  * that it is deposed.  We therefore also ask its replicas, except those in sync, which would refuse its
- * changes themselves.  If no site serves the group, the search widens to all sites.
+ * changes themselves.  The search widens to all sites if none serves the group, or if such a replica is
+ * silent and the primary has no quorum.  Any site can then show the primary to be deposed.
  */
 #include "tools/client/router.h"
 
 #include <string.h>
 
+#include "engine/base/assert.h"
 #include "tools/client/request.h"
 
 #define SITE_LIST_MS 1000U /* an older list of sites is fetched again if it leads nowhere */
@@ -29,6 +31,13 @@ struct search {
 bool tsi_is_replica(const Adm__Group *g)
 {
 	return !g->orphan && g->mode[0] != '\0';
+}
+
+bool tsi_has_quorum(const struct ts_site *site)
+{
+	return site->response_count != 0 &&
+	       site->responses[0]->body_case == ADM__RESPONSE__BODY_STATUS &&
+	       ts_quorum_state(site->responses[0]->status->quorum) == TS_QUORUM_OK;
 }
 
 static bool serves(const Adm__Group *g)
@@ -98,6 +107,33 @@ static void want_named(struct search *s, const char *name)
 			want(s, site);
 }
 
+/* Sites without a replica know the group from the quorum, and so may know of a later primary than `g`. */
+static struct tsi_succession find_successor(const struct search *s, const Adm__Group *g)
+{
+	struct tsi_succession newest = {0};
+
+	FOR_EACH_SITE(site, s->table) {
+		struct tsi_succession known = {0};
+		struct ts_cluster_group report = {0};
+
+		if (!s->asked[site - s->table->sites])
+			continue;
+		if (site->refusal != NULL && strcmp(site->refusal->group_uuid, g->uuid) == 0)
+			known = (struct tsi_succession){site->refusal->primary,
+							site->refusal->epoch};
+		if (tsi_reports_of(&site->info, &report, 1) != 0 &&
+		    strcmp(report.status->uuid, g->uuid) == 0)
+			known = (struct tsi_succession){report.status->primary,
+							report.status->epoch};
+		if (known.epoch > g->epoch && known.epoch > newest.epoch &&
+		    known.primary[0] != '\0')
+			newest = known;
+	}
+	return newest.primary != NULL && strcmp(newest.primary, g->primary) != 0
+		       ? newest
+		       : (struct tsi_succession){0};
+}
+
 /* Returns the name of the primary, or "". */
 static const char *weigh_answers(struct search *s)
 {
@@ -112,8 +148,8 @@ static const char *weigh_answers(struct search *s)
 			continue;
 		if (site->info.failed)
 			l->silent = site;
-		if (site->primary[0] != '\0')
-			primary = site->primary;
+		if (site->refusal != NULL && site->refusal->primary[0] != '\0')
+			primary = site->refusal->primary;
 		if (tsi_reports_of(&site->info, &report, 1) == 0)
 			continue;
 		if (serves(l->best.status) && serves(report.status) &&
@@ -126,6 +162,10 @@ static const char *weigh_answers(struct search *s)
 	}
 	if (l->best.status != NULL && tsi_is_replica(l->best.status))
 		primary = l->best.status->primary;
+	if (serves(l->best.status))
+		l->successor = find_successor(s, l->best.status);
+	if (l->successor.primary != NULL)
+		primary = l->successor.primary;
 	l->primary = tsi_site_named(s->table, primary);
 	return primary;
 }
@@ -160,7 +200,7 @@ static void plan_round(struct search *s)
 	const Adm__Group *g = s->found.best.status;
 
 	s->astray = false;
-	if (!serves(g)) {
+	if (!serves(g) || s->found.successor.primary != NULL) {
 		want_named(s, primary);
 		if (!s->pending)
 			widen(s, g != NULL || primary[0] != '\0');
@@ -170,6 +210,8 @@ static void plan_round(struct search *s)
 		if (!ts_group_has_in_sync(g, g->peers[i]->site) ||
 		    ts_peer_state(g->peers[i]) != TS_PEER_STREAMING)
 			want_named(s, g->peers[i]->site);
+	if (s->astray && !s->pending && !tsi_has_quorum(s->found.best.site))
+		widen(s, true);
 }
 
 /* A site may have joined or moved since the connections were opened.  True if the list is new. */
@@ -223,15 +265,25 @@ struct tsi_location tsi_locate(struct tsi_sites *t, const char *group, struct ts
 
 struct tsi_site *tsi_location_site(const struct tsi_location *l)
 {
-	if (l->best.status != NULL && (l->primary == NULL || tsi_is_replica(l->best.status)))
+	if (l->best.status != NULL && l->successor.primary == NULL &&
+	    (l->primary == NULL || tsi_is_replica(l->best.status)))
 		return (struct tsi_site *)l->best.site;
 	return l->primary != NULL && !l->primary->info.failed ? l->primary : NULL;
 }
 
 int tsi_fail_primary(const struct tsi_location *l, const char *group, struct ts_error *error)
 {
-	const struct ts_site *primary = &l->primary->info;
+	const struct ts_site *primary = l->primary != NULL ? &l->primary->info : NULL;
 
+	if (l->successor.primary != NULL)
+		return tsi_fail(
+			error, primary != NULL ? primary->error.code : "unreachable",
+			"To act on the deposed copy, name its site with --on.",
+			"cannot reach %s, the primary of group %s since epoch %llu, and %s is deposed: %s",
+			l->successor.primary, group, (unsigned long long)l->successor.epoch,
+			l->best.site->name,
+			primary != NULL ? primary->error.message : "its address is not known");
+	assert(primary != NULL);
 	return tsi_fail(error, primary->error.code, primary->error.hint,
 			"cannot reach %s, the primary of group %s: %s", primary->name, group,
 			primary->error.message);

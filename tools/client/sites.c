@@ -104,6 +104,7 @@ void tsi_sites_forget(struct tsi_sites *t)
 		free((void *)s->all);
 		s->all = s->info.responses = NULL;
 		s->info.response_count = 0;
+		s->refusal = NULL;
 	}
 }
 
@@ -359,7 +360,7 @@ static int collect(struct tsi_site *s, const Adm__Request *request, struct ts_er
 	} while (response->more && response->body_case != ADM__RESPONSE__BODY_ERROR);
 	if (response->body_case != ADM__RESPONSE__BODY_ERROR)
 		return 0;
-	snprintf(s->primary, sizeof(s->primary), "%s", response->error->primary);
+	s->refusal = response->error;
 	return tsi_fail_remote(error, response->error);
 }
 
@@ -397,7 +398,7 @@ bool tsi_site_ask(struct tsi_site *s, const Adm__Request *request)
 	struct ts_error error;
 
 	s->info.response_count = 0;
-	s->primary[0] = '\0';
+	s->refusal = NULL;
 	if (!tsi_site_reach(s))
 		return false;
 	if (collect_pages(s, *request, &error) == 0) {

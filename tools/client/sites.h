@@ -15,9 +15,9 @@ struct tsi_site {
 	struct tsi_sites *table;
 	struct site_endpoints listed; /* the name is "" until it is known */
 	struct tsi_connection link;
-	uint64_t retry_ms;		  /* until then, a failed site is skipped */
-	char primary[TSI_SELECTED_BYTES]; /* as named by its last refusal */
-	Adm__Response **all;		  /* since tsi_sites_forget */
+	uint64_t retry_ms;	   /* until then, a failed site is skipped */
+	const Adm__Error *refusal; /* of the last query, or NULL */
+	Adm__Response **all;	   /* since tsi_sites_forget */
 	size_t count;
 	pthread_t thread;
 	bool has_thread;

@@ -70,7 +70,7 @@ struct ts_site *ts_cluster_select(struct ts_cluster *cluster, const char *name,
 				  struct ts_error *error);
 /*
  * The primary of the group's newest epoch.  If that does not answer, it is marked as failed, and the result is the newest
- * replica.  The error is "not_found" if no site that answers knows of the group.
+ * replica, unless that is a deposed primary.  The error is "not_found" if no site that answers knows of the group.
  */
 struct ts_site *ts_cluster_locate(struct ts_cluster *cluster, const char *group,
 				  struct ts_error *error);

@@ -7,9 +7,13 @@ from pathlib import Path
 import pytest
 
 from attach.test_mount import helpers, mount_point, run
-from cluster import wait_for
+from cluster import BUILD, find_bin, wait_for
 from marks import needs_root
+from releases import release_build
+from scripted_site import scripted_site
 from workstation import Workstation
+
+PREVIOUS = "681c9f8"
 
 
 def depose_east(c, group):
@@ -29,8 +33,11 @@ def knowing_only(w, *sites):
     return Workstation(w.cluster.build, config, w.cluster)
 
 
-def test_nothing_succeeds_at_a_deposed_primary(cluster):
-    c = cluster(size="64MiB", sites=("east", "west", "south"), distant=("south",), admin_tcp=True, link={})
+@pytest.mark.parametrize("older", [(), pytest.param(("east", "west", "south", "witness"), marks=pytest.mark.full)],
+                         ids=["current", "older-sites"])
+def test_nothing_succeeds_at_a_deposed_primary(cluster, older):
+    c = cluster(size="64MiB", sites=("east", "west", "south"), distant=("south",), admin_tcp=True, link={},
+                versions=dict.fromkeys(older, PREVIOUS))
     w = Workstation.of(c)
     w.ok("group", "create", "pg", "--primary", "east", "--async", "south")
     w.ok("volume", "create", "pg/db", "--size", "1MiB")
@@ -54,6 +61,61 @@ def test_nothing_succeeds_at_a_deposed_primary(cluster):
     w.ok("--on", "east", "snapshot", "create", "pg@on")
     w.ok(*east, "--no-follow", "snapshot", "create", "pg@stay")
     assert set(c.snapshots("east")) == {"on", "stay"}
+
+
+@needs_root()
+def test_a_site_without_a_replica_shows_that_the_primary_is_deposed(cluster):
+    c = cluster(size="64MiB", sites=("east", "west", "south"), netns=True)
+    wait_for("the group", 60, lambda: c.run("east", "group", "create", "pg", "--async", "south")[0] == 0)
+    c.ctl("east", "volume", "create", "pg/db", "--size", "1MiB")
+    wait_for("south has the volume", 60, lambda: (c.group("south") or {}).get("volumes"))
+    c.cut("east")
+    wait_for("east misses the quorum", 60, lambda: c.status("east")["quorum"]["state"] != "ok")
+    without_south = ("--admin", f"{c.path('east', 'admin')},{c.path('west', 'admin')}")
+    c.ctl("east", *without_south, "snapshot", "create", "pg@before")
+    wait_for("south is promoted", 90, lambda: c.run("south", "failover", "pg", "--to", "south", "--accept-loss",
+                                                    "unknown", "--fenced", "east")[0] == 0)
+    wait_for("west knows", 30, lambda: c.ctl("west", "status", "--cluster")["groups"][0]["primary"] == "south")
+    for scope in "--cluster", "--no-cluster":
+        for command in ("snapshot", "create", "pg@after"), ("deny", "add", "pg", "10.0.0.1"):
+            c.refuses("east", "cannot reach south, the primary of group pg", *without_south, scope, *command)
+    c.ctl("east", *without_south, "--on", "east", "snapshot", "create", "pg@on")
+    assert set(c.snapshots("east")) == {"before", "on"}
+
+
+def test_a_change_stays_at_a_new_primary_that_is_still_suspended(tmp_path):
+    group = {"name": "pg", "uuid": "1", "primary": "west", "epoch": 2, "mode": "sync"}
+    primary = {**group, "role": "primary", "state": "suspended", "commit_lsn": 4096}
+    secondary = {**group, "role": "secondary", "state": "in-sync", "commit_lsn": 8192}
+    with scripted_site(tmp_path / "west", "west", primary) as west, \
+            scripted_site(tmp_path / "east", "east", secondary) as east:
+        run(find_bin(BUILD, "twinshore"), "--admin", f"{tmp_path}/west,{tmp_path}/east", "--no-cluster",
+            "snapshot", "delete", "pg@old")
+    assert (west, east) == (["snapshot_delete"], [])
+
+
+@pytest.mark.parametrize("older", ["client", "sites"])
+def test_commands_follow_a_group_between_versions(cluster, older):
+    sites = ("a", "b", "c")
+    c = cluster(size="64MiB", sites=sites, admin_tcp=True, memory="64MiB",
+                versions=dict.fromkeys(sites, PREVIOUS) if older == "sites" else None)
+    Workstation.of(c).ok("group", "create", "pg", "--primary", "b", "--sync", "c")
+    w = knowing_only(Workstation.configured(c), "a")
+    if older == "client":
+        w.program = find_bin(release_build(PREVIOUS), "twinshore")
+    w.ok("volume", "create", "pg/db", "--size", "1MiB")
+    for primary, other in ("b", "c"), ("c", "b"):
+        for name, options in ("cluster", ()), ("alone", ("--no-cluster",)):
+            w.ok(*options, "snapshot", "create", f"pg@{primary}-{name}")
+        assert w.ok("group", "show", "pg")["groups"][0]["primary"] == primary
+        w.ok("wait", "pg", "--for", "in-sync")
+        w.ok("switchover", "pg", "--to", other)
+    w.ok("wait", "pg", "--for", "in-sync")
+    c.kill("b")
+    c.wait_serving("c")
+    w.ok("snapshot", "delete", "pg@b-alone")
+    assert set(c.snapshots("c")) == {"b-cluster", "c-cluster", "c-alone"}
+    assert w.run("snapshot", "create", "none@s").code == 4
 
 
 def test_clients_outlive_their_first_site_and_name_the_unreachable_primary(cluster):
