@@ -74,6 +74,25 @@ def check_scheduling():
            ("ResourceQuota", "t-critical-pods") not in objects({"criticalPodsQuota": False}))
 
 
+def check_supervisor_cpu():
+    def requests(values):
+        found = objects(values)
+        pods = (found["DaemonSet", f"t-{role}"]["spec"]["template"]["spec"] for role in ("node", "supervisor"))
+        return tuple((pod["containers"][0]["resources"] or {}).get("requests", {}).get("cpu") for pod in pods)
+
+    shared, own = "node.resources", "node.supervisorResources"
+    for values, wanted in (({}, ("10m", "500m")),
+                           ({own: None}, ("10m", "500m")),
+                           ({f"{shared}.requests.memory": "1Gi"}, ("10m", "500m")),
+                           ({f"{shared}.requests.cpu": "50m"}, ("50m", "50m")),
+                           ({f"{shared}.limits.cpu": "100m"}, ("10m", "10m")),
+                           ({f"{own}.limits.cpu": "100m"}, ("10m", "10m")),
+                           ({f"{own}.requests.cpu": "10m"}, ("10m", "10m")),
+                           ({f"{own}.requests.cpu": 2, f"{shared}.requests.cpu": "50m"}, ("50m", 2)),
+                           ({shared: None}, (None, None))):
+        expect(f"with {values}, the plugin and the supervisor request {wanted}", requests(values) == wanted)
+
+
 def check_monitor():
     found = objects({"sites.members": [{**EAST, "portOffset": 10}], "serviceMonitor.enabled": True})
     service, site = found["Service", "t-metrics"], found["StatefulSet", "t-site-east"]["spec"]["template"]
@@ -222,7 +241,7 @@ def run(arguments):
         chart = render(values)
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
     checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes,
-              check_node_selector, check_drainable, check_backups, check_topology, check_numbers)
+              check_node_selector, check_drainable, check_backups, check_topology, check_numbers, check_supervisor_cpu)
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

@@ -39,6 +39,7 @@ def chart_values(node, cluster):
              "command": ["socat", f"TCP-LISTEN:{node.spare_port},fork,reuseaddr", "UNIX:/dev/shm/csi.sock"]}
     return {"cluster": cluster, "image": IMAGE, "snapshots": {"enabled": True},
             "livenessProbe": {"periodSeconds": 300, "timeoutSeconds": 200},
+            "node": {"supervisorResources": {"requests": {"cpu": "100m"}}},  # a node has one CPU
             "sidecars": {name: {"image": ""} for name in ("provisioner", "attacher", "resizer", "snapshotter",
                                                           "health-monitor")},
             "controller": {"hostNetwork": True, "extraContainers": [relay],

@@ -92,10 +92,11 @@ node:
   nodeSelector: {kubernetes.io/os: linux}
   tolerations:
     - operator: Exists
-  # Of the plugin and the supervisor. All I/O passes through the supervisor's pod, so set no limits, and
-  # raise the CPU request if nodes run out of CPU: the pod's share is then proportional to it.
-  resources:
+  resources: # of the plugin and the supervisor
     requests: {cpu: 10m, memory: 32Mi}
+  # Overrides `resources` for the supervisor. All I/O of the node passes through it, and on a busy node its share of the CPU
+  # is proportional to its request. It requests 500m, unless either key sets another CPU request or a CPU limit.
+  supervisorResources: {}
 
 uninstallGuard: true # "helm uninstall" fails while a volume is attached
 

@@ -186,3 +186,13 @@ pools:
 {{- $monitor := (first .).Values.serviceMonitor | default dict -}}
 {{- if $monitor.enabled }}{{ dig (printf "%sPort" (last .)) (eq (last .) "node" | ternary 9771 9770) $monitor }}{{ end -}}
 {{- end }}
+
+{{/* The supervisor's resources. A CPU request other than the default of node.resources, or a limit, is the user's choice. */}}
+{{- define "twinshore.supervisorResources" -}}
+{{- $shared := .Values.node.resources | default dict | deepCopy }}
+{{- $own := .Values.node.supervisorResources | default dict | deepCopy }}
+{{- if and (eq (toString ($shared.requests).cpu) "10m") (not ($shared.limits).cpu) (not ($own.limits).cpu) }}
+  {{- $_ := set $shared.requests "cpu" "500m" }}
+{{- end }}
+{{- mergeOverwrite $shared $own | toJson }}
+{{- end }}

@@ -45,7 +45,7 @@ spec:
           {{- else }}
           command: [twinshore-csi, --{{ $role }}]
           {{- end }}
-          resources: {{ toJson $.Values.node.resources }}
+          resources: {{ eq $role "node" | ternary (toJson $.Values.node.resources) (include "twinshore.supervisorResources" $) }}
           securityContext: {privileged: true}
           {{- if eq $role "node" }}
           args:
