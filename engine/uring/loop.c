@@ -552,7 +552,7 @@ static int enter_polling(struct uring_loop *l, uint64_t wait_ns)
 		rc = enter(l, 0);
 		now = fresh_now_ns(l);
 	}
-	spin_polled(&l->spin, now, now - begin);
+	spin_polled(&l->spin, now, now - begin, io_uring_cq_ready(&l->ring) == 0);
 	if (budget_ns == 0 || (rc == 0 && io_uring_cq_ready(&l->ring) == 0)) {
 		rc = enter(l, sub_or_zero(wait_ns, now - begin));
 		now = fresh_now_ns(l);

@@ -404,7 +404,7 @@ int helper_run(const struct helper_opts *opts, struct attachment *a)
 {
 	static const int signals[] = {SIGTERM, SIGINT, SIGHUP, 0};
 	struct uring_options uo = {
-		.poll_us = URING_BUSY_POLL_US,
+		.poll_us = opts->no_busy_poll ? 0 : URING_BUSY_POLL_US,
 		.log = opts->log,
 		.bufs = {.count = {[BUF_4K] = MEMORY_BUFS_4K,
 				   [BUF_64K] = MEMORY_BUFS_64K,

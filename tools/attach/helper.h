@@ -12,6 +12,7 @@ struct helper_opts {
 	const char *folder;	  /* of attachments; the caller holds the lock */
 	const char *site_cache;	  /* a directory that keeps the learned sites, or NULL */
 	uint64_t find_ns;	  /* how long the first search for a primary may take */
+	bool no_busy_poll;	  /* always sleep while waiting for I/O */
 	struct log *log;	  /* borrowed */
 	void (*attached)(void *); /* called once, when clients can connect */
 	/* May be NULL.  Called when the socket exists.  An error ends the helper; it sets a->reason. */

@@ -607,7 +607,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *volume, *site = NULL, *socket = NULL, *device = NULL, *certs = NULL;
 	const char *folder = ATTACHMENT_FOLDER, *token = NULL, *cache = NULL;
-	bool foreground = false, direct = false, read_only = false;
+	bool foreground = false, direct = false, read_only = false, no_busy_poll = false;
 	struct start s = {.ctl = ctl, .told = -1};
 	const struct opt opts[] = {
 		{"--socket-group", &s.socket_group},	 {"--socket-mode", &s.socket_mode},
@@ -616,7 +616,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		{"--state", &folder, NULL, false},	 {"--foreground", NULL, &foreground, false},
 		{"--direct", NULL, &direct, false},	 {"--read-only", NULL, &read_only, false},
 		{"--holder-token", &token, NULL, false}, {"--site-cache", &cache, NULL, false},
-		{NULL, NULL, NULL, false}};
+		{"--no-busy-poll", NULL, &no_busy_poll}, {NULL, NULL, NULL, false}};
 	char full[PATH_MAX], full_cache[PATH_MAX];
 	struct log log = {LOG_INFO, log_stderr_write};
 	struct attachment running;
@@ -645,6 +645,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	s.opts = (struct helper_opts){.folder = folder,
 				      .site_cache = cache != NULL ? absolute(cache, full_cache) : NULL,
 				      .find_ns = s.a.silent_ms * MS_NS,
+				      .no_busy_poll = no_busy_poll,
 				      .log = &log,
 				      .attached = attached,
 				      .listening = set_socket_access,

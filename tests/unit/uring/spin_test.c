@@ -37,11 +37,61 @@ START_TEST(polling_pauses_for_longer_each_time_that_the_processor_is_taken)
 	uint64_t now = SEC_NS;
 
 	for (uint64_t pause = 10 * MS_NS; pause < SEC_NS; pause *= 2) {
-		spin_polled(&s, now, 3 * MS_NS);
+		spin_polled(&s, now, 3 * MS_NS, false);
 		ck_assert_uint_eq(spin_budget_ns(&s, now + pause - 1), 0);
 		now += pause;
 		ck_assert_uint_eq(spin_budget_ns(&s, now), LIMIT_NS);
 	}
+}
+END_TEST
+
+struct polling {
+	uint64_t vain_ns;
+	uint32_t waits, caught;
+};
+
+/* For ten seconds, each request brings some short waits, and then the loop waits for the next request. */
+static struct polling serve(struct spin *s, uint64_t *now_ns, uint32_t short_waits, uint64_t gap_ns)
+{
+	struct polling p = {0};
+
+	for (uint64_t end_ns = *now_ns + 10 * SEC_NS; *now_ns < end_ns; p.waits++) {
+		uint64_t wait_ns = p.waits % (short_waits + 1) == 0 ? gap_ns : LIMIT_NS / 5;
+		uint64_t budget_ns = spin_budget_ns(s, *now_ns);
+		bool in_vain = wait_ns > budget_ns;
+		uint64_t polled_ns = in_vain ? budget_ns : wait_ns;
+
+		spin_polled(s, *now_ns + polled_ns, polled_ns, in_vain);
+		spin_waited(s, wait_ns);
+		*now_ns += wait_ns;
+		p.vain_ns += in_vain ? polled_ns : 0;
+		p.caught += !in_vain;
+	}
+	return p;
+}
+
+START_TEST(polling_in_vain_takes_a_twentieth_of_the_time_at_any_load)
+{
+	for (uint32_t short_waits = 1; short_waits <= 64; short_waits *= 2)
+		for (uint64_t gap_ns = LIMIT_NS + 1; gap_ns < 10 * MS_NS; gap_ns *= 3) {
+			struct spin s = busy_loop();
+			uint64_t now_ns = SEC_NS;
+
+			ck_assert_uint_le(serve(&s, &now_ns, short_waits, gap_ns).vain_ns,
+					  10 * SEC_NS / 20 + 10 * MS_NS);
+		}
+}
+END_TEST
+
+START_TEST(polling_that_pays_is_not_limited_by_earlier_waste)
+{
+	struct spin s = busy_loop();
+	uint64_t now_ns = SEC_NS;
+	struct polling p;
+
+	ck_assert_uint_gt(serve(&s, &now_ns, 8, 2ULL * LIMIT_NS).vain_ns, 0);
+	p = serve(&s, &now_ns, 200, 2ULL * LIMIT_NS);
+	ck_assert_uint_gt(p.caught, p.waits * 99ULL / 100);
 }
 END_TEST
 
@@ -76,6 +126,8 @@ int main(void)
 
 	tcase_add_test(tests, polling_ends_after_a_few_long_waits);
 	tcase_add_test(tests, polling_pauses_for_longer_each_time_that_the_processor_is_taken);
+	tcase_add_test(tests, polling_in_vain_takes_a_twentieth_of_the_time_at_any_load);
+	tcase_add_test(tests, polling_that_pays_is_not_limited_by_earlier_waste);
 	tcase_add_test(tests, a_held_clock_is_read_again_after_an_arrival_and_after_many_uses);
 	suite_add_tcase(suite, tests);
 	runner = srunner_create(suite);
