@@ -163,7 +163,9 @@ static void withdraw(struct pass *p, const char *name, json_t *applied)
 		return;
 	}
 	event_record(p, "ConfigMap", p->owner, false, "BackupConfigured",
-		     format("removed %s; its backups are kept", value_name(name)));
+		     format("removed %s; %s", value_name(name),
+			    equal(name, SETTING_KEEP_DELETED) ? "later deletions are final"
+							      : "its backups are kept"));
 	json_object_del(applied, name);
 }
 
