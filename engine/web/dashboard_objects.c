@@ -15,6 +15,7 @@
 #include "engine/uring/call.h"
 #include "engine/web/dashboard.h"
 #include "engine/web/event_json.h"
+#include "proto/deleted.h"
 
 #define ROWS_MAX 200u
 #define SNAPSHOTS_PER_GROUP 5
@@ -79,12 +80,25 @@ static const char *snapshot_state(const struct snapshot_status *s)
 	return s->partial ? "partial" : "ready";
 }
 
+/* Drops the snapshots that stand for deleted volumes, and returns how many remain. */
+static int without_deleted_volumes(const struct group_catalog *g, struct snapshot_status *all,
+				   int count)
+{
+	int kept = 0;
+
+	for (int i = 0; i < count; i++)
+		if (label_set_get(catalog_labels(g), &all[i].uuid, LABEL_DELETED) == NULL)
+			all[kept++] = all[i];
+	return kept;
+}
+
 static void add_snapshots(struct listing *l, const struct group_catalog *g)
 {
 	struct snapshot_status *all = NULL;
 	int count = is_full(l->snapshots) ? 0 : catalog_snapshots(g, "", &all);
 
 	l->failed |= count < 0;
+	count = without_deleted_volumes(g, all, count);
 	if (count > 0)
 		qsort(all, (size_t)count, sizeof(*all), newest_first);
 	if (count > SNAPSHOTS_PER_GROUP && l->filter[0] != '=')

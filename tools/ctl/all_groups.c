@@ -6,6 +6,9 @@
  * afterwards.  A failover is one request per group, so that each has its own statement of loss and
  * audit event; several run at once, because each waits for a grace period.  Both commands end by
  * naming every group that they left out, with the cause.
+ *
+ * Deleted groups fail over last, because one without a primary can be neither undeleted nor purged.
+ * They serve nobody, so their outcome is only noted.
  */
 #include "tools/ctl/all_groups.h"
 
@@ -14,6 +17,7 @@
 
 #include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/objects.h"
 #include "tools/ctl/status_query.h"
 
 #define CONNECTIONS 32u /* half of what a daemon admits */
@@ -206,6 +210,33 @@ static void failover_batch(const struct ts_options *options, Adm__Request *reque
 	}
 }
 
+static void failover_deleted(const struct ctl *ctl, const struct ts_options *options,
+			     Adm__Request *request)
+{
+	struct outcome outcomes[CONNECTIONS];
+	struct objects all = {0};
+	struct ctl quiet = *ctl;
+
+	quiet.quiet = true;
+	if (objects_list(&quiet, OBJECT_QUERY(.kind = ADM__OBJECT_KIND__GROUP, .deleted = true),
+			 &all) != 0)
+		ctl_note("cannot list the deleted groups, so they were left out");
+	for (size_t at = 0; at < all.count;) {
+		size_t count = 0;
+
+		for (; at < all.count && count < CONNECTIONS; at++)
+			if (all.list[at]->deletion != NULL)
+				outcomes[count++] = (struct outcome){all.list[at]->group};
+		failover_batch(options, request, outcomes, count);
+		for (const struct outcome *o = outcomes; o < outcomes + count; o++)
+			if (o->error.exit_code != 0)
+				ctl_note("left out the deleted group %s: %s", o->group,
+					 o->error.message);
+			else
+				ctl_note("promoted the deleted group %s too", o->group);
+	}
+}
+
 /* The exit code is 3 only if consent to data loss is all that is missing. */
 static void failover_summarize(struct report *r)
 {
@@ -253,6 +284,7 @@ int failover_all(const struct ctl *ctl, Adm__Request *request)
 	for (size_t at = 0; at < r.count; at += CONNECTIONS)
 		failover_batch(&options, request, r.outcomes + at,
 			       r.count - at < CONNECTIONS ? r.count - at : CONNECTIONS);
+	failover_deleted(ctl, &options, request);
 	failover_summarize(&r);
 	note_suspended(ctl);
 	rc = report_print(ctl, &r, true);

@@ -331,15 +331,41 @@ static void print_groups(const Adm__ClusterReply *r, const struct survey *found)
 	columns_end(&table);
 }
 
+/* That a distant site cannot describe the cluster matters less than why it was the one to be asked. */
+static void note_silent_sites(const struct ctl *ctl)
+{
+	struct ts_error ignored;
+	struct ts_cluster *cluster = cluster_handle(ctl, &ignored);
+	struct name_list silent = {0};
+	const struct ts_site *site;
+
+	if (cluster == NULL)
+		return;
+	ts_cluster_ask(cluster, REQUEST_OF(QUORUM, quorum));
+	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
+		if (site->failed)
+			name_list_add(&silent, site->name);
+	if (silent.count != 0)
+		ctl_note(
+			"these sites do not answer: %s; 'twinshore group list' and 'twinshore explain GROUP' show what the others know",
+			silent.text);
+}
+
 int cluster_show_status(const struct ctl *ctl, const char *group)
 {
 	const Adm__ClusterReply *r;
+	struct ts_error error = {.exit_code = 0};
+	struct ctl asking = *ctl;
 	struct survey found;
-	int rc = cluster_query(
-		ctl,
+	int rc;
+
+	asking.last_error = &error;
+	rc = cluster_query(
+		&asking,
 		REQUEST_OF(CLUSTER, cluster, .check_health = true, .only_group = (char *)group),
 		&r);
-
+	if (rc != 0 && ctl->cluster && ts_error_is(&error, "unsupported"))
+		note_silent_sites(ctl);
 	if (rc != 0 || (rc = survey_sites(ctl, r, group, &found)) != 0)
 		return rc;
 	if (ctl->json) {

@@ -132,6 +132,19 @@ struct choice {
 	size_t count;
 };
 
+/* The name of a site whose entries could not be listed, or NULL. */
+static const char *silent_site(const struct ctl *ctl)
+{
+	struct ts_error ignored;
+	struct ts_cluster *cluster = ctl->cluster ? cluster_handle(ctl, &ignored) : NULL;
+	const struct ts_site *site;
+
+	for (size_t i = 0; cluster != NULL && (site = ts_cluster_site(cluster, i)) != NULL; i++)
+		if (site->failed)
+			return site->name;
+	return NULL;
+}
+
 static int choose(struct ctl *ctl, struct choice *c)
 {
 	int rc;
@@ -153,6 +166,12 @@ static int choose(struct ctl *ctl, struct choice *c)
 	}
 	if (rc != 0 || c->newest != NULL)
 		return rc;
+	if (silent_site(ctl) != NULL)
+		return ctl_fail(ctl, CTL_FAILED, "unreachable",
+				"Repeat the command when that site is back.",
+				"cannot find a deleted %s%s%s: %s may have it, and does not answer",
+				c->name.group, c->name.volume[0] != '\0' ? "/" : "", c->name.volume,
+				silent_site(ctl));
 	return ctl_fail(ctl, CTL_NOT_FOUND, "not_found", LIST_HINT, "no deleted %s named %s%s%s%s",
 			c->name.volume[0] != '\0' ? "volume" : "group", c->name.group,
 			c->name.volume[0] != '\0' ? "/" : "", c->name.volume,
@@ -409,6 +428,12 @@ int cmd_deleted_purge(struct ctl *ctl, int argc, char **argv)
 		return ctl_fail(ctl, CTL_USAGE, "usage",
 				"Choose one of 'twinshore deleted list' with --uuid.",
 				"cannot purge %s: %zu entries have that name", name, c.count);
+	if (c.uuid == NULL && silent_site(ctl) != NULL)
+		return ctl_fail(
+			ctl, CTL_USAGE, "usage",
+			"Choose one of 'twinshore deleted list' with --uuid.",
+			"cannot purge %s: %s does not answer, and may have another entry of that name",
+			name, silent_site(ctl));
 	m = c.newest;
 	if (is_group(m))
 		return client_change(ctl,

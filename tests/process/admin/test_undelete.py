@@ -2,6 +2,7 @@
 """With --keep-deleted, deleted volumes and groups come back until they expire or writes need their space."""
 import json
 import os
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import nbd
@@ -134,6 +135,47 @@ def test_one_command_undoes_the_deletion_of_a_group():
         group = c.group("north")
         assert (c.content("north"), group["uuid"], group["strict_reads"]) == (content, uuid, True)
         assert "monday" in c.snapshots("north") and w.ok("policy", "list", "pg")["policies"]
+
+
+def test_deleted_groups_follow_a_failover_of_all_groups_to_a_distant_site(cluster):
+    c = cluster(size="64MiB", south="distant", admin_tcp=True)
+    w = Workstation.of(c)
+    for group in "pg", "web":
+        w.ok("group", "create", group, "--primary", "east", "--async", "south", "--keep-deleted", "1h")
+        w.ok("volume", "create", f"{group}/db", "--size", "1MiB")
+    c.do_io("east", "write -P 7 0 4k", volume="web/db")
+    w.ok("group", "delete", "web", "--force")
+    wait_for("south has the entry", 60, lambda: [e["seconds_left"] is not None for e in entries(c, "south")] == [True])
+    for site in "east", "west":
+        c.kill(site)
+    assert "these sites do not answer: east, west" in w.run("status").stderr
+    failover = "--cluster failover --all --to south --without-quorum --accept-loss unknown --fenced east".split()
+    assert wait_for("the failover", 90, lambda: w.run(*failover).doc.get("promoted")) == ["pg"]
+    wait_for("the group", 30, lambda: w.run("group", "undelete", "web").code == 0)
+    c.do_io("south", "read -P 7 0 4k", volume="web/db")
+
+
+def test_a_silent_site_is_not_taken_to_have_no_entries(cluster):
+    c = cluster(size="64MiB", admin_tcp=True)
+    w = Workstation.of(c)
+    for group, site in ("pg", "east"), ("pg", "west"), ("web", "west"):
+        w.ok("group", "create", group, "--primary", site, "--keep-deleted", "1h")
+        w.ok("group", "delete", group)
+    c.kill("west")
+    w.refuses("west may have it", "group", "undelete", "web")
+    w.refuses("may have another entry", "deleted", "purge", "pg")
+    entry, = entries(c)
+    w.ok("deleted", "purge", "pg", "--uuid", entry["uuid"])
+
+
+def test_the_page_shows_no_entries(cluster):
+    c = cluster(size="64MiB", sites=("east",))
+    c.create_local("1MiB")
+    c.ctl("east", "group", "set", "pg", "--keep-deleted", "1h")
+    c.snapshot("east", "monday")
+    c.ctl("east", "volume", "delete", "pg/db")
+    with urllib.request.urlopen(f"http://127.0.0.1:{c.metrics_port('east')}/objects.json", timeout=20) as answer:
+        assert [s["name"] for s in json.load(answer)["snapshots"]] == ["monday"]
 
 
 def test_entries_expire_by_elapsed_time_and_not_by_the_clock():
