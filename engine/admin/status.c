@@ -135,7 +135,8 @@ static bool quorum_followers(struct arena *a, const struct authority *authority,
 			x->admitted |= q->follower[i].id == s->id;
 			x->reachable |= q->follower[i].id == s->id && q->follower[i].reachable;
 			if (q->follower[i].id == s->id)
-				x->disk_fault = arena_text(a, disk_fault_text(q->follower[i].disk_fault));
+				x->disk_fault =
+					arena_text(a, disk_fault_text(q->follower[i].disk_fault));
 		}
 		x->linked = !x->admitted || x->reachable || is_member(q, q->self);
 		m->followers[m->n_followers++] = x;
@@ -408,6 +409,8 @@ static void warning_add(struct arena *a, Adm__StatusReply *m, struct diagnosis *
 	if (text == NULL || m->n_warnings == WARNINGS_MAX)
 		return;
 	m->warnings[m->n_warnings++] = arena_text(a, text);
+	if (cause == CAUSE_ACCESS_OPEN) /* the warning ends with the cause's own advice */
+		text = "any host that can reach the NBD port can use every group without an allow list";
 	diagnosis_add(d, &(struct cause_subject){.self = m->site},
 		      &(struct cause_arguments){cause, .evidence = text});
 }

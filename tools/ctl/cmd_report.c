@@ -80,6 +80,27 @@ static void add_site(struct report *r, const char *site)
 	add_query(r, site, "clients", WORDS("clients", "--no-cluster", "--interval=100ms"));
 }
 
+/* A witness has no admin port, so only a report on its own machine has its log. */
+static void note_witnesses(struct report *r, struct ts_cluster *cluster)
+{
+	const Adm__Quorum *quorum = NULL;
+	const struct ts_site *site;
+
+	for (size_t i = 0; quorum == NULL && (site = ts_cluster_site(cluster, i)) != NULL; i++)
+		if (site->response_count != 0 &&
+		    site->responses[0]->body_case == ADM__RESPONSE__BODY_STATUS &&
+		    strcmp(site->responses[0]->status->quorum->authority, "members") == 0)
+			quorum = site->responses[0]->status->quorum;
+	for (size_t i = 0; quorum != NULL && i < quorum->n_members; i++) {
+		char text[SITE_NAME_BYTES_MAX + 64];
+
+		snprintf(text, sizeof(text), "the log of %s (run 'twinshore report' there)",
+			 quorum->members[i]->name);
+		if (ts_cluster_site_named(cluster, quorum->members[i]->name) == NULL)
+			name_list_add(&r->omitted, text);
+	}
+}
+
 /* Returns the groups, of which there are none if no daemon answers. */
 static struct snapshot add_sites(struct report *r)
 {
@@ -95,6 +116,7 @@ static struct snapshot add_sites(struct report *r)
 		add_site(r, s.head->site);
 	} else {
 		cluster = cluster_handle(&r->ctl, &error);
+		note_witnesses(r, cluster);
 		for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
 			if (site->failed)
 				name_list_add(&r->omitted, site->name);

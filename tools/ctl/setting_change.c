@@ -140,10 +140,13 @@ static int await_sites(struct client *c, const struct setting_draft *d)
 		 poll(NULL, 0, POLL_MS) <= 0);
 	if (laggards.count == 0)
 		return 0;
-	return ctl_fail(c->ctl, CTL_FAILED, "incomplete",
-			"They apply it as soon as they can. Check with 'twinshore settings list'.",
-			"the change is stored, but not in effect at %zu of %zu sites: %s",
-			laggards.count, r->settings->n_sites, laggards.text);
+	return ctl_fail(
+		c->ctl, CTL_FAILED, "incomplete",
+		strcmp(d->kind, SETTING_CRL) == 0 && d->count != 0
+			? "They apply it as soon as they can. If the list revokes a site, give it to the witness too, in tls.crl: until then that site can still vote and take over."
+			: "They apply it as soon as they can. Check with 'twinshore settings list'.",
+		"the change is stored, but not in effect at %zu of %zu sites: %s", laggards.count,
+		r->settings->n_sites, laggards.text);
 }
 
 int setting_store(const struct ctl *ctl, const struct setting_draft *d)

@@ -61,7 +61,8 @@ def test_a_revocation_closes_open_links_until_it_is_withdrawn(cluster):
     bob.pread(4096, 0)
     for name in "bob", "west":
         pki(c, "revoke", name)
-    w.refuses("west (down)", "pki", "publish", directory, "--on", "east")
+    error = w.run("pki", "publish", directory, "--on", "east").doc["error"]
+    assert "west (down)" in error["message"] and "witness" in error["hint"]
     w.refuses("of west itself", "pki", "publish", directory, "--on", "west")
     with pytest.raises(nbd.Error):
         bob.pread(4096, 0)

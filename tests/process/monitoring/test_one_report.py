@@ -50,6 +50,7 @@ def test_the_problems_of_another_site_are_shown(cluster):
     assert "no-such-key" not in str(reports(c)) and "secret" not in str(reports(c)), "evidence stays private"
     text = subprocess.run([a for a in w.command("status") if a != "--json"], capture_output=True, text=True, check=True)
     assert "the last reload at west has failed" in text.stdout
+    assert all(line.count("nbd.client_certs") <= 1 for line in text.stdout.splitlines()), "advice is given once"
     c.write_config("west")
     c.procs["west"].send_signal(signal.SIGHUP)
     wait_for("the page forgets it", 30, lambda: "config-rejected" not in (on_page(c, "west") or causes))
@@ -120,3 +121,5 @@ def test_a_report_has_the_log_of_each_site(cluster, tmp_path):
         for site in c.sites:
             [name] = [name for name in archive.getnames() if name.endswith(f"sites/{site}/log.txt")]
             assert f"site {site} is serving".encode() in archive.extractfile(name).read()
+        [name] = [name for name in archive.getnames() if name.endswith("omitted.txt")]
+        assert b"the log of witness" in archive.extractfile(name).read()
