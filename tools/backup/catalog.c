@@ -392,29 +392,3 @@ int backup_list_for(struct backup_repo *repo, const char *group, const char *gro
 	metadata_cache_close(repo);
 	return rc;
 }
-
-static void note_newest_of_group(void *arg, const struct backup_point *p)
-{
-	struct backup_point *newest = arg;
-
-	if (strcmp(p->group_id, newest->group_id) == 0 && p->standing == BACKUP_CURRENT &&
-	    p->time_s >= newest->time_s)
-		*newest = *p;
-}
-
-int catalog_locate(struct backup_repo *repo, const char *group, const char *own_id,
-		   char ret[NAME_BYTES], struct ts_error *error)
-{
-	struct backup_point newest = {0};
-	char prefix[KEY_BYTES];
-	int rc;
-
-	COPY(newest.group, group);
-	COPY(newest.group_id, own_id);
-	FORMAT(prefix, "points/%s/", group);
-	rc = own_id[0] != '\0' ? repo_has_objects(repo, prefix, error) : 1;
-	if (rc == 0)
-		rc = backup_list_for(repo, "", own_id, false, note_newest_of_group, &newest, error);
-	memcpy(ret, newest.group, NAME_BYTES);
-	return rc < 0 && !error_is_damage(error) ? -1 : 0;
-}

@@ -107,9 +107,6 @@ MUST_CHECK int catalog_each(struct backup_repo *repo, const char *group,
 struct point *catalog_find(const struct catalog *c, const char *name, struct ts_error *error);
 /* The point to restore: for "", the newest current one.  It never guesses among groups that share the name. */
 struct point *catalog_select(const struct catalog *c, const char *name, struct ts_error *error);
-/* The name under which a site's group has backups: `group`, unless that has none and a former one has. */
-MUST_CHECK int catalog_locate(struct backup_repo *repo, const char *group, const char *own_id,
-			      char ret[NAME_BYTES], struct ts_error *error);
 /* Record for all sites whether the layer is damaged, if the credentials allow it. */
 void catalog_mark(const struct catalog *c, const struct layer *l, bool damaged);
 struct point *catalog_point(const struct catalog *c, const char *id); /* NULL if there is none */

@@ -75,14 +75,14 @@ static int select_point(struct backup_reader *r, const char *name, struct ts_err
 }
 
 struct backup_reader *backup_reader_open(struct backup_repo *repo, const char *group,
-					 const char *point, const char *group_id,
+					 const char *point, const struct own_group *own,
 					 struct ts_error *error)
 {
 	struct backup_reader *r;
 	char name[NAME_BYTES];
 	struct lease *lease;
 
-	if (catalog_locate(repo, group, group_id, name, error) < 0)
+	if (own_group_locate(own, repo, group, point, name, error) < 0)
 		return NULL;
 	lease = lease_acquire(repo, name, LEASE_READ, error);
 	/* Other failures are tolerated, because the credentials may be read-only. */
@@ -90,7 +90,7 @@ struct backup_reader *backup_reader_open(struct backup_repo *repo, const char *g
 		return NULL;
 	r = allocate(sizeof(*r));
 	COPY(r->group, name);
-	r->catalog = (struct catalog){repo, r->group, group_id};
+	r->catalog = (struct catalog){repo, r->group, own->id};
 	if (select_point(r, point, error) == 0) {
 		r->catalog.own_id = NULL; /* it was only borrowed */
 		r->chain = chain_open(&r->catalog, r->last);

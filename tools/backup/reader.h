@@ -3,7 +3,7 @@
 #ifndef TS_BACKUP_READER_H
 #define TS_BACKUP_READER_H
 
-#include "tools/backup/backup.h"
+#include "tools/backup/own_group.h"
 
 struct backup_volume {
 	char name[NAME_BYTES];
@@ -22,10 +22,10 @@ struct backup_contents {
 
 struct backup_reader;
 
-/* Open a point, chosen as by backup_restore; `group_id` is that of the site's own group, or "".
+/* Open a point, chosen as by backup_restore.
  * Until it is closed, prune keeps the point.  Borrows the repository.  NULL on failure. */
 struct backup_reader *backup_reader_open(struct backup_repo *repo, const char *group,
-					 const char *point, const char *group_id,
+					 const char *point, const struct own_group *own,
 					 struct ts_error *error);
 void backup_reader_close(struct backup_reader *r); /* accepts NULL */
 const struct backup_contents *backup_reader_contents(const struct backup_reader *r);

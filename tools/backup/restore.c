@@ -14,6 +14,7 @@
  * such as holders, so a label makes the seed compare itself with the primary instead of replaying the journal.
  */
 #include "tools/backup/layer.h"
+#include "tools/backup/own_group.h"
 #include "tools/backup/seed.h"
 #include "tools/backup/site.h"
 
@@ -226,20 +227,19 @@ static int run_restore(struct backup_repo *repo, struct ts_client *client, const
 		       const char *point, const char *new_group, bool resumable,
 		       struct backup_result *ret, struct ts_error *error)
 {
-	Adm__Response *own = site_status(client, group, error);
-	char own_id[UUID_TEXT_BYTES], name[NAME_BYTES];
+	struct own_group own;
+	char name[NAME_BYTES];
 	struct lease *lease = NULL;
 	struct restore *r = allocate(sizeof(*r));
-	struct catalog c = {repo, name, own_id};
+	struct catalog c = {repo, name, own.id};
 	int rc;
 
 	*ret = (struct backup_result){0};
 	r->client = client;
 	r->new_group = new_group;
 	r->resumable = resumable;
-	COPY(own_id, own != NULL ? own->status->groups[0]->uuid : "");
-	ts_response_free(own);
-	rc = catalog_locate(repo, group, own_id, name, error);
+	own_group_load(client, group, &own);
+	rc = own_group_locate(&own, repo, group, point, name, error);
 	if (rc == 0) {
 		lease = lease_acquire(repo, name, LEASE_READ, error);
 		ts_disconnect(client); /* the daemon may have closed the idle connection */

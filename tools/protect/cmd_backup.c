@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
+#include "tools/backup/own_group.h"
 #include "tools/protect/repository.h"
 #include "tools/protect/sites.h"
 #include "tools/protect/target_review.h"
@@ -171,11 +172,11 @@ static void record_backup(struct invocation *v, const char *target, const struct
 		o = (struct outcome){.point_s = p->time_s, .lsn = (int64_t)p->lsn};
 		COPY(o.snapshot, p->name);
 		COPY(o.target, target);
+		outcome_note_backup(&o, r);
 	}
 	o.success_s = wall_s();
-	outcome_note_backup(&o, r);
-	if (o.owner[0] != '\0')
-		ctl_note(BACKUP_UNPAIRED_FORMAT, v->group, o.owner);
+	if (r->owner[0] != '\0')
+		ctl_note(BACKUP_UNPAIRED_FORMAT, v->group, r->owner);
 	if (result_save(&v->context, &v->views.items[0], name, &o, &v->error) < 0)
 		ctl_note("the backup is complete, but status will not show it: %s",
 			 v->error.message);
@@ -244,12 +245,24 @@ static void add_row(void *arg, const struct backup_point *p)
 					time_value(p->last_copy_until_s), standings[p->standing]));
 }
 
+static void note_former_name(struct invocation *v, const struct own_group *own)
+{
+	char name[NAME_BYTES];
+	struct ts_error ignored;
+
+	if (own_group_locate(own, v->repo, v->group, "", name, &ignored) == 0 &&
+	    strcmp(name, v->group) != 0)
+		ctl_note(
+			"the newest backup of %s is filed under its former name; see 'twinshore backup list %s'",
+			v->group, name);
+}
+
 int run_backup_list(struct invocation *v)
 {
 	struct target_options o = {.offers_location = true};
 	const struct opt opts[] = {{"--target", &o.name}, LOCATION_OPTIONS(o), {NULL}};
 	json_t *items, *problem = NULL;
-	Adm__Response *own = NULL;
+	struct own_group own;
 	int rc;
 
 	if (!command_parse(v, opts, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
@@ -259,11 +272,11 @@ int run_backup_list(struct invocation *v)
 			    : json_pack("[[sssssssssss]]", "BACKUP", "TIME", "SITE", "GROUP ID",
 					"KIND", "DATA", "STORED", "POLICY", "LOCKED UNTIL",
 					"LAST COPY UNTIL", "HISTORY");
-	if (v->context.client != NULL && v->group[0] != '\0')
-		own = site_status(v->context.client, v->group, &v->error);
-	rc = backup_list_for(v->repo, v->group, own != NULL ? own->status->groups[0]->uuid : "",
-			     false, v->ctl.json ? add_document : add_row, items, &v->error);
-	ts_response_free(own);
+	own_group_load(v->group[0] != '\0' ? v->context.client : NULL, v->group, &own);
+	rc = backup_list_for(v->repo, v->group, own.id, false, v->ctl.json ? add_document : add_row,
+			     items, &v->error);
+	if (rc == 0 && own.former_count > 0)
+		note_former_name(v, &own);
 	if (!v->ctl.json) {
 		table_print(items);
 		return rc;

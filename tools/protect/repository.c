@@ -138,7 +138,7 @@ struct backup_reader *repository_open_reader(struct invocation *v, struct target
 					     bool random_access)
 {
 	struct backup_reader *reader;
-	Adm__Response *own = NULL;
+	struct own_group own;
 
 	o->offers_location = true;
 	if (!repository_select(v, o))
@@ -147,11 +147,8 @@ struct backup_reader *repository_open_reader(struct invocation *v, struct target
 		o->target.jobs = READER_JOBS;
 	if (!open_selected(v, o))
 		return NULL;
-	if (v->context.client != NULL)
-		own = site_status(v->context.client, v->group, &v->error);
-	reader = backup_reader_open(v->repo, v->group, v->snapshot,
-				    own != NULL ? own->status->groups[0]->uuid : "", &v->error);
-	ts_response_free(own);
+	own_group_load(v->context.client, v->group, &own);
+	reader = backup_reader_open(v->repo, v->group, v->snapshot, &own, &v->error);
 	if (reader != NULL && !backup_reader_contents(reader)->pinned)
 		ctl_note("cannot write a lease to %s, so a prune could remove this backup while it "
 			 "is being read",
