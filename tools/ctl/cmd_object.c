@@ -11,6 +11,7 @@
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/confirm.h"
+#include "tools/ctl/default_selection.h"
 #include "tools/ctl/objects.h"
 #include "tools/ctl/timestamp.h"
 
@@ -25,6 +26,22 @@ static int labeled_name(const struct ctl *ctl, const char *text, struct object_n
 			ctl,
 			"invalid object '%.200s': expected GROUP, GROUP/VOLUME or GROUP@SNAPSHOT",
 			text);
+	return rc;
+}
+
+static int change_group_labels(struct ctl *ctl, Adm__LabelChange *m)
+{
+	const Adm__Object *before;
+	struct client c;
+	int rc = client_open(&c, ctl);
+
+	if (rc != 0)
+		return rc;
+	before = default_selection_before(&c, m->group);
+	rc = object_change(ctl, REQUEST(LABEL_CHANGE, label_change, m), NULL);
+	if (rc == 0)
+		default_selection_warn(&c, before);
+	client_close(&c);
 	return rc;
 }
 
@@ -55,6 +72,8 @@ static int change_labels(struct ctl *ctl, int argc, char **argv, bool remove)
 	m.n_set = labels.count;
 	m.expect = conditions.list;
 	m.n_expect = conditions.count;
+	if (name.volume[0] == '\0' && name.snapshot[0] == '\0')
+		return change_group_labels(ctl, &m);
 	return object_change(ctl, REQUEST(LABEL_CHANGE, label_change, &m), NULL);
 }
 

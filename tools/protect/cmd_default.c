@@ -50,30 +50,6 @@ static bool keeps_less(const struct policy *before, const struct policy *after)
 			!retention_covers(&rule, &old_rule));
 }
 
-static bool confirm_change(struct invocation *v, const struct policy *p, bool yes)
-{
-	char name[SETTING_NAME_BYTES];
-	Adm__Settings *settings;
-	struct policy old;
-	json_t *document;
-	bool exists;
-
-	FORMAT(name, SETTING_POLICY "%s", p->name);
-	if (!command_accept(v, setting_list(&v->ctl, name, false, &settings)))
-		return false;
-	document = setting_document(setting_find(settings, name));
-	exists = default_policy_decode(p->name, document, &old, &v->error) == 0;
-	json_decref(document);
-	if (exists && old.backup[0] != '\0' && p->backup[0] == '\0')
-		ctl_note("policy %s will no longer make backups; pass --backup %s to continue them",
-			 p->name, old.backup);
-	return !exists || !keeps_less(&old, p) ||
-	       command_accept(v, ctl_confirm(&v->ctl, yes,
-					     "with this change, policy %s keeps fewer snapshots or "
-					     "backups, and deletes the others in every group",
-					     p->name));
-}
-
 struct withdrawal {
 	const char *policy;
 	struct label_selector *selector; /* NULL: it selects no group */
@@ -97,6 +73,36 @@ static int find_withdrawn(struct invocation *v, void *arg)
 	}
 	json_decref(selected);
 	return rc;
+}
+
+static bool confirm_change(struct invocation *v, const struct policy *p, bool yes)
+{
+	char name[SETTING_NAME_BYTES];
+	Adm__Settings *settings;
+	struct policy old;
+	json_t *document;
+	bool exists;
+
+	FORMAT(name, SETTING_POLICY "%s", p->name);
+	if (!command_accept(v, setting_list(&v->ctl, name, false, &settings)))
+		return false;
+	document = setting_document(setting_find(settings, name));
+	exists = default_policy_decode(p->name, document, &old, &v->error) == 0;
+	json_decref(document);
+	if (exists && old.backup[0] != '\0' && p->backup[0] == '\0') {
+		struct withdrawal all = {p->name};
+
+		if (sites_each(v, find_withdrawn, &all) < 0)
+			return false;
+		ctl_note(
+			"policy %s will no longer make backups%s%s; pass --backup %s to continue them",
+			p->name, all.groups.count != 0 ? " of " : "", all.groups.text, old.backup);
+	}
+	return !exists || !keeps_less(&old, p) ||
+	       command_accept(v, ctl_confirm(&v->ctl, yes,
+					     "with this change, policy %s keeps fewer snapshots or "
+					     "backups, and deletes the others in every group",
+					     p->name));
 }
 
 static bool confirm_withdrawal(struct invocation *v, const char *policy,

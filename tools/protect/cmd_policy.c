@@ -298,6 +298,18 @@ static int load_named(struct invocation *v, struct policy *p)
 	return policy_load(v->views.items[0].labels, name, p, &v->error);
 }
 
+static bool has_other_backups(json_t *labels, const char *policy)
+{
+	struct ts_error ignored; /* an invalid policy makes no backups */
+	struct policy p;
+
+	for (const char *name = NULL; (name = label_next(labels, PROTECT_POLICY, name)) != NULL;)
+		if (strcmp(name, policy) != 0 && policy_load(labels, name, &p, &ignored) == 0 &&
+		    p.backup[0] != '\0')
+			return true;
+	return false;
+}
+
 int run_policy_delete(struct invocation *v)
 {
 	struct policy p = {0};
@@ -312,9 +324,11 @@ int run_policy_delete(struct invocation *v)
 			&v->error, "in_use",
 			"Pause it, change the group's labels, or run 'twinshore policy default delete'.",
 			"cannot delete policy %s: it is a default of the cluster", p.name);
-	return view_remove_policy(&v->context, &v->views.items[0], p.name, false, &v->error) < 0
-		       ? -1
-		       : ctl_done(&v->ctl, "policy", p.name);
+	if (view_remove_policy(&v->context, &v->views.items[0], p.name, false, &v->error) < 0)
+		return -1;
+	if (p.backup[0] != '\0' && !has_other_backups(v->views.items[0].labels, p.name))
+		ctl_note("no other policy backs up %s", v->group);
+	return ctl_done(&v->ctl, "policy", p.name);
 }
 
 int run_policy_pause(struct invocation *v)
