@@ -103,6 +103,8 @@ static void count_activity(const struct admin_server *s, struct census *c)
 		c->report->counters.v[i] += s->env->counters->v[i];
 	if (s->env->counters->longest_step_ns > c->report->counters.longest_step_ns)
 		c->report->counters.longest_step_ns = s->env->counters->longest_step_ns;
+	if (s->env->counters->starved_percent > c->report->counters.starved_percent)
+		c->report->counters.starved_percent = s->env->counters->starved_percent;
 }
 
 static void count_shard(const struct admin_server *shard, void *arg)

@@ -18,6 +18,7 @@ struct counters {
 	uint64_t v[CTR_COUNT];
 	struct hist client_reads, client_writes; /* the latency of all volumes together */
 	uint64_t longest_step_ns;		 /* of the event loop, recently, in CPU time */
+	uint32_t starved_percent;		 /* as starvation_percent() */
 };
 
 static inline void counter_add(struct counters *c, enum counter_id id, uint64_t n)

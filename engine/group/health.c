@@ -6,7 +6,10 @@
  * the results with the peers.  Loss between two sites does not show whose fault it is.  A site suspects its own
  * network if it also loses packets to every other member, and the peer does not.  A suspicion that lasts makes
  * it sick.  sick_site.c acts on the results.
+ *
+ * The lateness of the ping itself shows whether the thread is starved of CPU time.
  */
+#include "engine/base/counters.h"
 #include "engine/base/saturate.h"
 #include "engine/group/features.h"
 
@@ -72,11 +75,25 @@ static void disk_tick(struct conductor *c, uint64_t tick_ms)
 				"the disk no longer stalls");
 }
 
+static void cpu_tick(struct conductor *c)
+{
+	uint64_t due = c->pings.ping.deadline.v;
+
+	if (due == 0)
+		return;
+	starvation_tick(&c->health.cpu, c->o.timers.ping_ms,
+			sub_or_zero(clock_now(c->env->clock).v, due) / MS_NS);
+	c->env->counters->starved_percent = starvation_percent(&c->health.cpu);
+	if (c->repl != NULL)
+		repl_set_patience(c->repl, c->health.cpu.starved ? cpu_patience_ms(c) : 0);
+}
+
 void health_tick(struct conductor *c)
 {
 	uint64_t tick_ms = min_u64(c->o.timers.ping_ms, TICK_MS_MAX);
 	bool sick = c->health.disk.sick;
 
+	cpu_tick(c);
 	if (c->o.disk == NULL || c->o.timers.slow_ms == 0 || c->store_failed || c->stopping)
 		return;
 	disk_tick(c, tick_ms);

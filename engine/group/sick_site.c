@@ -8,7 +8,8 @@
  * a client is connected that could not follow.
  *
  * A sick secondary is slow to claim the group, is dropped once it delays a write, and rejoins when it has
- * recovered.  It receives the writes meanwhile.  All of this changes only when the rules act, not what they allow.
+ * recovered.  It receives the writes meanwhile.  One that is starved of CPU time is slow to claim too
+ * (policy/starvation.c).  All of this changes only when the rules act, not what they allow.
  */
 #include "engine/group/sick_site.h"
 
@@ -159,24 +160,41 @@ static bool can_do_without(const struct vg_view *v, uint32_t site)
 	       vg_isr_count(v) - vg_in_isr(v, site) >= v->config.min_isr;
 }
 
+static uint64_t patience_ms(const struct conductor_timers *t)
+{
+	return min_u64(PATIENCE_DROPS * t->drop_ms, t->suspend_max_ms / 2);
+}
+
+uint64_t cpu_patience_ms(const struct conductor *c)
+{
+	if (SEEDED_BUG(c->o.mutant, HEALTH_MUTANT_IGNORE_CPU))
+		return 0;
+	return starvation_patience_ms(&c->health.cpu, patience_ms(&c->o.timers));
+}
+
 static void peer_facts(const struct group *g, struct mono_ns now, struct rules_peer_facts *f)
 {
 	const struct conductor_timers *t = &g->c->o.timers;
 	const struct sick_site *s = &g->features->sick;
 	uint32_t peer = f->site;
 	const struct link_health *h = health_of(g, peer);
+	/* The quick estimate behind network_is_sick also rises now and then under mild loss. */
+	uint64_t tolerated_ms = t->slow_ms / 2 + (h->peer.disk_is_sick ? 0 : h->path.retransmit_ms);
 
 	f->preferred = peer != 0 && s->target == peer;
 	if ((h->own_network_is_suspect || h->own.network_is_sick) &&
 	    (s->target != 0 || g->view.primary == peer))
-		f->patience_ms = min_u64(PATIENCE_DROPS * t->drop_ms, t->suspend_max_ms / 2);
+		f->patience_ms = patience_ms(t);
 	/* A lossy session outlasts peer_drop, but the group must not wait for its end. */
 	if ((h->path.loss_percent != 0 || h->peer.loss_percent != 0) &&
 	    now.v > f->heard.v + (t->drop_ms + f->patience_ms) * MS_NS)
 		f->up = false;
+	if (g->view.primary == peer)
+		f->patience_ms = max_u64(max_u64(f->patience_ms, cpu_patience_ms(g->c)),
+					 h->path.link_stall_ms);
 	f->sick = group_peer_is_sick(g, peer) && can_do_without(&g->view, peer);
 	if (f->sick && f->unacked_since.v != 0 &&
-	    now.v >= f->unacked_since.v + t->slow_ms * MS_NS / 2)
+	    now.v >= f->unacked_since.v + tolerated_ms * MS_NS)
 		f->slow = true;
 }
 

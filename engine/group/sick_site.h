@@ -12,7 +12,8 @@ struct sick_site {
 	struct mono_ns attempt; /* when writes were last paused for it */
 };
 
-void health_tick(struct conductor *c); /* health.c: at each ping */
+void health_tick(struct conductor *c);		     /* health.c: at each ping */
+uint64_t cpu_patience_ms(const struct conductor *c); /* 0 unless it is or was starved */
 void sick_site_progress(struct group *g);
 void sick_site_facts(const struct group *g, struct rules_facts *f);
 

@@ -31,12 +31,20 @@ static void slow_peer_tell(struct group *g, const struct sync_peer *p)
 				: "continuing without it until it recovers");
 }
 
+/* A few lost packets put TCP's timeouts into the 99th percentile. */
+static uint64_t bound_ns(const struct group *g, const struct sync_peer *p)
+{
+	const struct conductor_peer *link = group_peer(g, p->site);
+
+	return (g->c->o.timers.slow_ms + (link != NULL ? link->health.path.retransmit_ms : 0)) * MS_NS;
+}
+
 static bool has_been_slow_too_long(struct group *g, struct sync_peer *p, uint64_t now)
 {
 	struct group_slow *s = &p->slow;
 	const struct hist *acks = g->meter.acks[p - g->peers];
 	bool complete = now >= s->begin + SLOW_WINDOW_NS && acks[1].count >= SLOW_COUNT_MIN;
-	struct slow_facts f = {.bound_ns = g->c->o.timers.slow_ms * MS_NS,
+	struct slow_facts f = {.bound_ns = bound_ns(g, p),
 			       .begin = s->observed,
 			       .since = s->since};
 	uint64_t end;

@@ -132,8 +132,9 @@ bool dormant_is_overdue(const struct repl_peer *p, enum frame_conn conn, uint64_
 		return conn == FRAME_CONN_LINK &&
 		       silent_ns > timeout_ns + 2 * dormant_interval_ns(p);
 	/* Our own queue also loses the TCP acknowledgements that the peer needs in order to send. */
-	if (conn != FRAME_CONN_LINK &&
-	    (p->dormancy.sparse || receipt_expects_stalls(p) || receipt_has_backlog(p)))
+	if (conn == FRAME_CONN_LINK
+		    ? path_has_mild_loss(p) && now_ns(p) - p->last_heard.v <= timeout_ns
+		    : p->dormancy.sparse || receipt_expects_stalls(p) || receipt_has_backlog(p))
 		timeout_ns += (SPARSE_FACTOR - 1) * p->repl->opts.drop_ms * MS_NS;
 	return min_u64(silent_ns, now_ns(p) - p->dormancy.woken.v) > timeout_ns;
 }

@@ -10,7 +10,15 @@
 
 struct repl_peer;
 
+/* Recent packets of the link connection. */
+struct link_losses {
+	struct packet_counts seen;
+	uint32_t sent, lost;
+	struct mono_ns at; /* of the last loss in either direction; 0: none */
+};
+
 struct peer_path {
+	struct link_losses recent;
 	struct loss_meter loss;
 	struct mono_ns sampled_at;
 	uint64_t payload_bytes; /* of this session, at that time */
@@ -24,5 +32,7 @@ void path_session_began(struct repl_peer *p);
 void path_session_ended(struct repl_peer *p);
 void path_tick(struct repl_peer *p);
 bool path_expects_loss(const struct repl_peer *p);
+/* It loses enough packets to stall a connection now and then, but few enough to be of use. */
+bool path_has_mild_loss(const struct repl_peer *p);
 
 #endif

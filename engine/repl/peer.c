@@ -114,8 +114,14 @@ static void peer_step(struct op *op)
 static uint64_t peer_timeout_ns(const struct repl_peer *p)
 {
 	uint64_t factor = path_expects_loss(p) ? PATH_LOSSY_TIMEOUT_FACTOR : 1;
+	uint64_t minimum_ms = max_u64(p->opts.timeout_ms, p->repl->patience_ms);
 
-	return max_u64(factor * p->repl->opts.drop_ms, p->opts.timeout_ms) * MS_NS;
+	return max_u64(factor * p->repl->opts.drop_ms, minimum_ms) * MS_NS;
+}
+
+void repl_set_patience(struct repl *r, uint64_t ms)
+{
+	r->patience_ms = ms;
 }
 
 static void peer_arm(struct repl_peer *p)

@@ -136,6 +136,7 @@ struct attach_pending {
 struct repl {
 	struct env *env;
 	struct repl_opts opts;
+	uint64_t patience_ms; /* repl_set_patience */
 	struct repl_peer_opts peer_opts[REPL_PEERS_MAX];
 	struct repl_peer peers[REPL_PEERS_MAX * SHARDS_MAX];
 	uint32_t peer_count;

@@ -46,12 +46,13 @@ static bool store_is_busy(const struct repl_peer *p)
 	       store_is_working(store, p->repl->opts.drop_ms * MS_NS / 8);
 }
 
-/* Replies to readers can fill the same link as records. */
+/* Replies to readers can fill the same link as records, and a lossy path stalls like a full one. */
 bool receipt_has_backlog(const struct repl_peer *p)
 {
 	const struct sched_reports *site = p->schedule.budget.share.reports;
 
-	if (sched_has_backlog(&p->schedule.budget))
+	if (sched_has_backlog(&p->schedule.budget) ||
+	    (!p->dormancy.unused && path_has_mild_loss(p)))
 		return true;
 	return !p->dormancy.unused && site != NULL && site->replies_delayed_at.v != 0 &&
 	       clock_now(p->env->clock).v < site->replies_delayed_at.v + REPLY_BACKLOG_NS;

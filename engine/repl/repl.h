@@ -120,10 +120,14 @@ MUST_CHECK int repl_peer_status(const struct repl *r, uint32_t site, struct repl
 struct repl_path {
 	uint8_t loss_percent;	  /* as loss_percent() */
 	bool drops_large_packets; /* while small ones pass */
+	uint32_t retransmit_ms;	  /* what TCP's timeouts may now add to an answer (path.c) */
+	uint32_t link_stall_ms;	  /* for how long they have held up link messages, but no others */
 	uint64_t peer_health;	  /* its last HEALTH; 0: none */
 };
 /* `own_health` is sent to the peer in each session, and when it changes. */
 struct repl_path repl_path_exchange(struct repl *r, uint32_t link, uint64_t own_health);
+/* Keep silent sessions for at least this long, because a new one costs work for every group. */
+void repl_set_patience(struct repl *r, uint64_t ms);
 
 /* --- link messages: small, unordered against data --- */
 

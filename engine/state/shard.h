@@ -5,6 +5,7 @@
 
 #include "engine/event/event_log.h"
 #include "engine/policy/disk_health.h"
+#include "engine/policy/starvation.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/authority.h"
 #include "engine/sched/store.h"
@@ -57,6 +58,7 @@ struct shard_pings {
 struct shard_health {
 	struct disk_health disk;
 	struct probation probation;
+	struct starvation cpu;
 	bool on_probation;
 	bool gave_way; /* in its current sickness */
 };

@@ -13,6 +13,7 @@ enum health_mutant {
 	HEALTH_MUTANT_KEEP_SICK,		  /* the copy at a sick site is not replaced */
 	HEALTH_MUTANT_KEEP_FLAPPING,		  /* nor is that at a flapping site */
 	HEALTH_MUTANT_ANY_MODE,			  /* a site in maintenance takes the role */
+	HEALTH_MUTANT_IGNORE_CPU,		  /* a starved site claims as soon as any */
 };
 
 enum sickness_kind {

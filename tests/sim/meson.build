@@ -64,6 +64,11 @@ test('sim-liveness-2', sim_liveness, args: ['--seeds', '3..32', '--twice', '1'],
 test('sim-sick', executable('sick_test', 'sick_test.c', 'cluster_run.c', 'lasting_fault.c', link_with: simsite,
                             dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)
+foreach name : ['lossy', 'starved']
+  test('sim-' + name, executable(name + '_test', name + '_test.c', 'cluster_run.c', link_with: simsite,
+                                 dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
+       suite: 'sim', timeout: 240)
+endforeach
 test('sim-settings', executable('settings_test', 'settings_test.c', 'cluster_run.c', link_with: simsite,
                                 dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)
