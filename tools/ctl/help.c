@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/base/attr.h"
 #include "engine/option/option.h"
 
 #define COLUMNS 79
@@ -25,6 +26,11 @@ const struct help_row help_rows[] = {
 #define EXAMPLE(text) {HELP_EXAMPLE, "", "", text},
 #include "tools/ctl/commands.tbl"
 	{HELP_END, "", "", ""},
+};
+
+static const char *const everyday_commands[] = {
+	"status", "explain", "group create",	"volume create", "volume list", "volume resize",
+	"attach", "detach",  "snapshot create", "rollback",	 "switchover",	"df",
 };
 
 const struct help_row *help_command(const char *name)
@@ -104,6 +110,15 @@ static void print_command(const struct help_row *c)
 	puts("\nRun 'twinshore --help' for the global options and exit codes.");
 }
 
+static void print_everyday_commands(void)
+{
+	puts("Manage replicated block storage.\n\nEveryday commands:");
+	for (size_t i = 0; i < ARRAY_COUNT(everyday_commands); i++)
+		print_item(everyday_commands[i], "", help_command(everyday_commands[i])->text,
+			   SUMMARY_COLUMN);
+	puts("\nAll commands follow, by topic.");
+}
+
 void help_print(const char *topic)
 {
 	const struct help_row *row = help_command(topic);
@@ -114,7 +129,10 @@ void help_print(const char *topic)
 		return;
 	}
 	puts("Usage: twinshore [OPTIONS] COMMAND [ARGUMENTS]\n");
-	puts(n == 0 ? "Manage replicated block storage at a Twinshore site." : "Commands:");
+	if (n == 0)
+		print_everyday_commands();
+	else
+		puts("Commands:");
 	for (row = help_rows; row->kind != HELP_END; row++) {
 		if (row->kind == HELP_SECTION && n == 0)
 			printf("\n%s:\n", row->text);

@@ -148,12 +148,12 @@ static void print_quorum(FILE *out, const struct init_plan *plan, const struct i
 
 void init_print_site_add(FILE *out, const struct init_machine *m)
 {
-	fprintf(out, "  On an existing site, run: twinshore site add %s ", m->name);
+	fprintf(out, "  Admit it with: twinshore site add %s ", m->name);
 	if (m->port_offset != 0)
 		init_print_address(out, m->address.host, PORT_REPLICATION + m->port_offset);
 	else
 		fputs(m->address.host, out);
-	fputc('\n', out);
+	fputs("\n  Append --async if it is distant, so that it gets no synchronous replicas.\n", out);
 }
 
 void init_print_config(FILE *out, const struct init_plan *plan, const struct init_machine *m)

@@ -51,6 +51,12 @@ def test_help_covers_every_command_and_option():
         expect(f"{option} is documented", f"\n  {option} " in text)
 
 
+def test_help_opens_with_the_everyday_commands():
+    everyday, rest = typed("--help").stdout.split("Everyday commands:\n")[1].split("\n\n", 1)
+    assert len(everyday.splitlines()) == 12 and everyday.startswith("  status ")
+    assert set(everyday.splitlines()) <= set(rest.splitlines())
+
+
 def test_limits_are_named():
     with Sites() as c:
         c.create_local()

@@ -44,9 +44,9 @@ class Life:
         """Run the commands under a heading one by one, and yield their results."""
         section = RUNBOOKS.read_text(encoding="utf-8").split(f"## {title}\n")[1].split("\n## ")[0]
         section = re.sub(r"\w+", lambda m: {"south": self.replica, **names}.get(m[0], m[0]), section)
-        commands = re.findall(r"^    (\w+)# twinshore (.*?) *(?:# exit status (\d))?$", section, re.M)
+        commands = re.findall(r"^    twinshore (.*? --on (\w+)) *(?:# exit status (\d))?$", section, re.M)
         expect(f"the runbook '{title}' has commands", commands)
-        for site, line, status in commands:
+        for line, site, status in commands:
             yield self.ctl(site, *line.split(), *extra, want=int(status or 0))
 
     def runbook(self, title, extra=(), **names):
