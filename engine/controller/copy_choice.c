@@ -47,6 +47,14 @@ const struct copy_report *copy_choice_better(const struct group *g,
 	return order == COPY_AHEAD ? best : NULL;
 }
 
+/* A member that cannot claim may have been dropped without knowing it. */
+static bool member_is_stuck(const struct group *g)
+{
+	return vg_sync_count(&g->view) > 1 &&
+	       (!authority_may_decide(g->c->site.authority, &g->uuid) || g->eff.waits_memory ||
+		g->eff.isolated);
+}
+
 static bool needs_promotion(struct group *g)
 {
 	const struct conductor *c = g->c;
@@ -54,10 +62,13 @@ static bool needs_promotion(struct group *g)
 
 	if (!g->known.view_seen || g->known.dropped || g->open_epoch != 0 || c->repl == NULL)
 		return false;
-	if (group_is_forgotten(g) || tenure_missing_bytes(g) != 0)
+	if (group_is_forgotten(g) || tenure_missing_bytes(g) != 0 || survey_site_ahead(g) != 0 ||
+	    damage_in_journal(g))
 		return true;
-	if (vg_in_isr(&g->view, c->o.site))
-		return vg_is_replaced(&g->view, c->o.site, &c->store_uuid);
+	if (vg_in_isr(&g->view, c->o.site) && vg_is_replaced(&g->view, c->o.site, &c->store_uuid))
+		return true;
+	if (vg_in_isr(&g->view, c->o.site) && !member_is_stuck(g))
+		return false;
 	return primary == NULL || !primary->up || primary->gone || g->primary.heard_epoch == 0;
 }
 

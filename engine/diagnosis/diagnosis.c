@@ -56,13 +56,20 @@ PRINTF_LIKE(3, 4) static void append(char *text, size_t bytes, const char *forma
 static const char *value_of(const char *key, const struct cause_subject *s,
 			    const struct cause_arguments *a, char buffer[NAME_BYTES_MAX + 1])
 {
-	const char *const values[][2] = {
-		{"group", s->group},   {"self", s->self},     {"primary", s->primary},
-		{"peer", s->peer},     {"voters", s->voters}, {"bypass", s->bypass},
-		{"effect", s->effect}, {"site", a->site},     {"name", a->name},
-		{"option", a->option}, {"detail", a->detail}, {"n", buffer},
-		{"size", buffer},      {"group-id", buffer}};
+	const char *best = s->best != NULL ? s->best : s->self;
+	const char *const values[][2] = {{"group", s->group},	  {"self", s->self},
+					 {"primary", s->primary}, {"peer", s->peer},
+					 {"voters", s->voters},	  {"bypass", s->bypass},
+					 {"effect", s->effect},	  {"site", a->site},
+					 {"name", a->name},	  {"option", a->option},
+					 {"detail", a->detail},	  {"n", buffer},
+					 {"size", buffer},	  {"group-id", buffer},
+					 {"best", best},	  {"best-bypass", s->best_bypass}};
 
+	if (key[0] == '-') /* an option that this site needs, but a better copy may not */
+		return s->best != NULL ? s->best_bypass : key;
+	if (strcmp(key, "bypass") == 0 && s->best != NULL)
+		return s->best_bypass;
 	if (strcmp(key, "size") == 0)
 		size_format_short(a->size, buffer);
 	else if (strcmp(key, "n") == 0)
@@ -84,15 +91,16 @@ void cause_expand(const char *template, const struct cause_subject *subject,
 	while ((brace = strchr(template, '{')) != NULL) {
 		int prefix = (int)strspn(brace + 1, " ,:;");
 		const char *name = brace + 1 + prefix, *end = strchr(name, '}'), *value;
-		char key[16] = "", buffer[NAME_BYTES_MAX + 1] = "";
+		char key[24] = "", buffer[NAME_BYTES_MAX + 1] = "";
 
 		assert(end != NULL && end - name < (int)sizeof(key));
 		for (int i = 0; i < end - name; i++)
-			key[i] = (char)(subject != NULL ? name[i] : toupper(name[i]));
+			key[i] = (char)(subject != NULL || *name == '-' ? name[i]
+									: toupper(name[i]));
 		if (subject != NULL)
 			value = value_of(key, subject, arguments, buffer);
 		else
-			value = prefix == 0 ? key : "";
+			value = prefix == 0 || *name == '-' ? key : "";
 		append(ret, FINDING_TEXT_BYTES, "%.*s%.*s%s", (int)(brace - template), template,
 		       value[0] != '\0' ? prefix : 0, brace + 1, value);
 		template = end + 1;

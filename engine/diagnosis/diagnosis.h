@@ -48,6 +48,8 @@ struct cause_subject {
 	const char *bypass;	 /* the option that a failover needs here */
 	const char *effect;	 /* of a lack of space on writes */
 	const struct uuid *uuid; /* of the group */
+	const char *best;	 /* the site whose copy should be promoted; NULL: this one */
+	const char *best_bypass; /* the option that a failover needs there */
 };
 
 /* The values of the placeholders of one cause. */

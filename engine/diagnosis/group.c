@@ -92,7 +92,21 @@ void group_context_init(struct group_context *x, const struct group_facts *facts
 		.voters = x->voters[0] != '\0' ? x->voters : "the members of the quorum",
 		.bypass = bypasses ? WITHOUT_QUORUM : "",
 		.effect = g->config.on_full == VG_FULL_STOP ? "wait" : "fail with ENOSPC"};
+	/* An outdated primary is offered both histories. */
+	if (g->outlook.best_copy == 0 || (g->role == GROUP_ROLE_PRIMARY &&
+					  g->outlook.site_ahead != 0 && !g->outlook.all_replaced))
+		return;
+	x->subject.best = name_of(x, g->outlook.best_copy);
+	/* What a site outside the quorum lacks, a member may well have. */
+	bypasses = g->outlook.best_is_distant || g->outlook.no_quorum_role ||
+		   g->outlook.forgotten || (bypasses && !q->told);
+	x->subject.best_bypass = bypasses ? WITHOUT_QUORUM : "";
 }
+
+/* The site to promote and its option, given those to name while no better copy is known. */
+#define BEST_OR(s, other, bypass)                        \
+	.site = (s)->best != NULL ? (s)->best : (other), \
+	.option = (s)->best != NULL ? (s)->best_bypass : (bypass)
 
 static void check_missing_store(const struct group_context *x)
 {
@@ -141,22 +155,22 @@ static void check_replaced_stores(const struct group_context *x)
 	if (o->site_ahead != 0) {
 		const char *ahead = name_of(x, o->site_ahead);
 
-		REPORT_IF(x, o->all_replaced, CAUSE_COPY_ELSEWHERE, .site = ahead,
-			  .option = bypass);
+		REPORT_IF(x, o->all_replaced, CAUSE_COPY_ELSEWHERE, BEST_OR(s, ahead, bypass));
 		REPORT_IF(x, g->role == GROUP_ROLE_PRIMARY, CAUSE_PRIMARY_OUTDATED, .site = ahead);
-		REPORT_IF(x, g->role != GROUP_ROLE_PRIMARY, CAUSE_REPLICA_AHEAD, .site = ahead,
-			  .option = bypass);
+		REPORT_IF(x, g->role != GROUP_ROLE_PRIMARY, CAUSE_REPLICA_AHEAD,
+			  BEST_OR(s, ahead, bypass));
 	}
 	REPORT_IF(x, o->all_replaced || (replaced && g->peer_count == 0 && !has_data),
 		  CAUSE_ALL_STORES_REPLACED);
 	REPORT_IF(x, replaced && g->peer_count == 0 && has_data, CAUSE_ONLY_STORE_STALE);
-	REPORT_IF(x, o->last_replaced && replaced && has_data, CAUSE_LAST_STORE_STALE);
+	REPORT_IF(x, o->last_replaced && replaced && has_data, CAUSE_LAST_STORE_STALE,
+		  BEST_OR(s, s->peer, ""));
 	REPORT_IF(x, o->last_replaced, CAUSE_LAST_STORE_REPLACED,
-		  .site = replaced ? s->peer : s->self);
+		  BEST_OR(s, replaced ? s->peer : s->self, ""));
 	REPORT_IF(x, o->peer_replaced, CAUSE_PEER_STORE_REPLACED);
 	REPORT_IF(x, replaced && x->peer == NULL && g->peer_count > 0, CAUSE_PRIMARY_STORE_REPLACED,
-		  .site = name_of(x, g->peers[0].site),
-		  .option = g->peers[0].is_distant ? WITHOUT_QUORUM : s->bypass);
+		  BEST_OR(s, name_of(x, g->peers[0].site),
+			  g->peers[0].is_distant ? WITHOUT_QUORUM : s->bypass));
 	REPORT_IF(x, replaced && o->primary_silent && has_data, CAUSE_STORE_RESTORED,
 		  .site = s->peer);
 	REPORT_IF(x, replaced, CAUSE_STORE_REPLACED, .site = s->peer);
@@ -507,6 +521,19 @@ static void check_content(const struct group_context *x)
 	       .detail = repeats ? "(a block counts once for each snapshot that has it)" : "");
 }
 
+/* Say why the advice names another site than this one. */
+static void check_best_copy(const struct group_context *x)
+{
+	const struct diagnosis *d = x->result;
+	bool promotes = false;
+
+	for (const struct finding *f = d->findings; f < d->findings + d->count; f++)
+		promotes |= strstr(cause_info(f->cause)->advice, "{best}") != NULL ||
+			    f->cause == CAUSE_JOURNAL_CORRUPT;
+	REPORT_IF(x, promotes && x->subject.best != NULL, CAUSE_NEWER_COPY,
+		  .site = x->subject.best);
+}
+
 void diagnose_group(const struct group_facts *facts, struct diagnosis *ret)
 {
 	const struct group_status *g = facts->status;
@@ -541,6 +568,7 @@ void diagnose_group(const struct group_facts *facts, struct diagnosis *ret)
 	if (ret->count > 0 && g->state != GROUP_FAILED)
 		check_links(&x);
 	check_content(&x);
+	check_best_copy(&x);
 	diagnosis_put_outage_first(ret);
 }
 

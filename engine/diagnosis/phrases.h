@@ -4,16 +4,16 @@
 #define TS_DIAGNOSIS_PHRASES_H
 
 #define RECONNECT "restart {site} or restore its network connection"
-#define FAILOVER "'twinshore failover {group} --to {self} --on {self}'"
-#define FAILOVER_ALONE "'twinshore failover {group} --to {self} --without-quorum --on {self}'"
-#define FAILOVER_NOW "'twinshore failover {group} --to {self}{ bypass} --on {self}'"
+#define FAILOVER "'twinshore failover {group} --to {best}{ best-bypass} --on {best}'"
+#define FAILOVER_ALONE "'twinshore failover {group} --to {best}{ --without-quorum} --on {best}'"
+#define FAILOVER_NOW "'twinshore failover {group} --to {best}{ bypass} --on {best}'"
 #define RECONNECT_OR_FORCE                                         \
 	RECONNECT "; if it is permanently lost, run " FAILOVER_NOW \
 		  " to see the data loss of a forced failover"
 #define RESTORE_QUORUM \
 	"restart or reconnect one of {voters}; if they are permanently lost, run " FAILOVER_ALONE
 #define START_ALL                                                                                                         \
-	"start every site of the cluster; if one is permanently lost and {self} has the newest data, run " FAILOVER_ALONE \
+	"start every site of the cluster; if one is permanently lost and {best} has the newest data, run " FAILOVER_ALONE \
 	" to see the data loss of a forced failover"
 #define PROMOTE_SITE "run 'twinshore failover {group} --to {site}{ option} --on {site}'"
 #define GROW "free some space, or enlarge the disk and run 'twinshore store grow --on {site}'"

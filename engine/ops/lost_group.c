@@ -295,8 +295,10 @@ void lost_group_status(struct group *g, struct group_status *s)
 
 	unregistered_status(g, s);
 	s->outlook.superseded = namesake_is_superseded(g);
-	if (s->outlook.site_ahead == 0 && s->state == GROUP_BLOCKED && !s->outlook.superseded)
-		s->outlook.site_ahead = copy_choice_site(g);
+	if (!s->outlook.superseded)
+		s->outlook.best_copy = copy_choice_site(g);
+	s->outlook.best_is_distant =
+		s->outlook.best_copy != 0 && conductor_site_is_distant(g->c, s->outlook.best_copy);
 	if (s->outlook.superseded || !g->known.view_seen || g->open_epoch != 0 ||
 	    has_data_here(g) || s->state == GROUP_FAILED)
 		return;
@@ -311,7 +313,9 @@ void lost_group_status(struct group *g, struct group_status *s)
 		holder = site;
 	}
 	s->outlook.all_replaced = true;
-	if (s->outlook.site_ahead != 0)
+	if (s->outlook.best_copy != 0)
+		holder = s->outlook.best_copy;
+	else if (s->outlook.site_ahead != 0)
 		return;
 	if (holder != 0 ||
 	    (former_copy_find(g->c, &g->view, g->c->boot, &holder) == 0 && holder != 0))

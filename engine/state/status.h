@@ -110,6 +110,8 @@ struct group_outlook {
 		peer_wait_ms; /* until this restarted site stops waiting for its peer; 0: no wait */
 	uint64_t grace_ms;    /* from the loss of a primary to a takeover, at least */
 	uint32_t site_ahead;  /* a replica that has writes which this primary lacks; 0: none */
+	uint32_t best_copy;   /* a site that should be promoted rather than this one (R21) */
+	bool best_is_distant;
 	bool undrained;	      /* demoted, and this replica may lack writes */
 	bool no_quorum_role;  /* the primary decides without a quorum */
 	bool primary_silent;  /* this secondary has no connection to it */

@@ -38,7 +38,8 @@ int main(void)
 	puts("# Problems and their remedies\n\n"
 	     "<!-- Generated from engine/diagnosis/causes.tbl by tools/man/gen_problems. -->\n"
 	     "These are the causes that [every report of health](../operate/monitoring.md#problems) uses. The commands fill in the words\n"
-	     "in capitals; SELF is the site that answers. Only `explain` prints the last column.");
+	     "in capitals; SELF is the site that answers, and BEST the reachable site with the best copy.\n"
+	     "Only `explain` prints the last column.");
 #define SECTION(title)                                                                                              \
 	printf("\n## %s\n\n| Cause | Severity | Message | What to do | To give up data |\n|---|---|---|---|---|\n", \
 	       title);

@@ -109,6 +109,7 @@ static const struct group_case groups[] = {
 	{CAUSE_SUSPENDED_HERE, GROUP_SUSPENDED, .g.sickness = {SICKNESS_DISK, SICKNESS_OBSERVING}},
 	{CAUSE_SUSPENDED, GROUP_SUSPENDED},
 	{CAUSE_PRIMARY_UNREACHABLE, GROUP_BLOCKED, .secondary = true},
+	{CAUSE_NEWER_COPY, GROUP_BLOCKED, .o.best_copy = WEST, .secondary = true},
 	{CAUSE_STATE_UNKNOWN, GROUP_STARTING, .no_view = true},
 	{CAUSE_STARTING_ALONE, GROUP_STARTING, .q.told = true, .secondary = true},
 	{CAUSE_ROLE_UNCONFIRMED, GROUP_STARTING, .no_quorum = true},
@@ -391,6 +392,35 @@ START_TEST(a_site_that_rejects_us_is_not_to_be_failed_over)
 }
 END_TEST
 
+START_TEST(no_advice_promotes_this_site_while_another_has_a_better_copy)
+{
+	uint32_t promotions = 0;
+
+	for (size_t i = 0; i < ARRAY_COUNT(groups); i++) {
+		struct group_case c = groups[i];
+
+		c.o.best_copy = WEST;
+		c.o.best_is_distant = true;
+		diagnose(c);
+		for (uint32_t k = 0; k < result.count; k++) {
+			const struct finding *f = &result.findings[k];
+			const char *first = strstr(f->advice, "failover pg --to ");
+
+			/* The first offers a choice of histories; the others concern a primary that serves. */
+			if (first == NULL || f->cause == CAUSE_PRIMARY_OUTDATED ||
+			    f->cause == CAUSE_LOST_BY_ETCD)
+				continue;
+			ck_assert_msg(
+				strstr(first, "failover pg --to west --without-quorum --on west") ==
+					first,
+				"%s: %s", f->name, f->advice);
+			promotions++;
+		}
+	}
+	ck_assert_uint_ge(promotions, 20);
+}
+END_TEST
+
 static void check_commands(const char *text, bool may_give_up_data)
 {
 	static const char *const destructive[] = {
@@ -433,6 +463,7 @@ int main(void)
 	tcase_add_loop_test(t, no_facts_make_an_unhealthy_state_look_healthy, GROUP_STARTING,
 			    GROUP_REMOVED + 1);
 	tcase_add_test(t, a_site_that_rejects_us_is_not_to_be_failed_over);
+	tcase_add_test(t, no_advice_promotes_this_site_while_another_has_a_better_copy);
 	tcase_add_test(t, advice_names_its_site_and_keeps_data);
 	suite_add_tcase(s, t);
 	srunner_run_all(r, CK_NORMAL);
