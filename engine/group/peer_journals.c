@@ -5,7 +5,9 @@
  * Members that were restored from images of the same time agree with each other, so their comparison
  * (tail_query.c) proves nothing.  Any other replica can expose them, because every member must have
  * what was committed anywhere.  Before it claims, a restarted member therefore also asks the connected
- * sites outside the in-sync set, and waits for them for at most `peer_drop`.
+ * sites outside the in-sync set, and waits for them for at most `peer_drop`.  A restored machine has
+ * rebooted and has no watermark.  It also gives every site of the group CONNECT_NS to connect and answer,
+ * because the link to its fellow image may simply have come up first.
  *
  * The answers of the members show whether one of them can supply what is missing.  If none can,
  * the store is stale (tenure.c).
@@ -17,6 +19,7 @@
 
 #define ASK_NS (100 * MS_NS)
 #define REPEAT_NS SEC_NS
+#define CONNECT_NS (5 * SEC_NS)
 #define QUESTION (1ULL << 62) /* apart from those of claims and surveys */
 
 static const struct conductor_peer *link_to(const struct group *g, uint32_t site)
@@ -34,12 +37,33 @@ static const struct peer_journal *current(const struct group *g, uint32_t site)
 	return j->site == site && j->session == link_to(g, site)->session ? j : NULL;
 }
 
+static bool awaits_connections(const struct group *g)
+{
+	return clock_now(g->c->env->clock).v < g->c->boot.v + CONNECT_NS &&
+	       peer_wait_follows_reboot(g) &&
+	       !SEEDED_BUG(g->c->o.mutant, MEMBERSHIP_MUTANT_NO_CONNECT_WAIT);
+}
+
+/* The other member of a pair has a wait of its own (peer_wait.c). */
+static bool is_always_asked(const struct group *g, uint32_t site)
+{
+	return site != g->c->o.site && (!vg_in_isr(&g->view, site) ||
+					(vg_isr_count(&g->view) > 2 && awaits_connections(g)));
+}
+
+static bool may_still_connect(const struct group *g, uint32_t site)
+{
+	return is_always_asked(g, site) && link_to(g, site) == NULL && awaits_connections(g);
+}
+
 static bool is_due(const struct group *g, uint32_t site)
 {
 	const struct peer_journal *j = current(g, site);
 	uint64_t now = clock_now(g->c->env->clock).v;
 
-	return j == NULL || (!j->answered && now < j->asked_at.v + g->c->o.timers.drop_ms * MS_NS);
+	return j == NULL ||
+	       (!j->answered &&
+		(now < j->asked_at.v + g->c->o.timers.drop_ms * MS_NS || awaits_connections(g)));
 }
 
 static struct peer_journal *take_entry(struct group *g, uint32_t site)
@@ -83,7 +107,9 @@ void peer_journals_ask(struct group *g, bool lacks_writes)
 	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++) {
 		bool due;
 
-		if (link_to(g, s->id) == NULL || (vg_in_isr(&g->view, s->id) && !lacks_writes))
+		if (may_still_connect(g, s->id))
+			next = now + ASK_NS;
+		if (link_to(g, s->id) == NULL || (!is_always_asked(g, s->id) && !lacks_writes))
 			continue;
 		due = is_due(g, s->id);
 		if (!due && !lacks_writes)
@@ -106,7 +132,8 @@ void peer_journals_ask(struct group *g, bool lacks_writes)
 bool peer_journals_are_due(const struct group *g)
 {
 	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++)
-		if (!vg_in_isr(&g->view, s->id) && link_to(g, s->id) != NULL && is_due(g, s->id))
+		if (may_still_connect(g, s->id) ||
+		    (is_always_asked(g, s->id) && link_to(g, s->id) != NULL && is_due(g, s->id)))
 			return true;
 	return false;
 }

@@ -24,7 +24,7 @@ struct peer_journals {
 void peer_journals_told(struct group *g, const struct link_msg *m);
 /* Ask the sites outside the in-sync set; the members too if this journal `lacks_writes`. */
 void peer_journals_ask(struct group *g, bool lacks_writes);
-/* A connected site outside the in-sync set has yet to answer, and still has time. */
+/* A site has yet to connect, or to answer, and still has time. */
 bool peer_journals_are_due(const struct group *g);
 /* The highest position that another replica knows to be committed; 0: none. */
 struct lsn peer_journals_commit(const struct group *g);

@@ -12,6 +12,8 @@ enum membership_mutant {
 	MEMBERSHIP_MUTANT_ANY_PEER_SUPPLIES =
 		3600,			   /* J16: a connected member has what is missing */
 	MEMBERSHIP_MUTANT_IGNORE_REPLICAS, /* J16: the other replicas are no evidence */
+	MEMBERSHIP_MUTANT_NO_CONNECT_WAIT, /* J16: only sites that are already connected are asked */
+	MEMBERSHIP_MUTANT_FORGET_NEW, /* R20: a member acts on a group before its own file has it */
 };
 
 /* One process and one group.  Sets of sites are masks of indexes in the view. */

@@ -18,11 +18,20 @@
 
 #define STORM_FAULTS 10u
 
-/* In the order of enum copies_mutant, and then one of enum membership_mutant. */
-static const char *const mutants[] = {"none",		"ack-any",	     "lease-any",
-				      "keep-shorter",	"keep-nobody",	     "no-yield",
-				      "received-two",	"add-blocked",	     "drop-below-minimum",
-				      "claim-isolated", "any-peer-supplies", NULL};
+/* In the order of enum copies_mutant, and then two of enum membership_mutant. */
+static const char *const mutants[] = {"none",
+				      "ack-any",
+				      "lease-any",
+				      "keep-shorter",
+				      "keep-nobody",
+				      "no-yield",
+				      "received-two",
+				      "add-blocked",
+				      "drop-below-minimum",
+				      "claim-isolated",
+				      "any-peer-supplies",
+				      "no-connect-wait",
+				      NULL};
 
 /* A group and its sites when a phase begins; the secondaries are in random order. */
 struct scene {
@@ -284,8 +293,6 @@ static void two_are_restored(const struct scene *s)
 	uint8_t **stores[3], **files[3];
 	uint64_t epoch = s->group->view.epoch;
 
-	if (s->run->pool.spec.kind == POOL_ETCD) /* which keeps no commit position */
-		return;
 	for (uint32_t i = 0; i < 3; i++) {
 		stores[i] = i != intact ? sim_disk_save(sites[i]->disk) : NULL;
 		files[i] = i != intact ? sim_disk_save(sites[i]->own_disk) : NULL;
@@ -301,13 +308,16 @@ static void two_are_restored(const struct scene *s)
 		s->run->restored |= 1U << (sites[i] - s->run->pool.nodes);
 		pool_boot(sites[i]);
 	}
-	pass_ms(s, 8000);
+	/* etcd keeps no commit position, so there the intact site is only slow to connect. */
+	pass_ms(s, s->run->pool.spec.kind == POOL_ETCD ? 3000 : 8000);
 	expect(s, s->group->view.epoch == epoch, "the restored copies wait for the intact one");
 }
 
 static uint32_t mutant_number(uint32_t index)
 {
 	if (index == ARRAY_COUNT(mutants) - 2)
+		return MEMBERSHIP_MUTANT_NO_CONNECT_WAIT;
+	if (index == ARRAY_COUNT(mutants) - 3)
 		return MEMBERSHIP_MUTANT_ANY_PEER_SUPPLIES;
 	return index != 0 ? COPIES_MUTANT_FIRST + index - 1 : 0;
 }
