@@ -102,11 +102,12 @@ static enum registration check_identity(struct group *g, const struct copy_repor
 					const struct recovery_facts *f, uint32_t *ret_site)
 {
 	const struct authority *a = g->c->site.authority;
-	const struct vg_view *named = authority_placeholder_named(a, g->view.name);
+	const char *name = recovery_newest_view(f)->name;
+	const struct vg_view *named = authority_placeholder_named(a, name);
 	const struct uuid mark = fsm_unconfirmed_deletion(&g->uuid);
 
 	if (named == NULL)
-		named = authority_view_by_name(a, g->view.name);
+		named = authority_view_by_name(a, name);
 	if (named != NULL && !uuid_equal(&named->vg, &g->uuid)) {
 		*ret_site = named->primary;
 		return REGISTRATION_NAME_CONTESTED;

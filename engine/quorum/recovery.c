@@ -15,6 +15,7 @@
 #include "engine/quorum/recovery.h"
 
 #include <stddef.h>
+#include <string.h>
 
 #include "engine/base/assert.h"
 #include "engine/base/saturate.h"
@@ -165,6 +166,14 @@ bool recovery_outrank(const struct vg_view *view, const struct recovery_copy *co
 	return true;
 }
 
+/* A primary that still serves has acted on every change that took effect. */
+const struct vg_view *recovery_newest_view(const struct recovery_facts *f)
+{
+	return f->placeholder != NULL && f->placeholder->cfg > f->view->cfg && !f->serving
+		       ? f->placeholder
+		       : f->view;
+}
+
 void recovery_view(const struct recovery_facts *f, enum recovery_verdict verdict,
 		   uint64_t incarnation, struct vg_view *ret)
 {
@@ -173,6 +182,8 @@ void recovery_view(const struct recovery_facts *f, enum recovery_verdict verdict
 
 	assert(verdict >= RECOVERY_CONTINUE && vg_site_index(f->view, f->self) >= 0);
 	*ret = *f->view;
+	memcpy(ret->name, recovery_newest_view(f)->name, sizeof(ret->name));
+	memcpy(ret->config.allow, recovery_newest_view(f)->config.allow, sizeof(ret->config.allow));
 	ret->cfg = top.floor_cfg + step + 1;
 	if (verdict == RECOVERY_CONTINUE)
 		return; /* its epoch is the highest, and its clients stay connected */

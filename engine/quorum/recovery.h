@@ -76,6 +76,8 @@ struct recovery_decision {
 
 struct copy_rank recovery_rank(uint32_t site, const struct recovery_copy *copy);
 struct recovery_decision recovery_decide(const struct recovery_facts *f);
+/* The view whose name and allow list count.  A group that was deleted but kept has another name. */
+const struct vg_view *recovery_newest_view(const struct recovery_facts *f);
 /* The view that this site registers, in the process of that incarnation. */
 void recovery_view(const struct recovery_facts *f, enum recovery_verdict verdict,
 		   uint64_t incarnation, struct vg_view *ret);

@@ -7,7 +7,8 @@
  * restart or lose their quorum state.  An operator recovers the quorum at one or two of them, while
  * they crash, and may accept the loss.  Some recoveries are forced on a working quorum.
  * Then the fenced sites return.  Some runs end with three machines that are restored from images at
- * once, and some with two sites that recover the quorum in turn.
+ * once, some with two sites that recover the quorum in turn, and some with a power failure just after a
+ * group was created.
  *
  * After every event, a generation has one cluster UUID, at most one site serves a group, and that
  * site has every acknowledged write unless a loss was accepted and is recorded in the view.  A new
@@ -18,6 +19,7 @@
 
 #include "engine/base/err.h"
 #include "engine/quorum/member_state.h"
+#include "engine/quorum/membership.h"
 #include "engine/quorum/recovery.h"
 #include "tests/sim/client.h"
 #include "tests/sim/pool_world.h"
@@ -78,9 +80,9 @@ static struct runner_kind kinds[KINDS] = {{"recoveries", 0, true},
 					  {"restored machines", 0, true},
 					  {"recoveries in turn", 0, true}};
 
-static const char *const mutants[] = {"none",	    "fenced-is-empty", "any-copy",  "low-epoch",
-				      "unforced",   "recover-twice",   "own-state", "ignore-noted",
-				      "same-epoch", "stay-below",      NULL};
+static const char *const mutants[] = {"none",	    "fenced-is-empty", "any-copy",   "low-epoch",
+				      "unforced",   "recover-twice",   "own-state",  "ignore-noted",
+				      "same-epoch", "stay-below",      "forget-new", NULL};
 static const uint32_t mutant_numbers[] = {0,
 					  RECOVERY_MUTANT_FENCED_IS_EMPTY,
 					  RECOVERY_MUTANT_ANY_COPY,
@@ -90,7 +92,8 @@ static const uint32_t mutant_numbers[] = {0,
 					  RECOVERY_MUTANT_OWN_STATE,
 					  RECOVERY_MUTANT_IGNORE_NOTED,
 					  RECOVERY_MUTANT_SAME_EPOCH,
-					  RECOVERY_MUTANT_STAY_BELOW};
+					  RECOVERY_MUTANT_STAY_BELOW,
+					  MEMBERSHIP_MUTANT_FORGET_NEW};
 
 static uint32_t draw(struct run *r, uint32_t below)
 {
@@ -559,6 +562,37 @@ static void create_group(struct run *r, struct tracked *g, uint64_t seed)
 	client_start(g->client);
 }
 
+static bool serves_new_group(const struct pool_node *n)
+{
+	const struct vg_view *v = pool_conductor(n) != NULL
+					  ? authority_view_by_name(site_authority(n->site), "new")
+					  : NULL;
+
+	return v != NULL && serves(n, &(struct tracked){.view = *v}, &(struct group_probe){0});
+}
+
+static void create_before_power_failure(struct run *r)
+{
+	struct pool_node *at = &r->pool.nodes[draw(r, SITES)];
+	struct conductor_request *q = pool_request(&r->pool, REQUEST_GROUP_CREATE, "new");
+
+	group_args(q)->config = (struct vg_config){.min_isr = 1};
+	must(r, at);
+	FOR_EACH_NODE(n, r)
+		if (n->running)
+			pool_crash(n, WORLD_CRASH_POWER, 0);
+	for (uint32_t i = 0; i < SITES; i++)
+		pool_boot(&r->pool.nodes[i]);
+	r->fenced = 1U << SITES;
+	r->force = true;
+	r->consent = false;
+	recover(r, false);
+	for (uint32_t i = 0; i < 300 && !serves_new_group(at); i++)
+		pass(r, 100);
+	if (!serves_new_group(at))
+		pool_fail(&r->pool, "R20: the group that was created last does not resume");
+}
+
 static void play(struct run *r, uint64_t seed)
 {
 	r->pool.w->check = check;
@@ -573,6 +607,8 @@ static void play(struct run *r, uint64_t seed)
 	await(r, is_verified, "cannot be verified");
 	if (seed % 2 == 0 && !r->pool.failed)
 		recover_in_turn(r);
+	if (seed % 4 == 3 && !r->pool.failed)
+		create_before_power_failure(r);
 }
 
 static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)

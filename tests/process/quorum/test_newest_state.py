@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The newest knowledge decides a recovery, a restart and a promotion (rules R19 to R22 and J16)."""
+import re
 import shutil
 import time
 
@@ -72,7 +73,6 @@ def test_a_recovery_at_a_lagging_site_serves_no_deleted_group(cluster, witness_r
     for name in "pg", "gone":
         wait_for(f"{name} is deleted", 60, lambda name=name: c.run("east", "group", "delete", name, "--force")[0] == 0)
     c.create_local()
-    let_positions_be_noted()
     c.kill("east")
     if witness_restarts:  # it then cannot tell whether the deletions were committed
         c.restart("witness")
@@ -201,7 +201,8 @@ def test_a_replica_that_is_ahead_of_the_survivor_is_named_and_can_be_promoted(cl
     c.kill("east")
     resume(c, "west")
 
-    assert "--to south" in find(c, "west", "replica-ahead")["advice"]
+    find(c, "west", "newer-copy")
+    assert re.match("restart east .* --to south", find(c, "west", "primary-unreachable")["advice"])
     assert "--to west" not in str(c.run("west", "explain", "pg")[1])
     rc, doc = c.run("west", "failover", "pg", "--to", "west")
     assert rc == 3 and "south has a newer copy" in doc["error"]["message"], doc
@@ -211,3 +212,67 @@ def test_a_replica_that_is_ahead_of_the_survivor_is_named_and_can_be_promoted(cl
     c.do_io("south", "read -P 2 0 64k", "write -P 3 0 64k")
     c.snapshot("south", "later")
     wait_for("west follows south", 60, lambda: c.try_io("west", "read -P 3 0 64k", volume="pg/db@later"))
+
+
+def test_a_site_that_missed_its_own_drop_advises_the_newer_copy(cluster):
+    c = cluster(south="distant")
+    c.create("8MiB")
+    c.ctl("east", "group", "set", "pg", "--async", "south")
+    let_positions_be_noted()
+    c.kill("west")
+    c.do_io("east", "write -P 2 0 1M")
+    c.snapshot("east", "last")
+    wait_for("south has the last write", 60, lambda: "last" in c.snapshots("south"))
+    for machine in "east", "witness":
+        c.kill(machine)
+    resume(c, "west")
+
+    find(c, "west", "newer-copy")
+    advice = " ".join(c.run("west", "explain", "pg")[1]["advice"])
+    assert "--to west" not in advice and "restart" in advice, advice
+    command = re.search("'twinshore (failover[^']*) --on south'", advice)[1]
+    insist(lambda *words: c.run("south", *words), *command.split())
+    c.wait_serving("south")
+    c.do_io("south", "read -P 2 0 1M")
+
+
+@pytest.mark.parametrize("keep", ("off", full("1d")))
+def test_a_group_that_was_created_just_before_a_crash_resumes(cluster, keep):
+    c = cluster()
+    c.create("8MiB")
+    c.ctl("east", "group", "set", "pg", "--keep-deleted", keep)
+    let_positions_be_noted()
+    c.ctl("east", "group", "delete", "pg", "--force")
+    c.ctl("east", "group", "create", "pg")
+    for machine in "east", "witness":
+        c.kill(machine)
+    shutil.rmtree(c.path("east", "quorum"))
+    resume(c, "east")
+    recover(c, "west", "witness")
+    c.wait_serving("east")
+    c.ctl("east", "volume", "create", "pg/db", "--size", "8MiB")
+    assert [g["name"] for g in c.status("east")["groups"] if serves(g) and not g.get("deleted")] == ["pg"]
+
+
+def test_a_lagging_copy_resumes_with_the_newest_name_and_allow_list(cluster):
+    c = cluster()
+    c.create("8MiB")
+    c.do_io("east", "write -P 1 0 64k")
+    c.ctl("east", "group", "set", "pg", "--keep-deleted", "1d")
+    c.ctl("east", "group", "create", "logs", "--sync", "west")
+    c.wait("east", "in-sync", "logs")
+    let_positions_be_noted()
+    c.kill("west")
+    c.wait("east", "degraded", "logs")
+    c.ctl("east", "group", "set", "logs", "--allow", "10.1.0.0/16")
+    c.ctl("east", "group", "delete", "pg", "--force")
+    c.kill("east")
+    shutil.rmtree(c.path("west", "quorum"))
+    resume(c, "west")
+
+    recover(c, "west", "east")
+    wait_for("logs resumes", 60, lambda: serves(c.group("west", "logs")))
+    assert "10.1.0.0/16" in str(c.group("west", "logs"))
+    wait_for("pg is listed as deleted", 60, lambda: not c.group("west"))
+    wait_for("pg can be undeleted", 60, lambda: c.run("west", "group", "undelete", "pg")[0] == 0)
+    c.do_io("west", "read -P 1 0 64k")
