@@ -17,6 +17,33 @@ static int take_site(const struct ctl *ctl, const char *to, char **ret)
 	return to == NULL ? ctl_usage(ctl, "--to SITE is required") : ctl_site(ctl, to, ret);
 }
 
+/* The switchover has succeeded, so a failure to ask is not reported. */
+static void warn_of_mode(const struct ctl *ctl, const char *site)
+{
+	const Adm__Response *response;
+	struct ctl quiet = *ctl;
+	struct client c;
+
+	quiet.quiet = true;
+	if (client_open(&c, &quiet) != 0)
+		return;
+	response = client_try(&c, REQUEST_OF(CLUSTER, cluster, .no_wait = true),
+			      ADM__RESPONSE__BODY_CLUSTER);
+	for (size_t i = 0; response != NULL && i < response->cluster->n_sites; i++) {
+		const Adm__ClusterSite *s = response->cluster->sites[i];
+
+		if (strcmp(s->name, site) != 0)
+			continue;
+		if (s->mode_code == ADM__SERVICE_MODE__CODE__MAINTENANCE)
+			ctl_note("%s is in maintenance, so it may be stopped at any time. To end "
+				 "that, run 'twinshore site maintenance --cancel --on %s'",
+				 site, site);
+		if (s->mode_code == ADM__SERVICE_MODE__CODE__DRAIN)
+			ctl_note("%s is being drained, so its groups move to other sites", site);
+	}
+	client_close(&c);
+}
+
 int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 {
 	const char *to = NULL, *name = NULL;
@@ -38,7 +65,10 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 	m.all = all;
 	if (all && !ctl->cluster_given) /* a default never widens --all */
 		ctl->cluster = false;
-	return all ? switchover_all(ctl, request) : client_change(ctl, request, "group", name);
+	rc = all ? switchover_all(ctl, request) : client_change(ctl, request, "group", name);
+	if (rc == 0)
+		warn_of_mode(ctl, m.site);
+	return rc;
 }
 
 int cmd_failover(struct ctl *ctl, int argc, char **argv)

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Changes of placement that overlap are carried out or refused."""
+import subprocess
+
 from cluster import BUILD, wait_for
 from fleet import PATIENCE_S, SIX, Fleet, sync_sites
 
@@ -24,3 +26,20 @@ def test_both_lost_secondaries_are_moved_away():
         assert rc == 0 or move("a2")[0] == 0
         fleet.settled()
         assert set(sync_sites(fleet.placement()["g"])) == {"a1", "b1", "a3"}
+
+
+def test_a_switchover_to_a_site_in_maintenance_succeeds_with_a_warning(cluster):
+    c = cluster()
+    c.create("8MiB")
+
+    def switch_over(at, *arguments):
+        return subprocess.run([c.bin("twinshore"), "--admin", c.path(at, "admin"), "switchover", *arguments],
+                              capture_output=True, text=True, timeout=60, check=True).stderr
+    c.ctl("west", "site", "maintenance", "--for", "1h")
+    wait_for("east knows", 60,
+             lambda: "maintenance" in [s["mode"] for s in c.ctl("east", "status", "--cluster")["sites"]])
+    assert "west is in maintenance" in switch_over("east", "pg", "--to", "west")
+    c.in_sync()
+    assert switch_over("west", "pg", "--to", "east") == ""
+    c.in_sync()
+    assert "west is in maintenance" in switch_over("east", "--all", "--to", "west")
