@@ -10,6 +10,7 @@
 #include "engine/controller/salvage.h"
 
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/controller/cluster.h"
 
 #define ATTACH_NS (30 * SEC_NS) /* for a site that is not being sent anything */
@@ -57,7 +58,8 @@ bool salvage_awaits_list(struct group *g)
 	struct salvage *s = &g->cluster->salvage;
 	uint64_t now = clock_now(g->c->env->clock).v;
 
-	if (s->site == 0 || r->from != s->site || r->to != g->c->o.site)
+	if (s->site == 0 || r->from != s->site || r->to != g->c->o.site ||
+	    SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_SALVAGE_UNLISTED))
 		return false;
 	if (is_catching_up(g, s->site))
 		s->expires.v = now + ATTACH_NS;

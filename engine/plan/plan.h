@@ -36,6 +36,7 @@ enum plan_mutant {
 	PLAN_MUTANT_FORGET_DELETIONS, /* PL12: a new replica inherits no tombstones */
 	PLAN_MUTANT_MOVE_DISPLACES,   /* PL15: a move silently takes the place of a queued one */
 	PLAN_MUTANT_MOVE_WAITS,	      /* PL15: the move of a lost copy waits for another lost one */
+	PLAN_MUTANT_SALVAGE_UNLISTED, /* PL16: the site is retired again before it lists its snapshots */
 };
 
 enum site_mode { SITE_MODE_NORMAL, SITE_MODE_MAINTENANCE, SITE_MODE_DRAIN, SITE_MODES };

@@ -5,12 +5,15 @@
  * Eight sites in two zones hold a pair and a group with three copies, which are never rebuilt without a
  * command.  A site is lost while single links to voters are cut, and its groups must continue.  Changes
  * of placement are then requested on top of each other, and each one that is accepted must be carried
- * out.  At last a primary falls sick while a peer is in maintenance.  Odd seeds use the built-in quorum, and even ones etcd.
+ * out.  Clients take turns at an exclusive volume while its sites fail and change, and only the last one
+ * that was admitted may return.  At last a primary falls sick while a peer is in maintenance.
+ * Odd seeds use the built-in quorum, and even ones etcd.
  */
 #include <stdio.h>
 
 #include "engine/base/err.h"
 #include "engine/quorum/member_state.h"
+#include "engine/quorum/rules.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/lasting_fault.h"
 #include "tests/sim/runner.h"
@@ -20,16 +23,23 @@
 #define VOTERS 2U /* the first sites */
 #define FAILOVER_MS 8000U
 #define MOVE_MS 60000U
+#define SESSIONS 3U
+#define TURNS 8U
 
-enum { FAILOVERS, REFUSED, BOTH_LOST, KINDS };
+enum { FAILOVERS, REFUSED, BOTH_LOST, SUPERSEDED, KINDS };
 static struct runner_kind kinds[KINDS] = {{"failovers with links to voters cut", 0, true},
 					  {"overlapping requests refused", 0, true},
-					  {"losses of both secondaries", 0, true}};
+					  {"losses of both secondaries", 0, true},
+					  {"returns of superseded clients", 0, true}};
 
-static const char *const mutants[] = {"none",	    "no-relay", "move-displaces",
-				      "move-waits", "any-mode", NULL};
-static const uint32_t plan_mutants[] = {0, 0, PLAN_MUTANT_MOVE_DISPLACES, PLAN_MUTANT_MOVE_WAITS,
-					HEALTH_MUTANT_ANY_MODE};
+static const char *const mutants[] = {
+	"none", "no-relay", "move-displaces", "move-waits", "any-mode", "keep-replaced", NULL};
+static const uint32_t plan_mutants[] = {0,
+					0,
+					PLAN_MUTANT_MOVE_DISPLACES,
+					PLAN_MUTANT_MOVE_WAITS,
+					HEALTH_MUTANT_ANY_MODE,
+					RULES_MUTANT_KEEP_REPLACED};
 
 static bool is_voter(const struct cluster_run *r, const struct pool_node *n)
 {
@@ -191,6 +201,91 @@ static void primary_is_sick_during_maintenance(struct cluster_run *r, struct run
 	set_mode(r, peer, SITE_MODE_NORMAL);
 }
 
+static struct client *start_session(struct cluster_run *r, const struct run_group *g,
+				    uint32_t index)
+{
+	struct client_opts o = {.address = {"tcp:s0:1"},
+				.address_count = 1,
+				.bytes = RUN_VOLUME_BYTES,
+				.depth = 1,
+				.think_ns = 200 * MS_NS,
+				.timeout_ns = SEC_NS,
+				.seed = r->pool.w->seed + index,
+				.read_percent = 100,
+				.align = BLOCK_BYTES,
+				.max_bytes = BLOCK_BYTES,
+				.names_session = true};
+	struct client *c;
+
+	snprintf(o.name, sizeof(o.name), "session%u", index);
+	snprintf(o.export, sizeof(o.export), "%s/x", g->name);
+	c = client_new(r->pool.w, &o);
+	client_start(c);
+	return c;
+}
+
+/* The client gets the primary's address for a while.  Afterwards it finds no site again. */
+static bool is_admitted(struct cluster_run *r, const struct run_group *g, struct client *c)
+{
+	uint64_t before = client_stats(c)->connects;
+
+	client_set_addresses(c, (const char *const[]){run_primary(r, g)->nbd}, 1);
+	pool_run(&r->pool, 4 * SEC_NS);
+	client_set_addresses(c, (const char *const[]){"tcp:s0:1"}, 1);
+	return client_stats(c)->connects > before;
+}
+
+/* Each of these ends the connections to the primary. */
+static void replace_primary(struct cluster_run *r, struct run_group *g)
+{
+	struct pool_node *primary = run_primary(r, g);
+	uint32_t how = run_draw(r, 3);
+
+	if (how == 0 && move_from(r, g, primary)) {
+		expect_gone(r, g, primary);
+	} else {
+		for (uint32_t i = 0; i < g->view.site_count; i++)
+			if (how == 1 || member_at(r, g, i) == primary)
+				pool_crash(member_at(r, g, i), WORLD_CRASH_POWER, 0);
+		pool_run(&r->pool, run_draw(r, 3000) * MS_NS);
+	}
+	run_heal(r);
+}
+
+static void clients_take_turns(struct cluster_run *r, struct run_group *g)
+{
+	struct client *sessions[SESSIONS];
+	bool superseded[SESSIONS] = {false};
+	uint32_t writer = 0;
+
+	pool_request(&r->pool, REQUEST_VOLUME_CREATE, g->name)->name[0] = 'x';
+	*volume_args(&r->pool.request) =
+		(struct volume_args){.bytes = RUN_VOLUME_BYTES,
+				     .block_bytes = BLOCK_BYTES,
+				     .options = {.exclusive = true},
+				     .given = VOLUME_OPTION_BIT(EXCLUSIVE)};
+	run_must(run_primary(r, g));
+	for (uint32_t i = 0; i < SESSIONS; i++)
+		sessions[i] = start_session(r, g, i);
+	for (uint32_t turn = 0; turn < TURNS && !r->pool.failed; turn++) {
+		uint32_t next = turn < 3 ? turn % 2 : run_draw(r, SESSIONS);
+
+		if (is_admitted(r, g, sessions[next]) == superseded[next])
+			pool_fail(&r->pool, "session %u of %s was %s", next, g->name,
+				  superseded[next] ? "admitted after another one" : "refused");
+		kinds[SUPERSEDED].count += superseded[next];
+		if (!superseded[next]) {
+			superseded[writer] = writer != next;
+			writer = next;
+		}
+		replace_primary(r, g);
+	}
+	for (uint32_t i = 0; i < SESSIONS; i++) {
+		world_crash(client_node(sessions[i]), WORLD_CRASH_KILL);
+		client_free(&sessions[i]);
+	}
+}
+
 /* --- a run --- */
 
 static void add_group(struct cluster_run *r, uint8_t copies, uint8_t min_isr)
@@ -225,6 +320,8 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 		if (pool_run(&r->pool, 4 * SEC_NS)) /* the witness takes the lead again */
 			phases[i / 2](r, &r->groups[i % 2]);
 	}
+	if (run_heal(r))
+		clients_take_turns(r, &r->groups[run_draw(r, 2)]);
 	if (run_heal(r))
 		primary_is_sick_during_maintenance(r, &r->groups[run_draw(r, 2)]);
 	run_heal(r);

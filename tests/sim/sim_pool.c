@@ -68,8 +68,9 @@ static const char *const mutants[] = {"none",
 				      "exchange-behind",
 				      "exchange-serves",
 				      "join-incomplete",
+				      "salvage-unlisted",
 				      NULL};
-_Static_assert(ARRAY_COUNT(mutants) - 3 == PLAN_MUTANT_JOIN_INCOMPLETE - PLAN_MUTANT_FIRST,
+_Static_assert(ARRAY_COUNT(mutants) - 4 == PLAN_MUTANT_JOIN_INCOMPLETE - PLAN_MUTANT_FIRST,
 	       "every seeded bug has a name");
 
 static uint32_t draw(struct run *r, uint32_t below)
@@ -745,9 +746,12 @@ static void stranded_snapshots_return(struct run *r)
 	for (uint32_t i = 0; i < 900 && vg_site_index(&g->view, source) >= 0; i++)
 		pool_run(&r->pool, 100 * MS_NS);
 	kinds[STRANDINGS].count += vg_site_index(&g->view, source) < 0 && lacks_late_snapshot(r);
+	g->copies_started = 0;
 	if (heal(r))
 		await(r, lacks_late_snapshot,
 		      "the snapshots of the replaced primary have returned");
+	if (g->copies_started > 1)
+		pool_fail(&r->pool, "the replaced primary had to rejoin more than once");
 }
 
 typedef void phase(struct run *r);
@@ -786,6 +790,8 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	assert(r != NULL);
 	prng_init(&r->prng, seed, 61);
 	r->pool.mutant = opts->mutant != 0 ? PLAN_MUTANT_FIRST + opts->mutant - 1 : 0;
+	if (opts->mutant == ARRAY_COUNT(mutants) - 2)
+		r->pool.mutant = PLAN_MUTANT_SALVAGE_UNLISTED;
 	pool_open(&r->pool, seed,
 		  &(struct pool_spec){POOL_FIXED, 3 + (uint32_t)(seed % 2), zones[seed % 4 == 1],
 				      16});
