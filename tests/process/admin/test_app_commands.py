@@ -110,10 +110,10 @@ class Api(http.server.ThreadingHTTPServer):
     def secrets(self):
         return {o["metadata"]["name"]: o["data"] for o in self.objects.values() if o["kind"] == "Secret"}
 
-    def app(self, *args, error=""):
+    def app(self, *args, error="", preexec_fn=None):
         p = subprocess.run([self.sites.bin("twinshore"), "app", *args, "--json", "--config", self.config, "--key-file",
                             self.key], env={**os.environ, "KUBECONFIG": self.kubeconfig}, capture_output=True,
-                           text=True, timeout=200, check=False)
+                           text=True, timeout=200, check=False, preexec_fn=preexec_fn)
         expect(f"app {args[0]}: {error or 'success'}",
                (p.returncode > 0 and error in p.stdout) if error else p.returncode == 0, p.stdout + p.stderr)
         return json.loads(p.stdout)

@@ -1,17 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
 """With host names everywhere, silent name servers delay no reconnection and no failover."""
 import contextlib
+import functools
 import json
 
 import pytest
 
+from admin.test_app_commands import TOKEN, Api
 from attach.test_follow import Attachment
+from cases import MIB, Sites
 from cluster import Cluster, wait_for
+from etcd import MEMBERS
 from marks import needs_root
 from name_service import DOMAIN, NameServer, resolving_with
 from operations.client import WRITE
+from protection import Protected
+from s3_mock import MockS3
+from volume_data import volume_data
+from webhook_endpoint import Endpoint
 
 pytestmark = needs_root()
+
+
+def named(url, host):
+    return url.replace("127.0.0.1", f"{host}.{DOMAIN}")
 
 
 class Named(Cluster):
@@ -30,6 +42,8 @@ class Named(Cluster):
     def write_config(self, m, keys=None):
         if m != "witness":
             self.member_config[m] = {"nbd.advertise": self.nbd(m)}
+        if self.etcd:
+            self.member_config[m]["quorum.etcd.endpoints"] = [named(url, "etcd") for url in self.etcd.endpoints()]
         self.before_exec[m] = resolving_with(self.path(m, "resolv.conf"), self.servers[m])
         super().write_config(m, keys)
 
@@ -94,3 +108,55 @@ def test_a_command_reaches_a_site_with_only_the_second_name_server(servers):
                        *identity, "group", "list"], timeout=120,
                       preexec_fn=resolving_with(c.path("client", "resolv.conf"), servers(silent=True), servers()))
         assert [g["name"] for g in json.loads(output)["groups"]] == ["pg"]
+
+
+@pytest.mark.full
+def test_sites_without_a_name_server_change_to_another_etcd_member(servers):
+    with Named(servers, quorum="etcd", config={"insecure": True}) as c:
+        c.create("8MiB")
+        for server in c.servers.values():
+            server.silent = True
+        for member in range(MEMBERS):
+            c.etcd.kill(member)
+            primary = c.in_sync()
+            other = next(site for site in c.sites if site != primary)
+            wait_for("a switchover succeeds", 60, lambda: c.run(primary, "switchover", "pg", "--to", other)[0] == 0)
+            c.etcd.start(member)
+
+
+def test_a_webhook_is_called_without_a_name_server(servers):
+    endpoint = Endpoint()
+    with Named(servers, config={"webhook.url": named(endpoint.url, "hook")}) as c:
+        c.create("8MiB")
+        c.ctl("east", "snapshot", "create", "pg", "--name", "first")
+        endpoint.wait("first")
+        for server in c.servers.values():
+            server.silent = True
+        c.ctl("east", "snapshot", "create", "pg", "--name", "second")
+        endpoint.wait("second")
+
+
+def test_a_backup_continues_when_the_name_server_falls_silent(servers, monkeypatch):
+    own = servers()
+    with Protected(alone=True) as c, MockS3() as s3:
+        c.create_local("20MiB")
+        c.write("east", volume_data(20 * MIB))
+        s3.endpoint = named(s3.endpoint, "s3")
+        monkeypatch.setattr(c, "sh", functools.partial(
+            c.sh, preexec_fn=resolving_with(c.path("client", "resolv.conf"), own)))
+        c.add_target("east", *s3.target(c.root / "s3"))
+        s3.before_request = lambda *_: setattr(own, "silent", True)
+        c.back_up("a")
+        own.silent = False
+        assert c.ctl("east", "backup", "verify")["verified"] == 1
+
+
+def test_the_kubernetes_api_is_reached_with_only_the_second_name_server(servers):
+    with Sites(tls=True) as sites:
+        sites.create("8MiB")
+        api = Api(sites, "a", "east")
+        api.log_in({"token": TOKEN}, server=named(f"https://127.0.0.1:{api.server_port}/", "api"),
+                   **{"certificate-authority": None, "insecure-skip-tls-verify": True})
+        second = servers()
+        api.app("status", preexec_fn=resolving_with(sites.path("client", "resolv.conf"), servers(silent=True), second))
+        assert "api" in second.answered
