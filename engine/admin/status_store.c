@@ -103,7 +103,7 @@ bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusRep
 	struct site_report r;
 
 	admin_site_report(s, &r);
-	diagnose_event_loops(m->site, r.counters.longest_step_ns, d);
+	diagnose_event_loops(m->site, r.counters.longest_step_ns, r.counters.starved_percent, d);
 	if (r.total.failed)
 		state = r.healthy_count != 0 ? "degraded" : "failed";
 	m->store = store_message(a, &r.total,

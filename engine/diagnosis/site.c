@@ -94,12 +94,14 @@ void diagnose_site(const Adm__StatusReply *status, struct wall_ns now, struct di
 		  CAUSE_CERTIFICATE_EXPIRING, .n = status->certificate_days);
 }
 
-void diagnose_event_loops(const char *site, uint64_t longest_step_ns, struct diagnosis *d)
+void diagnose_event_loops(const char *site, uint64_t longest_step_ns, uint32_t starved_percent,
+			  struct diagnosis *d)
 {
 	const struct context x = {{.self = site}, d};
 
 	REPORT_IF(&x, longest_step_ns >= LONG_STEP_NS, CAUSE_EVENT_LOOP_BLOCKED,
 		  .n = longest_step_ns / MS_NS);
+	REPORT_IF(&x, starved_percent != 0, CAUSE_CPU_STARVED, .n = starved_percent);
 }
 
 void diagnose_tasks(const Adm__Group *group, struct diagnosis *d)

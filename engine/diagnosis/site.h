@@ -8,7 +8,8 @@
 
 /* These add to `d`.  The status of a witness has no store. */
 void diagnose_site(const Adm__StatusReply *status, struct wall_ns now, struct diagnosis *d);
-void diagnose_event_loops(const char *site, uint64_t longest_step_ns, struct diagnosis *d);
+void diagnose_event_loops(const char *site, uint64_t longest_step_ns, uint32_t starved_percent,
+			  struct diagnosis *d);
 void diagnose_tasks(const Adm__Group *group, struct diagnosis *d);
 /* The message borrows from the finding. */
 Adm__Problem finding_message(const struct finding *f);

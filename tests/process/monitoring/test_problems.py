@@ -6,6 +6,7 @@ import pathlib
 import re
 import socket
 import subprocess
+import time
 import urllib.request
 
 import pytest
@@ -86,6 +87,21 @@ def test_a_stray_request_does_not_hide_a_dead_primary(cluster, primary):
     explanation = c.ctl(other, "explain", "pg")
     assert "certificate" not in str(explanation) and f"restart {primary}" in explanation["advice"][0]
     cure(c, other, "primary-unreachable")
+
+
+@pytest.mark.full
+def test_a_site_that_rarely_runs_is_reported_until_it_recovers(cluster):
+    def is_reported_after_a_pause():
+        c.freeze("west")
+        time.sleep(0.3)
+        c.thaw("west")
+        return "cpu-starved" in problems(c, "west")
+
+    c = cluster()
+    c.create("8MiB")
+    wait_for("west is starved", 120, is_reported_after_a_pause)
+    assert "CPU weight" in find(c, "west", "cpu-starved")["advice"]
+    wait_for("west has recovered", 120, lambda: "cpu-starved" not in problems(c, "west"))
 
 
 def test_explain_names_the_failed_store_among_several(cluster):

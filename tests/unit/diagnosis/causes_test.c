@@ -287,9 +287,10 @@ static void produce_site_causes(void)
 
 	diagnosis_init(&result);
 	diagnose_site(&status, (struct wall_ns){1}, &result);
-	diagnose_event_loops(status.site, 100 * MS_NS, &result);
+	diagnose_event_loops(status.site, 100 * MS_NS, 0, &result);
 	ck_assert_uint_eq(result.count, 7);
-	diagnose_event_loops(status.site, 1200 * MS_NS, &result);
+	diagnose_event_loops(status.site, 1200 * MS_NS, 60, &result);
+	expect(CAUSE_CPU_STARVED);
 	expect(CAUSE_EVENT_LOOP_BLOCKED);
 	expect(CAUSE_QUORUM_LOST);
 	expect(CAUSE_QUORUM_NOTICE);
