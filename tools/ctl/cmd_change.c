@@ -129,6 +129,27 @@ static int placement_take(const struct ctl *ctl, const char *store, const char *
 	return status_query(ctl, near, &s); /* the daemon takes it as a mere hint */
 }
 
+static void note_single_copy(const struct ctl *ctl, const char *name)
+{
+	const Adm__Response *r;
+	struct ctl quiet = *ctl;
+	size_t nearby = 0;
+	struct client c;
+
+	quiet.quiet = true;
+	if (client_open(&c, &quiet) != 0)
+		return;
+	r = client_try(&c, REQUEST_OF(CLUSTER, cluster, .no_groups = true),
+		       ADM__RESPONSE__BODY_CLUSTER);
+	for (size_t i = 0; r != NULL && i < r->cluster->n_sites; i++)
+		nearby += !r->cluster->sites[i]->async;
+	client_close(&c);
+	if (nearby > 1)
+		ctl_note("%s has a single copy, so it cannot fail over; to add one, run "
+			 "'twinshore group set %s --copies 2'",
+			 name, name);
+}
+
 int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *sync = NULL, *primary = NULL, *async = NULL, *mode = NULL;
@@ -165,7 +186,10 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 			       : label != NULL	    ? ADM__REQUEST__COMMAND_GROUP_ENSURE
 			       : m.allow[0] != '\0' ? ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED
 						    : ADM__REQUEST__COMMAND_GROUP_CREATE;
-	return group_change(ctl, &request, m.name);
+	rc = group_change(ctl, &request, m.name);
+	if (rc == 0 && sync == NULL && async == NULL && s.text[GROUP_OPTION_COPIES] == NULL)
+		note_single_copy(ctl, name);
+	return rc;
 }
 
 int cmd_group_set(struct ctl *ctl, int argc, char **argv)
