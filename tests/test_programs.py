@@ -46,6 +46,7 @@ PROGRAMS = [
     ("package", "package", "tests/install/install_test.py BUILD package"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
+    ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
     ("vm-direct", "vm", "tests/vm/direct.py BUILD"),
     ("vm-power-cut", "vm", "tests/vm/power_cut_test.py BUILD"),
     ("pgbench", "pgbench", "tests/vm/pgbench_test.py BUILD"),

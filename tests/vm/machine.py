@@ -86,7 +86,7 @@ def put(root, path, name=None):
         shutil.copy(library, root + library)
 
 
-def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE, "guest")):
+def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE, "guest"), without=()):
     """Everything the machine has, as one file."""
     for folder in ("bin", "proc", "sys", "dev", "run", "mnt", "tmp"):
         os.makedirs(os.path.join(root, folder), exist_ok=True)
@@ -96,7 +96,7 @@ def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE
         put(root, program)
     sh(["depmod", "-b", packages, version])
     order = []
-    for module in MODULES + more_modules:
+    for module in (m for m in MODULES + more_modules if m not in without):
         shown = sh(["modprobe", "-d", packages, "-S", version, "--show-depends", module])
         order += [m for m in re.findall(r"insmod (\S+)", shown) if m not in order]
     for i, path in enumerate(order):

@@ -5,6 +5,8 @@
  * One file applies: that of --client-config or $TWINSHORE_CLIENT_CONFIG, else the user's, else the
  * machine's.  Paths in it are relative to its directory, so the directory can be copied.  An error is
  * kept until a command contacts a daemon, because offline commands must work despite a broken file.
+ *
+ * `attach` uses only the keys that begin with nbd_, so it never presents an administrator's certificate.
  */
 #include "tools/ctl/client_config.h"
 
@@ -19,9 +21,20 @@
 #include "engine/uring/address_input.h"
 #include "tools/common/yaml_file.h"
 
-enum key { KEY_CA, KEY_CERT, KEY_KEY, KEY_CRL, KEY_ADDRESSES, KEY_CLUSTER, KEYS };
+enum key {
+	KEY_CA,
+	KEY_CERT,
+	KEY_KEY,
+	KEY_CRL,
+	KEY_NBD_CERTS,
+	KEY_ADDRESSES,
+	KEY_NBD_SITES,
+	KEY_CLUSTER,
+	KEYS
+};
 
-static const char *const key_names[KEYS] = {"ca", "cert", "key", "crl", "addresses", "cluster"};
+static const char *const key_names[KEYS] = {"ca",	 "cert",      "key",	   "crl",
+					    "nbd_certs", "addresses", "nbd_sites", "cluster"};
 
 struct reader {
 	struct region memory;
@@ -80,30 +93,48 @@ static int add_address(struct reader *r, const yaml_node_t *node, const char *te
 	return 0;
 }
 
-static int read_addresses(struct reader *r, const yaml_node_t *node)
+static int add_site(struct reader *r, const yaml_node_t *node, const char *text)
 {
+	const char *before = r->config.nbd_sites;
+	char complete[ADDRESS_BYTES_MAX + 1];
+
+	if (address_complete(text, PORT_NBD, false, complete) < 0 || strchr(text, ',') != NULL)
+		return INVALID(r, node, "invalid site '%.80s': expected HOST, HOST:PORT or unix:/PATH",
+			       text);
+	r->address_count++;
+	r->config.nbd_sites = region_format(&r->memory, "%s%s%s", before != NULL ? before : "",
+					    before != NULL ? "," : "", complete);
+	return 0;
+}
+
+static int read_addresses(struct reader *r, enum key key, const yaml_node_t *node)
+{
+	int (*add)(struct reader *, const yaml_node_t *, const char *) =
+		key == KEY_NBD_SITES ? add_site : add_address;
 	char *rest = region_format(&r->memory, "%s", text_of(node));
 	int rc = 0;
 
+	r->address_count = 0;
 	if (node->type == YAML_SEQUENCE_NODE) {
 		for (const yaml_node_item_t *id = node->data.sequence.items.start;
 		     rc == 0 && id < node->data.sequence.items.top; id++) {
 			const yaml_node_t *item = yaml_document_get_node(r->document, *id);
 
-			rc = add_address(r, item, text_of(item));
+			rc = add(r, item, text_of(item));
 		}
 	} else {
 		for (const char *word; rc == 0 && (word = strsep(&rest, ", \n")) != NULL;)
-			rc = word[0] != '\0' ? add_address(r, node, word) : 0;
+			rc = word[0] != '\0' ? add(r, node, word) : 0;
 	}
 	return rc == 0 && r->address_count == 0
-		       ? INVALID(r, node, "addresses must be a list with at least one item")
+		       ? INVALID(r, node, "%s must be a list with at least one item", key_names[key])
 		       : rc;
 }
 
 static int read_pair(struct reader *r, const yaml_node_t *name, const yaml_node_t *value)
 {
-	const char **paths[] = {&r->config.ca, &r->config.cert, &r->config.key, &r->config.crl};
+	const char **paths[] = {&r->config.ca, &r->config.cert, &r->config.key, &r->config.crl,
+				&r->config.nbd_certs};
 	struct suggestion suggestion = {.typed = text_of(name)};
 	const char *text = text_of(value);
 	enum key key = 0;
@@ -117,8 +148,8 @@ static int read_pair(struct reader *r, const yaml_node_t *name, const yaml_node_
 	r->seen[key] = true;
 	if (is_null(value))
 		return key == KEY_CRL ? 0 : INVALID(r, name, "%s has no value", key_names[key]);
-	if (key == KEY_ADDRESSES)
-		return read_addresses(r, value);
+	if (key == KEY_ADDRESSES || key == KEY_NBD_SITES)
+		return read_addresses(r, key, value);
 	if (key == KEY_CLUSTER) {
 		r->config.cluster = is_one_of(text, "true", "yes", "on");
 		return r->config.cluster || is_one_of(text, "false", "no", "off")
@@ -126,7 +157,8 @@ static int read_pair(struct reader *r, const yaml_node_t *name, const yaml_node_
 			       : INVALID(r, value, "cluster must be true or false");
 	}
 	if (text[0] == '\0' || strchr(text, '\n') != NULL || strncmp(text, "-----", 5) == 0)
-		return INVALID(r, value, "%s must be the path of a file", key_names[key]);
+		return INVALID(r, value, "%s must be the path of a %s", key_names[key],
+			       key == KEY_NBD_CERTS ? "directory" : "file");
 	*paths[key] = resolve(r, text);
 	return 0;
 }
@@ -149,6 +181,8 @@ static int read_file(struct reader *r)
 						  : "expected keys with values";
 	if (problem != NULL)
 		return INVALID(r, root, "%s", problem);
+	for (uint32_t i = 0; i < pairs.count; i++)
+		r->config.has_nbd_keys |= strncmp(text_of(pairs.keys[i]), "nbd", 3) == 0;
 	for (uint32_t i = 0; i < pairs.count; i++)
 		if (read_pair(r, pairs.keys[i], pairs.values[i]) < 0)
 			return -1;
@@ -179,6 +213,14 @@ const struct client_config *client_config_load(const char *path)
 	r = (struct reader){.memory = r.memory};
 	r.path = path != NULL ? path : default_path(&r.memory);
 	r.config.path = r.path;
+	r.config.is_named = path != NULL || getenv("TWINSHORE_CLIENT_CONFIG") != NULL;
 	r.config.invalid = r.path[0] != '\0' && read_file(&r) < 0;
 	return &r.config;
+}
+
+const struct client_config *client_config_for_attach(const struct client_config *loaded)
+{
+	return loaded->has_nbd_keys || loaded->is_named || access(CLIENT_CONFIG_SYSTEM, F_OK) < 0
+		       ? loaded
+		       : client_config_load(CLIENT_CONFIG_SYSTEM);
 }

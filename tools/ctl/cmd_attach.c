@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tools/ctl/cmd_attach.c
- * Purpose.     attach, attached, detach: volumes that this machine uses, wherever they are served.
+ * Purpose.     attach and detach: volumes that this machine uses, wherever they are served.
  * Ownership.   `attach` starts the helper (tools/attach) as a process of its own, and returns when clients can connect;
  *              with --foreground it is the helper.
  */
@@ -26,15 +26,21 @@
 #include "engine/uring/notify.h"
 #include "tools/attach/background.h"
 #include "tools/attach/device.h"
+#include "tools/attach/device_link.h"
 #include "tools/attach/driver.h"
 #include "tools/attach/helper.h"
+#include "tools/ctl/boot_unit.h"
+#include "tools/ctl/client_config.h"
+#include "tools/ctl/cmd_attached.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/nbd_module.h"
 #include "tools/ctl/objects.h"
 
 #define SITE_DEFAULT "unix:/run/twinshore/nbd.sock"
 #define SILENT_DEFAULT_MS 10000u
+#define HAND_OVER_MS 30000u
 
 struct start {
 	struct ctl *ctl;
@@ -42,6 +48,7 @@ struct start {
 	struct attachment a;
 	const char *socket_group, *socket_mode; /* NULL: not given */
 	int told;     /* where the helper says how it went, or -1: here */
+	char link[DEVICE_LINK_BYTES]; /* to the device, or "" */
 	pid_t worker; /* in the foreground: connects the device; 0: none */
 };
 
@@ -70,11 +77,6 @@ static void log_syslog_write(struct log *log, enum log_level level, const char *
 
 /* --- attach --- */
 
-static const char *place_of(const struct attachment *a)
-{
-	return a->device[0] != '\0' ? a->device : a->socket;
-}
-
 static int take_sites(const struct ctl *ctl, struct attachment *a)
 {
 	const char *site;
@@ -93,6 +95,37 @@ static int take_sites(const struct ctl *ctl, struct attachment *a)
 	}
 	if (a->site_count == 0)
 		snprintf(a->sites[a->site_count++], ATTACHMENT_SITE_BYTES, SITE_DEFAULT);
+	return 0;
+}
+
+/* With --site, the volume may be of another cluster, so nothing is taken from the file. */
+static int take_config(const struct ctl *ctl, bool has_place, const char **certs,
+		       struct attachment *a, struct boot_options *o)
+{
+	const struct client_config *c = client_config_for_attach(ctl->config);
+	bool is_system = strcmp(c->path, CLIENT_CONFIG_SYSTEM) == 0;
+
+	if (c->invalid && (c->has_nbd_keys || !has_place))
+		return ctl_fail(ctl, CTL_FAILED, c->error.code, c->error.hint, "%s", c->error.message);
+	if (!c->has_nbd_keys)
+		return 0;
+	if (!has_place)
+		o->device = DEVICE_AUTO;
+	if (*certs == NULL && c->nbd_certs != NULL) {
+		if (a->direct)
+			return ctl_usage(ctl, "--direct needs --site, because %s has nbd_certs and "
+					      "the kernel's nbd driver does not support TLS", c->path);
+		*certs = c->nbd_certs;
+		o->certs_are_configured = is_system && c->nbd_sites != NULL;
+	}
+	o->sites_are_configured = is_system && c->nbd_sites != NULL;
+	/* Any one of them leads to the others. */
+	for (const char *at = c->nbd_sites; at != NULL && a->site_count < REMOTE_SITES_MAX;) {
+		const char *end = strchrnul(at, ',');
+
+		snprintf(a->sites[a->site_count++], ATTACHMENT_SITE_BYTES, "%.*s", (int)(end - at), at);
+		at = *end != '\0' ? end + 1 : NULL;
+	}
 	return 0;
 }
 
@@ -339,14 +372,14 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 	if (strcmp(old.socket, a->socket) != 0 || strcmp(old.device, a->device) != 0 ||
 	    old.direct != a->direct || old.read_only != a->read_only)
 		return ctl_fail(ctl, CTL_FAILED, "exists", "Detach it first.",
-				"%s is already attached at %s%s%s", a->volume, place_of(&old),
+				"%s is already attached at %s%s%s", a->volume, attached_place(&old),
 				old.direct ? " (--direct)" : "",
 				old.read_only ? " (--read-only)" : "");
 	/* Another node may have written in between, so the device's cache cannot be trusted. */
 	if (strcmp(old.holder_token, a->holder_token) != 0)
 		return ctl_fail(ctl, CTL_FAILED, "exists", "Detach it first.",
 				"%s is already attached at %s with another holder token", a->volume,
-				place_of(&old));
+				attached_place(&old));
 	a->unique_backend = old.unique_backend || !attachment_owns_device(&old);
 	a->session = old.session;
 	a->starts = old.starts;
@@ -424,12 +457,12 @@ static int explain(const struct ctl *ctl, const struct attachment *a, int rc)
 			a->reason[0] != '\0' ? a->reason : err_text(rc));
 }
 
-static void places_json(struct json *j, const struct attachment *a)
+static void await_link(struct start *s)
 {
-	json_text_or_null(j, "socket", a->socket);
-	json_text_or_null(j, "device", a->device);
-	json_bool(j, "direct", a->direct);
-	json_bool(j, "read_only", a->read_only);
+	struct attachment a = s->a;
+
+	learn_device(s->opts.folder, &a);
+	device_link_await(s->opts.folder, &a, s->link);
 }
 
 static int say_attached(const struct start *s)
@@ -439,6 +472,8 @@ static int say_attached(const struct start *s)
 
 	learn_device(s->opts.folder, a);
 	if (!s->ctl->json) {
+		if (s->link[0] != '\0')
+			ctl_note("the device's stable name is %s", s->link);
 		if (a->device[0] != '\0')
 			printf("%s is %s\n", a->volume, a->device);
 		else
@@ -448,7 +483,8 @@ static int say_attached(const struct start *s)
 	}
 	ctl_begin_done(&j);
 	json_text(&j, "volume", a->volume);
-	places_json(&j, a);
+	attached_places_json(&j, a);
+	json_text_or_null(&j, "link", s->link);
 	json_end(&j);
 	return CTL_DONE;
 }
@@ -499,6 +535,8 @@ static void finish_foreground(struct start *s)
 	}
 	rc = use_device(s);
 	if (rc == 0) {
+		if (needs_device(s)) /* only then is this not the helper */
+			await_link(s);
 		uring_notify("READY=1");
 		say_attached(s);
 	} else {
@@ -603,11 +641,65 @@ static int helper_foreground(struct start *s)
 	return exit_code;
 }
 
+/* End the helper; false: it did not in time. */
+static bool end_helper(const char *folder, struct attachment *a, uint32_t timeout_ms)
+{
+	const struct timespec pause = {0, 10000000};
+
+	attachment_stop(folder, a);
+	for (uint32_t ms = 0; a->running && ms < timeout_ms; ms += 10) {
+		(void)nanosleep(&pause, NULL);
+		if (attachment_load(folder, a->key, a) < 0)
+			break;
+	}
+	return !a->running;
+}
+
+/* The device keeps its requests while it has no helper, so this also works while it is mounted. */
+static int hand_over(struct start *s, const struct boot_unit *unit)
+{
+	struct attachment now;
+	int rc = boot_unit_enable(s->ctl, unit);
+
+	if (s->a.device[0] != '\0' && s->link[0] == '\0')
+		ctl_note("udev has made no link in /dev/twinshore; check that it runs and has 60-twinshore.rules");
+	if (rc != 0 || boot_unit_is_active(unit))
+		return rc;
+	if (attachment_load(s->opts.folder, s->a.key, &now) == 0)
+		(void)end_helper(s->opts.folder, &now, HAND_OVER_MS);
+	rc = boot_unit_start(s->ctl, unit);
+	if (rc != 0 && attachment_load(s->opts.folder, s->a.key, &s->a) == 0 && !s->a.running &&
+	    helper_background(s) < 0)
+		ctl_note("cannot resume %s: %s; attach it again", s->a.volume, s->a.reason);
+	return rc;
+}
+
+/* `unit` may be NULL. */
+static int attach_in_background(struct start *s, const struct boot_unit *unit)
+{
+	struct attachment running;
+	int rc = helper_background(s);
+
+	if (rc == -ERR_LOCKED && attachment_load(s->opts.folder, s->a.key, &running) == 0 &&
+	    strcmp(running.socket, s->a.socket) == 0 && strcmp(running.device, s->a.device) == 0) {
+		if (running.state == REMOTE_FAILED)
+			return ctl_fail(s->ctl, CTL_FAILED, "stale", "Detach it, then attach it again.",
+					"the attachment of %s has failed: %s", running.volume,
+					running.reason);
+		rc = set_socket_access(s); /* it runs */
+	}
+	if (rc < 0)
+		return explain(s->ctl, &s->a, rc);
+	await_link(s);
+	return unit != NULL && (rc = hand_over(s, unit)) != 0 ? rc : say_attached(s);
+}
+
 int cmd_attach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *volume, *site = NULL, *socket = NULL, *device = NULL, *certs = NULL;
 	const char *folder = ATTACHMENT_FOLDER, *token = NULL, *cache = NULL;
 	bool foreground = false, direct = false, read_only = false, no_busy_poll = false;
+	bool at_boot = false;
 	struct start s = {.ctl = ctl, .told = -1};
 	const struct opt opts[] = {
 		{"--socket-group", &s.socket_group},	 {"--socket-mode", &s.socket_mode},
@@ -616,10 +708,12 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		{"--state", &folder, NULL, false},	 {"--foreground", NULL, &foreground, false},
 		{"--direct", NULL, &direct, false},	 {"--read-only", NULL, &read_only, false},
 		{"--holder-token", &token, NULL, false}, {"--site-cache", &cache, NULL, false},
-		{"--no-busy-poll", NULL, &no_busy_poll}, {NULL, NULL, NULL, false}};
-	char full[PATH_MAX], full_cache[PATH_MAX];
+		{"--no-busy-poll", NULL, &no_busy_poll}, {"--at-boot", NULL, &at_boot},
+		{NULL, NULL, NULL, false}};
+	char full[PATH_MAX], full_cache[PATH_MAX], full_socket[PATH_MAX];
+	struct boot_options boot;
+	struct boot_unit unit;
 	struct log log = {LOG_INFO, log_stderr_write};
-	struct attachment running;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &volume);
 
 	if (rc != 0 || (rc = take_volume(ctl, volume, token, &s.a)) != 0 ||
@@ -630,9 +724,23 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	s.a.read_only |= read_only;
 	s.a.unique_backend = true;
 	folder = absolute(folder, full);
+	if (at_boot && (foreground || cache != NULL || strcmp(folder, ATTACHMENT_FOLDER) != 0))
+		return ctl_usage(ctl, "--at-boot cannot be combined with --foreground, --state or --site-cache");
+	boot = (struct boot_options){at_boot && socket == NULL && device == NULL ? DEVICE_AUTO : device,
+				     s.socket_group, s.socket_mode, no_busy_poll};
+	if (site == NULL &&
+	    (rc = take_config(ctl, socket != NULL || device != NULL, &certs, &s.a, &boot)) != 0)
+		return rc;
+	device = boot.device;
+	if (device != NULL && (at_boot || s.a.site_count > 0))
+		nbd_module_load();
 	if ((direct && (rc = check_direct(ctl, socket, device, certs)) != 0) ||
 	    (cache != NULL && (rc = check_site_cache(ctl, cache, folder)) != 0) ||
 	    (rc = take_sites(ctl, &s.a)) != 0 || (rc = take_certs(ctl, certs, &s.a)) != 0)
+		return rc;
+	if (at_boot &&
+	    (rc = boot_unit_plan(ctl, &s.a, socket != NULL ? absolute(socket, full_socket) : NULL,
+				 &boot, &unit)) != 0)
 		return rc;
 	s.a.silent_ms = ctl->timeout_given ? ctl->timeout_ms : SILENT_DEFAULT_MS;
 	rc = reserve(ctl, socket, device, folder, &s.a);
@@ -650,88 +758,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 				      .attached = attached,
 				      .listening = set_socket_access,
 				      .arg = &s};
-	if (foreground)
-		return helper_foreground(&s);
-	rc = helper_background(&s);
-	if (rc == -ERR_LOCKED && attachment_load(folder, s.a.key, &running) == 0 &&
-	    strcmp(running.socket, s.a.socket) == 0 && strcmp(running.device, s.a.device) == 0) {
-		if (running.state == REMOTE_FAILED)
-			return ctl_fail(ctl, CTL_FAILED, "stale", "Detach it, then attach it again.",
-					"the attachment of %s has failed: %s", running.volume,
-					running.reason);
-		rc = set_socket_access(&s); /* it runs */
-	}
-	return rc < 0 ? explain(ctl, &s.a, rc) : say_attached(&s);
-}
-
-/* --- attached --- */
-
-static const char *state_of(const struct attachment *a)
-{
-	return !a->running ? "stopped" : attachment_state_word(a->state);
-}
-
-static void show_json(struct json *j, const struct attachment *a)
-{
-	json_object(j, NULL);
-	json_text(j, "volume", a->volume);
-	places_json(j, a);
-	json_number(j, "size", a->export.bytes);
-	json_text(j, "state", state_of(a));
-	json_text(j, "site", !a->running ? "" : a->site);
-	json_text(j, "reason", !a->running ? "its helper is not running" : a->reason);
-	json_time(j, "since", a->since_ns);
-	json_number(j, "pauses", a->pauses);
-	json_number(j, "content_generation", a->export.content);
-	json_number(j, "pid", (uint64_t)a->pid);
-	json_array(j, "sites");
-	for (uint32_t i = 0; i < a->site_count; i++)
-		json_text(j, NULL, a->sites[i]);
-	json_close_array(j);
-	json_array(j, "learned_sites");
-	for (uint32_t i = 0; i < ENDPOINT_SITES_MAX; i++)
-		if (a->learned.site[i].nbd[0] != '\0')
-			json_text(j, NULL, a->learned.site[i].nbd);
-	json_close_array(j);
-	json_close_object(j);
-}
-
-static void show(const struct attachment *a)
-{
-	printf("%-24s %-8s %s%s", a->volume, state_of(a), place_of(a),
-	       a->direct ? " (direct)" : "");
-	if (!a->running)
-		printf("  (its helper is not running; attach it again or detach it)\n");
-	else if (a->state == REMOTE_SERVED)
-		printf("  by %s\n", a->site);
-	else
-		printf("  %s\n", a->reason);
-}
-
-int cmd_attached(struct ctl *ctl, int argc, char **argv)
-{
-	const char *folder = ATTACHMENT_FOLDER;
-	const struct opt opts[] = {{"--state", &folder, NULL, false}, {NULL, NULL, NULL, false}};
-	struct attachment a;
-	struct json j;
-	void *at = NULL;
-	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
-
-	if (rc != 0)
-		return rc;
-	if (ctl->json) {
-		json_document(&j, stdout);
-		json_array(&j, "attached");
-	}
-	while (attachment_next(folder, &at, &a)) {
-		if (ctl->json)
-			show_json(&j, &a);
-		else
-			show(&a);
-	}
-	if (ctl->json)
-		json_end(&j);
-	return CTL_DONE;
+	return foreground ? helper_foreground(&s) : attach_in_background(&s, at_boot ? &unit : NULL);
 }
 
 /* --- detach --- */
@@ -745,7 +772,8 @@ static bool find(const char *folder, const char *what, struct attachment *ret)
 
 	while (what[0] != '\0' && attachment_next(folder, &at, &a)) {
 		if (strcmp(a.volume, what) != 0 && strcmp(a.socket, what) != 0 &&
-		    strcmp(a.device, what) != 0 && !is_same_file(a.socket, what))
+		    strcmp(a.device, what) != 0 && !is_same_file(a.socket, what) &&
+		    !is_same_file(a.device, what))
 			continue;
 		if (!found || (a.device[0] != '\0' ? attachment_owns_device(&a) : a.running))
 			*ret = a;
@@ -762,20 +790,6 @@ static uint32_t count_of_volume(const char *folder, const char *volume)
 	for (void *at = NULL; attachment_next(folder, &at, &a);)
 		count += strcmp(a.volume, volume) == 0;
 	return count;
-}
-
-/* End the helper; false: it did not in time. */
-static bool end_helper(const char *folder, struct attachment *a, uint32_t timeout_ms)
-{
-	const struct timespec pause = {0, 10000000};
-
-	attachment_stop(folder, a);
-	for (uint32_t ms = 0; a->running && ms < timeout_ms; ms += 10) {
-		(void)nanosleep(&pause, NULL);
-		if (attachment_load(folder, a->key, a) < 0)
-			break;
-	}
-	return !a->running;
 }
 
 /* A flush would wait for a stopped helper, and for a direct device that has no site. */
@@ -805,7 +819,7 @@ static bool wait_for_site(const char *folder, const struct attachment *a, uint32
 int cmd_detach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *folder = ATTACHMENT_FOLDER, *what;
-	bool force = false;
+	bool force = false, had_device;
 	const struct opt opts[] = {{"--state", &folder, NULL, false},
 				   {"--force", NULL, &force, false},
 				   {NULL, NULL, NULL, false}};
@@ -826,7 +840,8 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 				"Run 'twinshore attached' to list attachments.",
 				"'%.140s' is not attached to this machine", what);
 	}
-	if (attachment_owns_device(&a) && care_of(&a, force) == DEVICE_WRITE_BACK &&
+	had_device = attachment_owns_device(&a);
+	if (had_device && care_of(&a, force) == DEVICE_WRITE_BACK &&
 	    !wait_for_site(folder, &a, ctl->timeout_ms))
 		return ctl_fail(ctl, CTL_TIMEOUT, "timeout",
 				"Use --force to detach it without flushing.",
@@ -844,5 +859,7 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 				"timed out waiting for the helper of %s (process %d) to exit",
 				a.volume, a.pid);
 	attachment_forget(folder, a.key);
+	if (had_device)
+		device_link_withdraw(folder, &a);
 	return ctl_done(ctl, "volume", a.volume);
 }

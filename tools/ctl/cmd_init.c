@@ -325,6 +325,8 @@ static int write_machine(const struct ctl *ctl, const struct init_plan *plan,
 	const struct output_file admin[] = {
 		{"client", ".yaml", 0644, NULL, init_print_client_config},
 		{"install", ".sh", 0755, NULL, init_print_admin_installer}};
+	const struct output_file nbd[] = {{"client", ".yaml", 0644, NULL, init_print_nbd_config},
+					  {"install", ".sh", 0755, NULL, init_print_nbd_installer}};
 	const struct output_file server[] = {
 		{"ca", ".pem", 0644, ca->cert},
 		{m->name, ".pem", 0644, own.cert},
@@ -343,6 +345,8 @@ static int write_machine(const struct ctl *ctl, const struct init_plan *plan,
 				     &(struct output_file){"ca-crl", ".pem", 0644, plan->crl}, 1);
 	if (rc == 0 && m->is_admin)
 		rc = write_directory(ctl, plan, m, admin, ARRAY_COUNT(admin));
+	else if (rc == 0 && is_client)
+		rc = write_directory(ctl, plan, m, nbd, ARRAY_COUNT(nbd));
 	if (rc != 0)
 		return rc;
 	if (is_client)
@@ -369,6 +373,8 @@ static int write_cluster(const struct ctl *ctl, const struct init_plan *plan)
 	struct pki_pair ca;
 	const struct output_file files[] = {{"ca", ".key", 0600, ca.key},
 					    {"ca", ".pem", 0644, ca.cert}};
+	const struct output_file installer = {"install", ".sh", 0755, NULL,
+					      init_print_cluster_installer};
 	int rc = pki_make_ca("Twinshore CA", now, &ca);
 
 	if (rc < 0)
@@ -376,6 +382,8 @@ static int write_cluster(const struct ctl *ctl, const struct init_plan *plan)
 	rc = create_empty_directory(ctl, plan->dir);
 	if (rc == 0)
 		rc = write_directory(ctl, plan, &authority, files, ARRAY_COUNT(files));
+	if (rc == 0 && !plan->in_place)
+		rc = write_directory(ctl, plan, &(struct init_machine){.name = "."}, &installer, 1);
 	return rc != 0 ? rc : write_machines(ctl, plan, &ca);
 }
 
@@ -413,8 +421,8 @@ static void show_next_steps(const struct init_plan *plan, const char *typed_dir)
 			printf("  Run %s/%s/install.sh wherever you administer the cluster.\n", dir,
 			       m->name);
 		} else if (m->role == INIT_CLIENT) {
-			printf("  Give %s/%s to the NBD client, for 'attach --tls-certs'.\n", dir,
-			       m->name);
+			printf("  Copy %s/%s to the NBD client and run its install.sh as root.\n",
+			       dir, m->name);
 			if (plan->cluster_allow)
 				printf("  Once the sites run, admit it with 'twinshore allow add %s'.\n",
 				       m->name);
@@ -432,6 +440,9 @@ static void show_next_steps(const struct init_plan *plan, const char *typed_dir)
 			init_print_site_add(stdout, m);
 	}
 	puts("  Check each machine with 'twinshore doctor'.");
+	if (plan->existing == NULL && !plan->in_place)
+		printf("\n'sh %s/install.sh [NAME...]' installs all servers over SSH, and the named directories here.\n",
+		       dir);
 }
 
 /* A cluster that runs in its directory has its sockets there. */

@@ -70,6 +70,11 @@ void init_print_client_config(FILE *out, const struct init_plan *plan,
 			      const struct init_machine *m);
 void init_print_admin_installer(FILE *out, const struct init_plan *plan,
 				const struct init_machine *m);
+void init_print_nbd_config(FILE *out, const struct init_plan *plan, const struct init_machine *m);
+void init_print_nbd_installer(FILE *out, const struct init_plan *plan,
+			      const struct init_machine *m);
+void init_print_cluster_installer(FILE *out, const struct init_plan *plan,
+				  const struct init_machine *m);
 /* Appends the added sites to admin/client.yaml.  False if it is missing or no longer ends with them. */
 bool init_extend_client_config(const struct init_plan *plan);
 

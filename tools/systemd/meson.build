@@ -5,6 +5,9 @@ foreach unit : ['twinshored', 'twinshore-witness', 'twinshore-attach@']
                  configuration: {'SBINDIR': get_option('prefix') / get_option('sbindir'),
                                  'BINDIR': get_option('prefix') / get_option('bindir')})
 endforeach
+configure_file(input: '60-twinshore.rules', output: '60-twinshore.rules', install: true,
+               install_dir: get_option('prefix') / 'lib' / 'udev' / 'rules.d',
+               configuration: {'BINDIR': get_option('prefix') / get_option('bindir')})
 if get_option('tests')
   test('units', find_program('verify'), args: [meson.current_build_dir(), twinshored_exe, witness_exe, twinshore_exe], suite: 'tidy')
 endif

@@ -29,7 +29,7 @@ def test_init_supports_every_topology():
                              (" ".join(f"--site s{i}=127.0.0.1:{7000 + 10 * i}" for i in range(64)), 64)):
         with tempfile.TemporaryDirectory(suffix=" ü") as work:
             rc, doc = twinshore("init", work, "--in-place", *options.split())
-            configs = list(Path(work).glob("*/*.yaml"))
+            configs = [f for f in Path(work).glob("*/*.yaml") if f.name != "client.yaml"]
             expect("each machine has a file", rc == 0 and len(configs) == options.count("--"), doc)
             expect("the quorum's size", sum("members:" in f.read_text() for f in configs) == members, options)
             for config in configs[:6]:

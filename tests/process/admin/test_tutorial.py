@@ -2,7 +2,8 @@
 """Run the commands of docs/start/metro-pair.md, two-zones.md and operate/maintenance.md as printed.
 
 Each case runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp
-and systemctl. The page checks its own data with qemu-io, and this test checks the roles that `status` printed.
+and systemctl. The pages check their own data with qemu-io, and this test checks the roles that `status` printed.
+A socket stands in for the kernel's device, which tests/vm/boot_mount_test.py covers.
 """
 import os
 import re
@@ -39,6 +40,20 @@ def commands(text):
     return "".join(re.findall(r"```sh\n(.*?)```", text, re.S))
 
 
+def section(heading):
+    return commands(MACHINES.split(f"\n## {heading}\n")[1].split("\n## ")[0])
+
+
+SETUP = ("unset TWINSHORE_CLIENT_CONFIG XDG_CONFIG_HOME; export HOME=$MACHINES/home\n"
+         + section("Set up the cluster") + section("Check the setup"))
+ATTACH = """
+    mount -t tmpfs tmpfs /srv; mkdir /srv/db
+    twinshore attach pg/db --socket /run/db.sock
+    qemu-io -f raw -c 'write -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'
+"""
+READ = "qemu-io -f raw -c 'read -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'\n"
+
+
 def run(script):
     """Run a script that must succeed at every step, and return its output."""
     with tempfile.TemporaryDirectory(prefix="ts-tutorial-") as work:
@@ -62,8 +77,8 @@ def expect_failover_and_failback(output):
 
 
 def test_three_machines():
-    setup = commands(MACHINES.split("## Write some data")[0])
-    expect("the setup takes at most ten commands", len(setup.splitlines()) <= 10, setup)
+    setup = section("Set up the cluster") + section("Mount a filesystem")
+    expect("a mounted filesystem takes at most nine commands", len(setup.splitlines()) <= 9, setup)
     strangers = """
         twinshore pki client cluster/ca stranger
         mkdir anonymous stranger
@@ -76,6 +91,9 @@ def test_three_machines():
         nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=stranger && exit 1
         nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=cluster/client
         ssh 10.0.0.1 nbdinfo --size nbd+unix:///pg/db?socket=/run/twinshore/nbd.sock
+        twinshore --admin 10.0.0.1 --admin-cert /etc/twinshore/client/client-cert.pem \\
+            --admin-key /etc/twinshore/client/client-key.pem status && exit 1
+        ssh 10.0.0.1 twinshore doctor
         ssh 10.0.2.1 twinshore doctor
         ssh 10.0.1.1 twinshore snapshot create pg && exit 1
         scp -r cluster/admin 10.0.1.1:
@@ -84,13 +102,14 @@ def test_three_machines():
         ssh 10.0.1.1 twinshore group delete pg --force && exit 1
         test "$(ls /dev/shm/twinshore-var-lib-twinshore-store.* | wc -l)" = 2  # same path, different stores
     """
-    expect_failover_and_failback(run("machines 10.0.0.1 10.0.1.1 10.0.2.1\n" + commands(MACHINES) + strangers))
+    expect_failover_and_failback(run("machines 10.0.0.1 10.0.1.1 10.0.2.1\n" + SETUP + ATTACH + section("Fail over")
+                                     .replace("twinshore status", READ + "twinshore status")
+                                     + section("Fail back") + READ + strangers))
 
 
 def test_two_zones():
     machines = " ".join(f"10.0.{zone}.{n}" for zone in (0, 1) for n in (1, 2, 3))
-    in_sync = "ssh 10.0.0.1 twinshore wait pg --for in-sync --timeout 5m\n"
-    output = run(f"machines {machines} 10.0.2.1\n" + commands(MACHINES.split("## Write some data")[0]) + in_sync
+    output = run(f"machines {machines} 10.0.2.1\n" + SETUP
                  + commands((HERE / "../../../docs/start/two-zones.md").read_text()))
     last = output.rsplit("status --cluster", 1)[1]
     up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))
@@ -102,10 +121,7 @@ def on_the_pair(script):
     return run("""
         machines 10.0.0.1 10.0.1.1 10.0.2.1 10.0.3.1
         ln -s 10.0.0.1 east; ln -s 10.0.1.1 west; ln -s 10.0.2.1 witness
-    """ + commands(MACHINES.split("## Fail over")[0]) + script + """
-        twinshore wait pg --for in-sync --timeout 1m
-        qemu-io -f raw -c 'read -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'
-    """)
+    """ + SETUP + ATTACH + script + "twinshore wait pg --for in-sync --timeout 1m\n" + READ)
 
 
 @pytest.mark.full
@@ -118,7 +134,7 @@ def test_the_ca_is_replaced_and_a_distant_site_joins():
     on_the_pair("""
         trust() {
             for machine in east west witness; do cat "$@" | ssh $machine 'cat > /etc/twinshore/ca.pem'; done
-            cat "$@" | tee cluster/admin/ca-cert.pem > cluster/client/ca-cert.pem
+            cat "$@" | tee ~/.config/twinshore/ca-cert.pem > /etc/twinshore/client/ca-cert.pem
             for site in east west; do ssh $site systemctl reload twinshored; done
             ssh witness systemctl reload twinshore-witness
         }
@@ -138,9 +154,9 @@ def test_the_ca_is_replaced_and_a_distant_site_joins():
         done
         twinshore pki client new client
         twinshore pki admin new admin --role admin
-        for name in client admin; do
-            cp new/$name.pem cluster/$name/client-cert.pem
-            cp new/$name.key cluster/$name/client-key.pem
+        for place in client=/etc/twinshore/client admin=$HOME/.config/twinshore; do
+            cp new/${place%=*}.pem ${place#*=}/client-cert.pem
+            cp new/${place%=*}.key ${place#*=}/client-key.pem
         done
         trust new/ca.pem
         reconnect
@@ -163,7 +179,7 @@ def test_the_disk_of_a_running_qemu_is_imported():
         mkdir -p /run/twinshore
         mke2fs -qt ext4 -d cluster disk.raw 16M
         twinshore volume create pg/vm --size 16MiB --block-size 512
-        twinshore attach pg/vm --socket /run/twinshore/vm.sock --site 10.0.0.1 --tls-certs cluster/client
+        twinshore attach pg/vm --socket /run/twinshore/vm.sock
         (
             echo '{{"execute": "qmp_capabilities"}} {requests}'
             until grep -qs 'JOB_READY\\|error' replies; do sleep 0.1; done
@@ -194,6 +210,23 @@ def test_the_installer_handles_a_service_user_and_a_custom_store():
         scp -r second/east 10.0.0.1:
         ssh 10.0.0.1 sh east/install.sh 2>&1 | grep 'a different file exists'
         ssh 10.0.0.1 cat /etc/twinshore/east.key | cmp - first/east/east.key
+    """)
+
+
+def test_a_server_can_be_the_workstation_and_the_client():
+    run("""
+        machines 10.0.0.1 10.0.1.1 10.0.2.1
+        cd 10.0.2.1/home
+        twinshore init cluster --cluster --site east=10.0.0.1 --site west=10.0.1.1 --witness 10.0.2.1 --store-size 64M
+        twinshore init other --site east=10.0.0.1
+        ssh 10.0.2.1 sh cluster/install.sh clinet 2>&1 | grep 'cannot install clinet'
+        ssh 10.0.2.1 'printf "cluster: false" > /etc/twinshore/client.yaml'
+        ssh 10.0.2.1 sh cluster/install.sh witness admin client
+        ssh 10.0.2.1 'sh cluster/client/install.sh; grep -c . /etc/twinshore/client.yaml' | grep -x 3
+        ssh 10.0.2.1 sh other/client/install.sh 2>&1 | grep 'a different file exists'
+        ssh 10.0.2.1 twinshore group create pg --sync west --primary east
+        ssh 10.0.2.1 twinshore volume create pg/db --size 1MiB
+        ssh 10.0.2.1 twinshore attach pg/db --socket /run/db.sock
     """)
 
 
