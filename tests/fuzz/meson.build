@@ -31,6 +31,7 @@ fuzz_tables = files('../../engine/quorum/fsm_table.c', '../../engine/quorum/rost
 executable('quorum_fuzz', 'quorum_fuzz.c', fuzz_tables,
            files('../../proto/quorum.c', '../../engine/quorum/consensus.c', '../../engine/quorum/consensus_members.c',
                  '../../engine/quorum/raft_conf.c', '../../engine/quorum/fsm.c',
+                 '../../engine/quorum/heads.c', '../../engine/quorum/member_seats.c', '../../engine/quorum/member_summary.c',
                  '../../engine/quorum/fsm_codec.c', '../../engine/quorum/memlog.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: quorum_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)

@@ -11,6 +11,7 @@
 #include "engine/base/err.h"
 #include "engine/quorum/consensus.h"
 #include "engine/quorum/fsm.h"
+#include "engine/quorum/member_summary.h"
 #include "proto/quorum.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
@@ -74,6 +75,48 @@ static void try_invite(const uint8_t *data, size_t bytes)
 	assert(quorum_invite_encode(&v, again, sizeof(again)) == (int)bytes);
 }
 
+static void try_report(const uint8_t *data, size_t bytes)
+{
+	uint8_t again[QUORUM_REPORT_BYTES_MAX];
+	struct quorum_report first, second;
+
+	if (quorum_report_decode(data, (uint32_t)bytes, &first) < 0)
+		return;
+	assert(quorum_report_decode(again, quorum_report_encode(&first, again), &second) == 0);
+	assert(first.disk_fault == second.disk_fault &&
+	       first.restart_fault == second.restart_fault &&
+	       memcmp(first.sessions, second.sessions, sizeof(first.sessions)) == 0);
+}
+
+static void try_relay(const uint8_t *data, size_t bytes)
+{
+	uint8_t again[QUORUM_RELAY_BYTES];
+	struct quorum_relay r;
+
+	if (quorum_relay_decode(data, (uint32_t)bytes, &r) < 0)
+		return;
+	quorum_relay_encode(&r, again);
+	assert(bytes >= sizeof(again) && memcmp(again, data, sizeof(again)) == 0);
+	assert(r.type != QUORUM_RELAY && r.from <= QUORUM_PEERS_MAX && r.to <= QUORUM_PEERS_MAX);
+}
+
+static void try_summary(const uint8_t *data, size_t bytes)
+{
+	static struct member m;
+	struct member_summary *s;
+
+	if (heads_open(&m.heads) < 0)
+		return;
+	if (member_summary_decode(&m, &m.meta.cluster, data, (uint32_t)bytes, &s) == 0) {
+		for (uint32_t i = 1; i <= QUORUM_PEERS_MAX; i++)
+			assert(memchr(s->seats[i].name, 0, sizeof(s->seats[i].name)) != NULL &&
+			       memchr(s->seats[i].address, 0, sizeof(s->seats[i].address)) != NULL);
+		assert(!member_summary_is_newer(s, s));
+		member_summary_free(&s);
+	}
+	heads_close(&m.heads);
+}
+
 static void try_small(const uint8_t *data, size_t bytes)
 {
 	uint8_t again[FSM_VIEW_BYTES_MAX];
@@ -88,6 +131,9 @@ static void try_small(const uint8_t *data, size_t bytes)
 	if (fsm_view_decode(data, (uint32_t)bytes, &v) == 0)
 		assert(fsm_view_encode(&v, again) > 0);
 	try_invite(data, bytes);
+	try_report(data, bytes);
+	try_relay(data, bytes);
+	try_summary(data, bytes);
 	(void)!quorum_ping_decode(data, (uint32_t)bytes, &p);
 	(void)!quorum_renew_decode(data, (uint32_t)bytes, &r);
 	(void)!consensus_servers(data, (uint32_t)bytes, servers);
