@@ -237,9 +237,9 @@ class Fleet:
         for site in self.running():
             wait_for(f"{site} answers", PATIENCE_S, lambda site=site: self.run(*self.admin(site), "ping")[0] == 0)
 
-    def recover_quorum(self):
+    def recover_quorum(self, at=None):
         """At the site that the command asks for."""
-        site = self.running()[0]
+        site = at or self.running()[0]
         for _ in self.running():
             rc, doc = self.run(*self.admin(site), "quorum", "recover", "--force")
             if not (later := re.search(r"(\w+) has a later state", str(doc))):

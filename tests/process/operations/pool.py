@@ -132,6 +132,34 @@ class PoolRun(PoolData):
             self.fleet.lose_quorum_state(self.rng.sample(voters, len(voters) // 2 + 1))
             self.fleet.recover_quorum()
 
+    def overlapping_moves(self):
+        """The second request is refused, or both are carried out."""
+        group = self.rng.choice(self.groups[:WRITERS])
+        first, second = self.rng.sample(self.sites_of(group), 2)
+        self.fleet.ctl(self.site(), "group", "move", group, "--from", first)
+        rc, doc = self.fleet.run(*self.fleet.admin(self.site()), "group", "move", group, "--from", second)
+        expect("a second move is accepted, or refused for the first", rc == 0 or doc["error"]["code"] == "busy", doc)
+        self.fleet.settled()
+        expect("the last accepted move is carried out", (second if rc == 0 else first) not in self.sites_of(group))
+
+    def recover_at_lagging_site(self):
+        """The site has missed a move of its replica, and the voters' state is lost while it is down."""
+        if self.fleet.etcd:
+            return
+        group = self.rng.choice(self.quiet)
+        site = self.rng.choice(self.sites_of(group))
+        self.fleet.kill(site)
+        self.fleet.settled()
+        self.write(group)
+        voters = sorted(self.fleet.voters() - {site})
+        self.fleet.lose_quorum_state(self.rng.sample(voters, len(self.fleet.voters()) // 2 + 1))
+        self.fleet.start(site)
+        wait_for(f"{site} answers", PATIENCE_S, lambda: self.fleet.run(*self.fleet.admin(site), "ping")[0] == 0)
+        self.fleet.recover_quorum(at=site)
+        self.fleet.settled()
+        self.take_snapshot(group)
+        self.check(group)
+
     def change_setting(self):
         """At one site while another is down. The policy selects no group, so the model's snapshots stay right."""
         here, absent = self.rng.sample(self.fleet.running(), 2)
@@ -170,7 +198,8 @@ OPERATIONS = (PoolRun.kill, PoolRun.freeze, PoolRun.snapshot, PoolRun.snapshot, 
               PoolRun.cancel_move, PoolRun.maintenance, PoolRun.rebalance, PoolRun.replace, PoolRun.destroy,
               PoolRun.delete_snapshots, PoolRun.missed_deletions, PoolRun.recover_a_time, PoolRun.bad_block,
               PoolRun.change_setting, PoolRun.change_copies,
-              PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum)
+              PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum,
+              PoolRun.overlapping_moves, PoolRun.recover_at_lagging_site)
 
 
 def run_pool_seed(build, seed, steps):

@@ -23,6 +23,7 @@ def test_both_lost_secondaries_are_moved_away():
         rc, doc = move("a2")
         assert rc == 0 or "queued" in str(doc) or "in progress" in str(doc), doc
         wait_for("the first move ends", 60, lambda: (g := fleet.placement()["g"])["in_sync"] > 1 and not g["move"])
+        assert "b2" not in sync_sites(fleet.placement()["g"]), "the first move was dropped"
         assert rc == 0 or move("a2")[0] == 0
         fleet.settled()
         assert set(sync_sites(fleet.placement()["g"])) == {"a1", "b1", "a3"}

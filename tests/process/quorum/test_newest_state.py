@@ -56,6 +56,7 @@ def test_a_recovery_at_a_lagging_site_finds_the_sites_that_were_added(witness_su
             assert rc == 1 and "3 has a later state" in doc["error"]["message"], doc
             rc, doc = fleet.run(*fleet.admin("a3"), *command)
         assert rc == 0, doc
+        assert not any(serves(g) for g in fleet.ctl("b2", "status")["groups"]), "b2 is a second primary"
         fleet.wait_connected()
         fleet.settled()
         assert fleet.groups_at("a3") == fleet.groups_at("b3") == ["g"]
