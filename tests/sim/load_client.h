@@ -5,25 +5,34 @@
 
 #include "engine/base/hist.h"
 #include "engine/bdev/bdev.h"
-#include "tests/sim/site_sim.h"
+#include "engine/site/site.h"
+#include "engine/volume/volume.h"
+#include "tests/sim/load_report.h"
 
-#define LOAD_VOLUME_BYTES (4u << 20)
 #define LOAD_DEPTH_MAX 32u
+
+struct load_site {
+	struct load_report *report;
+	struct env *env;
+	struct site *site;
+};
 
 struct load_client {
 	/* Set by the caller. */
 	char export[32];
 	enum volume_io_kind kind;
-	uint32_t request_bytes, depth;
+	uint32_t volume_bytes, request_bytes, depth;
 	uint32_t gap; /* an even number of places between two requests */
+	bool random, stopped;
 	/* Measurements, which the caller may reset. */
-	uint64_t done_bytes;
+	uint64_t done_bytes, done_at;
 	struct hist latency;
 	/* The fields below are private. */
-	struct sim_site *site;
+	struct load_site site;
+	struct prng prng;
 	struct op op;
 	struct volume_client client;
-	uint64_t issued, acknowledged[LOAD_VOLUME_BYTES / BLOCK_BYTES];
+	uint64_t issued, *acknowledged;
 	struct load_request {
 		struct op op;
 		struct load_client *owner;
@@ -32,12 +41,15 @@ struct load_client {
 	} requests[LOAD_DEPTH_MAX];
 };
 
-/* Both fail the simulation on an error. */
-void load_start(struct load_client *c, struct sim_site *site);
+/* These fail the simulation on an error. */
+void load_start(struct load_client *c, struct load_site site);
+void load_fill(const struct load_client *c, struct load_site site); /* before it starts */
+void load_deepen(struct load_client *c, uint32_t depth);
+void load_free(struct load_client *c);
 /*
  * Read back what `c` has written.  A snapshot must have each write whole or not at all.  Without
  * one, the volume must have every acknowledged write.
  */
-void load_check(const struct load_client *c, struct sim_site *site, const char *snapshot);
+void load_check(const struct load_client *c, struct load_site site, const char *snapshot);
 
 #endif

@@ -27,7 +27,7 @@ sim_store_moves = executable('sim_store_moves', 'sim_store_moves.c', 'stores_run
                              link_with: simsite, dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-store-moves', sim_store_moves, args: ['--seeds', '1..4', '--twice', '1'], suite: 'sim', timeout: 240)
 test('sim-store-moves-2', sim_store_moves, args: ['--seeds', '5..60'], suite: ['sim', 'full'], timeout: 900)
-sim_load = executable('sim_load', 'sim_load.c', 'load_client.c', 'runner.c', link_with: simsite,
+sim_load = executable('sim_load', 'sim_load.c', 'load_client.c', 'load_layouts.c', 'load_pool.c', 'load_report.c', 'runner.c', link_with: simsite,
                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-load', sim_load, args: ['--seeds', '1..3'], suite: 'sim', timeout: 240)
 test('sim-load-2', sim_load, args: ['--seeds', '4..31', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)

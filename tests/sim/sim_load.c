@@ -6,6 +6,8 @@
  * copiers and their request size.  No in-sync set may shrink, and no role move, unless a fault has been
  * injected.  The run also checks utilization, fairness and latency, that snapshots contain whole writes, that a hung
  * disk is dropped, that the peer rejoins under load, and that a failover loses nothing.
+ *
+ * Two seeds in five run one of the layouts of load_layouts.c instead.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,8 +15,10 @@
 #include "engine/base/saturate.h"
 #include "engine/volume/group_io.h"
 #include "tests/sim/load_client.h"
+#include "tests/sim/load_layouts.h"
+#include "tests/sim/site_sim.h"
 
-#define MB 1000000ull
+#define LOAD_VOLUME_BYTES (4u << 20)
 #define COPIERS_MAX 64u
 #define STORE_BYTES (1ull << 30)
 #define MEASURED_BYTES (100 * MB)
@@ -42,6 +46,7 @@ static const struct path {
 
 struct run {
 	struct sim sim;
+	struct load_report report;
 	const struct path *path;
 	struct load_client database, copiers[COPIERS_MAX];
 	uint32_t copier_count;
@@ -94,13 +99,9 @@ static void expect_within(struct run *r, uint64_t ns, bool (*fact)(struct sim *s
 		sim_fail(&r->sim, "not within %.1f s: %s", (double)ns / SEC_NS, what);
 }
 
-static void expect_at_most(struct run *r, const char *what, uint64_t value, uint64_t bound)
+static struct load_site site_of(struct run *r, const struct sim_site *x)
 {
-	sim_say(&r->sim, "%s: %llu of at most %llu", what, (unsigned long long)value,
-		(unsigned long long)bound);
-	if (value > bound)
-		sim_fail(&r->sim, "%s is %llu, above %llu", what, (unsigned long long)value,
-			 (unsigned long long)bound);
+	return (struct load_site){&r->report, &x->engine->env, x->site};
 }
 
 static uint64_t transfer_ns(const struct run *r, uint64_t bytes)
@@ -128,6 +129,7 @@ static void add_copier(struct run *r, uint32_t request_bytes)
 	(void)sim_request(&r->sim, &volume, "creating a volume");
 	(void)snprintf(c->export, sizeof(c->export), "%.8s/%.8s", volume.group, volume.name);
 	c->kind = VOLUME_WRITE;
+	c->volume_bytes = LOAD_VOLUME_BYTES;
 	c->request_bytes = request_bytes;
 	c->depth = request_bytes == IO_BYTES_MAX ? 2 : 16;
 }
@@ -168,17 +170,19 @@ static void measure(struct run *r, uint64_t alone_ns)
 	}
 	if (group_limit(g) != r->path->bottleneck)
 		sim_fail(&r->sim, "the status blames '%s'", group_limit_word(group_limit(g)));
-	expect_at_most(r, "the fastest copier's bytes", most, 2 * least);
+	if (least == 0)
+		sim_fail(&r->sim, "a copier is starved");
+	load_expect_at_most(&r->report, "the fastest copier's bytes", most, 2 * least);
 	if (r->path->bottleneck != GROUP_LIMIT_LINK) /* the disk also destages */
 		bound_ns *= 8;
 	else
-		expect_at_most(r, "the link's unused percentage",
-			       sub_or_zero(100, total * 100 / MEASURED_BYTES), 15);
-	expect_at_most(r, "the database's median in ns",
-		       hist_quantile_ns(&r->database.latency, 500000), bound_ns);
-	expect_at_most(r, "the database's p99 in ns",
-		       hist_quantile_ns(&r->database.latency, 990000),
-		       3 * bound_ns + journal_wait_ns);
+		load_expect_at_most(&r->report, "the link's unused percentage",
+				    sub_or_zero(100, total * 100 / MEASURED_BYTES), 15);
+	load_expect_at_most(&r->report, "the database's median in ns",
+			    hist_quantile_ns(&r->database.latency, 500000), bound_ns);
+	load_expect_at_most(&r->report, "the database's p99 in ns",
+			    hist_quantile_ns(&r->database.latency, 990000),
+			    3 * bound_ns + journal_wait_ns);
 }
 
 static void take_snapshots(struct run *r)
@@ -188,7 +192,7 @@ static void take_snapshots(struct run *r)
 	for (char name[] = "s0"; name[1] < '3' && !r->sim.failed; name[1]++) {
 		sim_snapshot_ask(&r->sim, a, true, name);
 		for (uint32_t i = 0; i < min_u64(r->copier_count, 2); i++)
-			load_check(&r->copiers[i], a, name);
+			load_check(&r->copiers[i], site_of(r, a), name);
 		sim_snapshot_ask(&r->sim, a, false, name);
 		run_for(r, transfer_ns(r, prng_range(&r->sim.prng, MB, 2 * MB)));
 	}
@@ -240,13 +244,16 @@ static void saturate(struct run *r, uint64_t warm_up_ns)
 
 	expect_within(r, 10 * SEC_NS, all_in_sync, "the new groups are in sync");
 	limit_path(r);
-	r->database = (struct load_client){
-		.export = "g/v", .kind = VOLUME_WRITE, .request_bytes = BLOCK_BYTES, .depth = 1};
-	load_start(&r->database, a);
+	r->database = (struct load_client){.export = "g/v",
+					   .kind = VOLUME_WRITE,
+					   .volume_bytes = LOAD_VOLUME_BYTES,
+					   .request_bytes = BLOCK_BYTES,
+					   .depth = 1};
+	load_start(&r->database, site_of(r, a));
 	run_for(r, 200 * MS_NS);
 	alone_ns = hist_quantile_ns(&r->database.latency, 500000);
 	for (uint32_t i = 0; i < r->copier_count; i++)
-		load_start(&r->copiers[i], a);
+		load_start(&r->copiers[i], site_of(r, a));
 	run_for(r, warm_up_ns);
 	measure(r, alone_ns);
 }
@@ -271,9 +278,9 @@ static void play(struct run *r)
 	r->faulty = true;
 	sim_site_crash(a, WORLD_CRASH_POWER, 1000 * SEC_NS);
 	run_for(r, 5 * SEC_NS);
-	load_check(&r->database, &r->sim.sites[1], NULL);
+	load_check(&r->database, site_of(r, &r->sim.sites[1]), NULL);
 	for (uint32_t i = 0; i < count; i++)
-		load_check(&r->copiers[i], &r->sim.sites[1], NULL);
+		load_check(&r->copiers[i], site_of(r, &r->sim.sites[1]), NULL);
 }
 
 /* Each group has one journal segment, and there are too few for a second one each. */
@@ -287,7 +294,7 @@ static void play_scattered(struct run *r)
 	for (uint32_t i = 0; i < r->copier_count; i++) {
 		r->copiers[i].gap = 322;
 		r->copiers[i].depth = LOAD_DEPTH_MAX;
-		load_start(&r->copiers[i], &r->sim.sites[0]);
+		load_start(&r->copiers[i], site_of(r, &r->sim.sites[0]));
 	}
 	for (uint64_t total = 0; total < STORE_BYTES / 2 && !r->sim.failed;) {
 		uint32_t starved = 0;
@@ -298,7 +305,8 @@ static void play_scattered(struct run *r)
 			total += r->copiers[i].done_bytes;
 			r->copiers[i].done_bytes = 0;
 		}
-		expect_at_most(r, "the number of writers without progress", starved, 0);
+		if (starved > 0)
+			sim_fail(&r->sim, "%u writers have made no progress", starved);
 	}
 }
 
@@ -323,16 +331,18 @@ static void enlarge_buffer_pool(struct world_env *e)
 	assert(rc == 0);
 }
 
-static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
+static void run_path(const struct path *path, uint64_t seed, uint32_t mutant,
+		     struct runner_result *ret)
 {
 	static uint64_t kinds[SIM_KINDS];
 	struct run *r = calloc(1, sizeof(*r));
 
 	assert(r != NULL);
 	r->sim.kinds = kinds;
-	r->path = &paths[(seed - 1) % ARRAY_COUNT(paths)];
-	sim_set_mutant(&r->sim, opts->mutant);
+	r->path = path;
+	sim_set_mutant(&r->sim, mutant);
 	sim_open(&r->sim, seed);
+	r->report = (struct load_report){r->sim.w, &r->sim.failed, r->sim.what};
 	r->sim.store_opts.memory_bytes = 64u << 20;
 	for (uint32_t i = 0; i < SIM_SITES; i++)
 		sim_disk_resize(r->sim.sites[i].disk, STORE_BYTES);
@@ -340,11 +350,22 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 		enlarge_buffer_pool(r->sim.sites[0].engine);
 	if (sim_setup(&r->sim, LOAD_VOLUME_BYTES))
 		(r->path->scattered ? play_scattered : r->path->shallow ? play_shallow : play)(r);
-	*ret = (struct runner_result){
-		.failed = r->sim.failed, .hash = r->sim.w->hash, .sim_ns = r->sim.w->now};
-	(void)snprintf(ret->what, sizeof(ret->what), "%s", r->sim.what);
+	load_conclude(&r->report, ret);
 	sim_close(&r->sim);
+	load_free(&r->database);
+	for (uint32_t i = 0; i < r->copier_count; i++)
+		load_free(&r->copiers[i]);
 	free(r);
+}
+
+static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
+{
+	uint32_t index = (uint32_t)((seed - 1) % (ARRAY_COUNT(paths) + LOAD_LAYOUTS));
+
+	if (index < ARRAY_COUNT(paths))
+		run_path(&paths[index], seed, opts->mutant, ret);
+	else
+		load_layout_run(index - (uint32_t)ARRAY_COUNT(paths), seed, opts->mutant, ret);
 }
 
 int main(int argc, char **argv)
