@@ -242,11 +242,16 @@ MUST_CHECK int frame_full_decode(const uint8_t *in, uint32_t bytes, struct frame
 /* The lsn field in the header of an ACK: backpressure.  Older sites send 0 and ignore it. */
 #define FRAME_ACK_DELAY_US_MASK 0xffffull
 #define FRAME_ACK_JOURNAL_FULL 0x10000ull
+#define FRAME_TIMESTAMP_SHIFT 17u      /* also in the flags of a RECEIPT */
+#define FRAME_TIMESTAMP_MASK 0x7fffull /* the sender's clock, in units of 2^16 ns; 0: none */
 #define FRAME_ACK_JOURNAL_US_SHIFT 32u /* the upper half: the latency of the last append */
 
 #define FRAME_RECEIPT_WORKING 1ull     /* a record is held up, but is making progress */
 #define FRAME_RECEIPT_INTERACTIVE 2ull /* the sender's store has latency-sensitive clients */
 #define FRAME_RECEIPT_BACKLOG 4ull     /* the sender has a queue for the network */
+#define FRAME_RECEIPT_SPARSE 8ull      /* a sparse client of the sender writes to the receiver */
+#define FRAME_RECEIPT_WAITING 16ull    /* and spends much of its time waiting for that */
+#define FRAME_RECEIPT_DEEP 32ull       /* a client with a deep queue writes to the receiver */
 
 #define FRAME_ACK_BYTES 20u
 struct frame_ack {

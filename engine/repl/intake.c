@@ -298,6 +298,7 @@ void intake_ack(struct repl_follower *f)
 		return;
 	if (!SEEDED_BUG(f->mutant, REPL_MUTANT_WATERMARK_LATE))
 		watermark_raise(f->replica);
+	pressure |= (uint64_t)sched_timestamp(clock_now(f->env->clock)) << FRAME_TIMESTAMP_SHIFT;
 	member_header(&f->member, FRAME_ACK, f->epoch.number, (struct lsn){pressure}, &h);
 	if (member_send(&f->member, FRAME_CONN_DATA, &h, head, frame_ack_encode(head, &m)) < 0)
 		return; /* wait: room; or the session has ended */

@@ -25,6 +25,7 @@ static void send_receipt(struct repl_peer *p, uint64_t flags)
 	assert(r->taken_bytes >= r->importing_bytes);
 	if ((p->features & ~p->repl->opts.features_off & REPL_FEATURE_RECEIPTS) == 0)
 		return;
+	h.epoch |= (uint64_t)sched_timestamp(clock_now(p->env->clock)) << FRAME_TIMESTAMP_SHIFT;
 	h.lsn.v = r->taken_bytes - r->importing_bytes;
 	if (sched_has_interactive_volume(p->schedule.budget.contention, clock_now(p->env->clock)))
 		h.epoch |= FRAME_RECEIPT_INTERACTIVE;
@@ -81,6 +82,7 @@ void receipt_tick(struct repl_peer *p)
 	bool same_frame = conn_heard_frames(data) == r->tick_frames;
 	uint64_t flags = receipt_has_backlog(p) ? FRAME_RECEIPT_BACKLOG : 0;
 
+	flags |= peer_schedule_flags(p);
 	if (same_frame &&
 	    (arrived > r->tick_payload_bytes || (conn_is_deferred(data) && store_is_busy(p))))
 		flags |= FRAME_RECEIPT_WORKING;
@@ -98,7 +100,7 @@ void receipt_received(struct repl_peer *p, const struct frame_header *h)
 {
 	struct mono_ns now = clock_now(p->env->clock);
 
-	p->schedule.budget.remote_interactive = (h->epoch & FRAME_RECEIPT_INTERACTIVE) != 0;
+	peer_schedule_told(p, h->epoch);
 	if ((h->epoch & FRAME_RECEIPT_WORKING) != 0)
 		p->schedule.working_at = now;
 	if ((h->epoch & FRAME_RECEIPT_BACKLOG) != 0) {

@@ -10,6 +10,7 @@
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/repl/source.h"
+#include "engine/sched/admission.h"
 
 #define QUEUED_NS (2 * MS_NS) /* of delay in the network, beyond the base latency */
 
@@ -40,6 +41,47 @@ void peer_schedule_tick(struct repl_peer *p, struct mono_ns now)
 							       b->window.base_ns + QUEUED_NS);
 }
 
+void peer_schedule_timestamp(struct repl_peer *p, uint64_t field)
+{
+	struct sched_budget *b = &p->schedule.budget;
+
+	b->remote_backlog = receipt_expects_stalls(p);
+	sched_return_path_sample(&b->return_path,
+				 (uint32_t)(field >> FRAME_TIMESTAMP_SHIFT & FRAME_TIMESTAMP_MASK),
+				 clock_now(p->env->clock));
+}
+
+uint64_t peer_schedule_flags(const struct repl_peer *p)
+{
+	const struct sched_budget *b = &p->schedule.budget;
+	struct mono_ns now = clock_now(p->env->clock);
+	bool sparse = b->contention != NULL && now.v < b->contention->seen[SCHED_DEPTH_SPARSE].until.v &&
+		      sched_was_used(b, SCHED_SPARSE, SCHED_NEIGHBOR_NS, now);
+
+	return (sparse ? FRAME_RECEIPT_SPARSE : 0) |
+	       (sched_sparse_is_waiting(b, now) ? FRAME_RECEIPT_WAITING : 0) |
+	       (sched_was_used(b, SCHED_CLIENT, SCHED_ACTIVE_NS, now) ? FRAME_RECEIPT_DEEP : 0);
+}
+
+void peer_schedule_told(struct repl_peer *p, uint64_t flags)
+{
+	struct sched_budget *b = &p->schedule.budget;
+	struct mono_ns until = {clock_now(p->env->clock).v + SCHED_REPORT_NS};
+
+	peer_schedule_timestamp(p, flags);
+	b->remote_interactive = (flags & FRAME_RECEIPT_INTERACTIVE) != 0;
+	if (b->contention == NULL)
+		return;
+	if ((flags & FRAME_RECEIPT_SPARSE) != 0)
+		b->contention->seen[SCHED_DEPTH_SPARSE].remote_until = until;
+	if ((flags & FRAME_RECEIPT_WAITING) != 0)
+		b->contention->remote_waiting_until = until;
+	if ((flags & FRAME_RECEIPT_DEEP) != 0)
+		b->contention->remote_deep_until = until;
+	if ((flags & FRAME_RECEIPT_DEEP) != 0 && b->remote_interactive)
+		b->contention->seen[SCHED_DEPTH_MEDIUM].remote_until = until;
+}
+
 void source_schedule_open(struct repl_source *s)
 {
 	struct sched_budget *budget = &s->member.peer->schedule.budget;
@@ -49,6 +91,7 @@ void source_schedule_open(struct repl_source *s)
 	q->required = s->purpose == REPL_FETCH; /* a failover waits for it */
 	sched_flow_init(&q->writes, budget, SCHED_CLIENT, s->wake);
 	sched_flow_init(&q->replay, budget, SCHED_REPLAY, &s->op);
+	q->writes.replay = &q->replay;
 	sched_flow_init(&q->copy, budget, SCHED_COPY, &s->op);
 	if (s->repl->opts.sched != NULL)
 		sched_flow_init(&q->copy_reads, &s->repl->opts.sched->reads, SCHED_COPY, &s->op);
@@ -218,15 +261,13 @@ void repl_source_poll(struct repl_source *s, struct repl_progress *ret)
 bool source_copy_has_turn(struct repl_source *s)
 {
 	struct source_schedule *q = &s->schedule;
+	struct sched_request r = {.needs = {{&q->copy}, {&q->copy_reads}},
+				  .count = q->copy_reads.budget != NULL ? 2 : 1};
 
 	if (s->member.peer == NULL ||
 	    (SEEDED_BUG(s->repl->opts.mutant, REPL_MUTANT_STARVE_BULK) && s->sent_bytes > 0))
 		return false;
-	q->copy_waits = !sched_flow_has_turn(&q->copy, now_of(s));
-	if (q->copy_waits)
-		sched_flow_leave(&q->copy_reads);
-	else if (q->copy_reads.budget != NULL)
-		q->copy_waits = !sched_flow_has_turn(&q->copy_reads, now_of(s));
+	q->copy_waits = !sched_admit(&r, now_of(s));
 	return !q->copy_waits;
 }
 

@@ -40,6 +40,9 @@ struct source_schedule {
 /* schedule.c */
 void peer_schedule_reset(struct repl_peer *p); /* it has no sources */
 void peer_schedule_tick(struct repl_peer *p, struct mono_ns now);
+void peer_schedule_timestamp(struct repl_peer *p, uint64_t field); /* of an ACK or a RECEIPT */
+uint64_t peer_schedule_flags(const struct repl_peer *p); /* our clients' use of it, for a RECEIPT */
+void peer_schedule_told(struct repl_peer *p, uint64_t flags);
 void source_schedule_open(struct repl_source *s);
 void source_schedule_close(struct repl_source *s);
 void source_acknowledged(struct repl_source *s, struct lsn position, uint64_t journal_ns);

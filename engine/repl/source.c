@@ -209,7 +209,7 @@ void repl_source_close(struct repl_source **source)
 		member_send_stop(&s->member, FRAME_STOP, s->epoch.number, -ERR_CLOSED,
 				 "the source stopped replicating");
 	source_end(s, REPL_CLOSED, -ERR_CLOSED);
-	assert(!list_linked(&s->schedule.writes.link));
+	assert(!list_linked(&s->schedule.writes.entry.link));
 	s->closing = true;
 	op_wake(&s->op);
 }
@@ -629,6 +629,7 @@ static int source_ack(struct repl_source *s, const struct conn_frame *f)
 		s->last_ack = clock_now(s->env->clock);
 	s->delay_us = (uint32_t)(f->h.lsn.v & FRAME_ACK_DELAY_US_MASK);
 	s->received = m.received;
+	peer_schedule_timestamp(s->member.peer, f->h.lsn.v);
 	source_acknowledged(s, m.staging ? m.received : m.durable,
 			    (f->h.lsn.v >> FRAME_ACK_JOURNAL_US_SHIFT) * 1000);
 	if (!m.staging || SEEDED_BUG(s->mutant, REPL_MUTANT_ACK_WHILE_STAGING))

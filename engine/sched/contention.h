@@ -5,9 +5,7 @@
 
 #include <stdbool.h>
 
-#include "engine/base/types.h"
-
-#define SCHED_SPARSE_BYTES (64u << 10)
+#include "engine/sched/constants.h"
 
 /* By the bytes that a volume has recently had outstanding. */
 enum sched_depth { SCHED_DEPTH_SPARSE, SCHED_DEPTH_MEDIUM, SCHED_DEPTH_BULK };
@@ -23,16 +21,20 @@ struct sched_contention {
 	struct {
 		const void *volume; /* only compared */
 		struct mono_ns until;
+		struct mono_ns remote_until; /* a peer replicates such a volume to this store */
 	} seen[SCHED_DEPTH_BULK];
 	struct mono_ns until;
 	struct mono_ns filled_since, filled_at, crowded_until; /* by sparse requests */
 	struct mono_ns sparse_done_at, sparse_delayed_until;   /* at the disk */
+	/* Reported by peers: a sparse client waits for this store; a deep one writes to it. */
+	struct mono_ns remote_waiting_until, remote_deep_until;
 };
 
 /* A request of `volume` has become ready.  Returns the volume's depth. */
 enum sched_depth sched_demand_add(struct sched_demand *d, uint64_t bytes, const void *volume,
 				  struct sched_contention *c, struct mono_ns now);
-void sched_demand_remove(struct sched_demand *d, uint64_t bytes);
+void sched_demand_remove(struct sched_demand *d, uint64_t bytes, const struct sched_contention *c,
+			 struct mono_ns now);
 
 /* The disk, whose latency without a queue is base_ns, has completed a sparse request. */
 void sched_sparse_completed(struct sched_contention *c, struct mono_ns sent, uint64_t base_ns,

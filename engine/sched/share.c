@@ -17,10 +17,7 @@
 
 #include "engine/sched/budget.h"
 
-#define INTERVAL_NS (50 * MS_NS)
-#define AVERAGED_INTERVALS 4u
-#define REPORT_NS (600 * MS_NS) /* longer than two visits of the site to its stores */
-#define TOLERANCE 1.125
+#define AVERAGED_INTERVALS ((uint32_t)(SCHED_ACTIVE_NS / SCHED_INTERVAL_NS))
 
 /* Remove the reports of this store or budget, and those that have expired. */
 static void withdraw(struct sched_reports *c, const void *owner, struct mono_ns now)
@@ -92,12 +89,12 @@ static void yield_to_slower(struct sched_budget *b, double volumes, struct mono_
 		const struct sched_report *c = &s->reports->entries[i];
 		double *fair = &b->window.fair_bytes_per_ns;
 
-		if (c->path != b->window.path || s->bytes_per_ns <= c->bytes_per_ns * TOLERANCE)
+		if (c->path != b->window.path || s->bytes_per_ns <= c->bytes_per_ns * SCHED_RATE_TOLERANCE)
 			continue;
 		if (*fair == 0 || c->bytes_per_ns * volumes < *fair)
 			*fair = c->bytes_per_ns * volumes;
 		if (c->link_site != 0 && c->link_site == s->site)
-			s->yields_until.v = now.v + REPORT_NS;
+			s->yields_until.v = now.v + SCHED_REPORT_NS;
 	}
 }
 
@@ -119,21 +116,21 @@ static void end_busy_interval(struct sched_budget *b, struct mono_ns now)
 							   .path = b->window.path,
 							   .link_site = link ? s->site : 0,
 							   .bytes_per_ns = s->bytes_per_ns,
-							   .until = {now.v + REPORT_NS}});
+							   .until = {now.v + SCHED_REPORT_NS}});
 }
 
 void sched_share_update(struct sched_budget *b, struct mono_ns now)
 {
 	struct sched_share *s = &b->share;
 
-	if (s->reports == NULL || now.v < s->began.v + INTERVAL_NS)
+	if (s->reports == NULL || now.v < s->began.v + SCHED_INTERVAL_NS)
 		return;
-	LIST_FOR_EACH(link, &b->queues[SCHED_CLIENT].waiting)
-		sched_share_count(container_of(link, struct sched_flow, link), 0);
+	LIST_FOR_EACH(link, &b->classes[SCHED_CLIENT].queue.entries)
+		sched_share_count(container_of(link, struct sched_flow, entry.link), 0);
 	withdraw(s->reports, b, now);
 	b->window.fair_bytes_per_ns = 0;
 	s->yields_until.v = 0;
-	if (s->flows > 0 && now.v < s->began.v + 2 * REPORT_NS) {
+	if (s->flows > 0 && now.v < s->began.v + 2 * SCHED_REPORT_NS) {
 		end_busy_interval(b, now);
 	} else {
 		s->bytes_per_ns = 0;

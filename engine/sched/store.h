@@ -18,4 +18,13 @@ static inline void sched_store_init(struct sched_store *s)
 	s->reads.share.reports = s->writes.share.reports = &s->reports;
 }
 
+/* A sparse client keeps waiting for the disk, while a deep one causes destaging. */
+static inline bool sched_destage_must_yield(const struct sched_store *s, struct mono_ns now)
+{
+	return (now.v < s->contention.remote_waiting_until.v ||
+		sched_sparse_is_waiting(&s->writes, now)) &&
+	       (now.v < s->contention.remote_deep_until.v ||
+		sched_was_used(&s->writes, SCHED_CLIENT, SCHED_REPORT_NS, now));
+}
+
 #endif

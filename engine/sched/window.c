@@ -17,35 +17,11 @@
 #include "engine/base/assert.h"
 #include "engine/base/saturate.h"
 
-#define KIB 1024ull
-#define US_NS 1000ull
-#define UNCONTENDED_SLACK_NS (30 * MS_NS)
-#define YIELDING_SLACK_NS (6 * MS_NS)
-#define LONG_PATH_NS (20 * MS_NS) /* beyond it, the queue grows by only half of the base latency */
-#define EXTRA_BYTES (32 * KIB)
-#define LIMIT_BYTES_MAX (256 * KIB * KIB)
-#define PIPELINE_BYTES (128 * KIB) /* always allowed on a path that delivers it in PIPELINE_NS */
-#define PIPELINE_NS (100 * MS_NS)
-#define PROBE_PERIOD_NS (1ull << 30)
-#define PROBE_PERIOD_ROUND_TRIPS 128u
-#define PROBE_SAMPLES 3u
-
-static const struct path_parameters {
-	uint64_t slack_ns;   /* of queueing under contention */
-	uint64_t base_times; /* further queueing, in base latencies */
-	uint64_t min_bytes, initial_bytes;
-} parameters[] = {
-	[SCHED_PEER] = {2000 * US_NS, 3, EXTRA_BYTES, 1024 * KIB},
-	[SCHED_DISK_WRITE] = {1000 * US_NS, 3, 512 * KIB, 8192 * KIB},
-	[SCHED_DISK_READ] = {300 * US_NS, 1, 512 * KIB, 8192 * KIB},
-	[SCHED_DISK_BACKGROUND] = {300 * US_NS, 2, 64 * KIB, 256 * KIB},
-};
-
 void sched_window_init(struct sched_window *w, enum sched_path path)
 {
 	*w = (struct sched_window){.path = path,
-				   .bytes_per_ns = (double)parameters[path].initial_bytes /
-						   UNCONTENDED_SLACK_NS};
+				   .bytes_per_ns = (double)sched_paths[path].initial_bytes /
+						   SCHED_SLACK_NS};
 }
 
 static uint64_t bytes_within(const struct sched_window *w, uint64_t ns)
@@ -58,37 +34,44 @@ static uint64_t uncontended_slack_ns(const struct sched_window *w)
 	double part;
 
 	if (w->fair_bytes_per_ns == 0 || w->bytes_per_ns <= w->fair_bytes_per_ns)
-		return UNCONTENDED_SLACK_NS;
+		return SCHED_SLACK_NS;
 	part = w->fair_bytes_per_ns / w->bytes_per_ns;
-	return max_u64((uint64_t)(part * part * UNCONTENDED_SLACK_NS), YIELDING_SLACK_NS);
+	return max_u64((uint64_t)(part * part * SCHED_SLACK_NS), SCHED_YIELDING_SLACK_NS);
 }
 
 uint64_t sched_window_target_ns(const struct sched_window *w, bool contended)
 {
-	const struct path_parameters *p = &parameters[w->path];
+	const struct sched_path_parameters *p = &sched_paths[w->path];
 
-	return w->base_ns + min_u64(p->base_times * w->base_ns, LONG_PATH_NS + w->base_ns / 2) +
+	return w->base_ns + w->return_ns + min_u64(p->base_times * w->base_ns, SCHED_LONG_PATH_NS + w->base_ns / 2) +
 	       (contended ? p->slack_ns : uncontended_slack_ns(w));
+}
+
+static uint64_t limit_within(const struct sched_window *w, uint64_t ns)
+{
+	uint64_t bytes = bytes_within(w, ns) + SCHED_EXTRA_BYTES;
+
+	if (w->path != SCHED_DISK_BACKGROUND) /* whose requests are small */
+		bytes = max_u64(bytes, min_u64(bytes_within(w, SCHED_QUEUE_NS_MAX), SCHED_PIPELINE_BYTES));
+	return min_u64(max_u64(bytes, sched_paths[w->path].min_bytes), SCHED_WINDOW_BYTES_MAX);
 }
 
 uint64_t sched_window_limit_bytes(const struct sched_window *w, bool contended)
 {
-	uint64_t bytes = bytes_within(w, sched_window_target_ns(w, contended)) + EXTRA_BYTES;
-
-	if (w->path != SCHED_DISK_BACKGROUND) /* whose requests are small */
-		bytes = max_u64(bytes, min_u64(bytes_within(w, PIPELINE_NS), PIPELINE_BYTES));
-	return min_u64(max_u64(bytes, parameters[w->path].min_bytes), LIMIT_BYTES_MAX);
+	return limit_within(w, sched_window_target_ns(w, contended));
 }
 
 uint64_t sched_window_copy_bytes(const struct sched_window *w)
 {
 	return min_u64(max_u64(bytes_within(w, 2 * w->base_ns), SCHED_COPY_BYTES_MIN),
-		       LIMIT_BYTES_MAX);
+		       SCHED_WINDOW_BYTES_MAX);
 }
 
 uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended)
 {
-	uint64_t limit = sched_window_is_probing(w) ? 0 : sched_window_limit_bytes(w, contended);
+	/* If pieces grew with the peer's queue, each end would lengthen the other's. */
+	uint64_t own_ns = sched_window_target_ns(w, contended) - w->return_ns;
+	uint64_t limit = sched_window_is_probing(w) ? 0 : limit_within(w, own_ns);
 	uint32_t bytes = contended ? SCHED_PIECE_BYTES_SHARED : IO_BYTES_MAX;
 
 	while (bytes >= limit && bytes > SCHED_PIECE_BYTES_MIN) /* so that two are in flight */
@@ -98,10 +81,10 @@ uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended)
 
 void sched_window_saturated(struct sched_window *w, struct mono_ns now)
 {
-	uint64_t period_ns = PROBE_PERIOD_NS, next_ns;
+	uint64_t period_ns = SCHED_PROBE_PERIOD_NS, next_ns;
 	bool on_time;
 
-	while (period_ns < PROBE_PERIOD_ROUND_TRIPS * w->base_ns)
+	while (period_ns < SCHED_PROBE_PERIOD_ROUND_TRIPS * (w->base_ns + w->return_ns))
 		period_ns *= 2;
 	next_ns = (now.v / period_ns + 1) * period_ns;
 	/* If the base latency has fallen, our queue would spoil the next probes of other stores. */
@@ -119,7 +102,7 @@ void sched_window_saturated(struct sched_window *w, struct mono_ns now)
 
 void sched_window_expire_probe(struct sched_window *w, struct mono_ns now)
 {
-	if (now.v > w->probe.began.v + 4 * PROBE_SAMPLES * (w->latency_ns + LONG_PATH_NS))
+	if (now.v > w->probe.began.v + 4 * SCHED_PROBE_SAMPLES * (w->latency_ns + SCHED_LONG_PATH_NS))
 		w->probe.began.v = 0;
 }
 
@@ -129,11 +112,12 @@ static void probe_sample(struct sched_window *w, const struct sched_sample *s, u
 
 	if (!sched_window_is_probing(w) || s->sent.v < p->began.v)
 		return;
+	latency_ns = max_u64(latency_ns / 16 + 1, sub_or_zero(latency_ns, s->return_ns));
 	/* Reads and replayed records cannot be split.  Discount the time of their transfer. */
 	if (s->bytes > SCHED_UNLOADED_BYTES)
-		latency_ns = max_u64(latency_ns / 4 + 1, sub_or_zero(latency_ns, LONG_PATH_NS));
+		latency_ns = max_u64(latency_ns / 4 + 1, sub_or_zero(latency_ns, SCHED_LONG_PATH_NS));
 	p->min_ns = min_u64(p->min_ns, latency_ns);
-	if (s->unqueued || ++p->samples < PROBE_SAMPLES)
+	if (s->unqueued || ++p->samples < SCHED_PROBE_SAMPLES)
 		return;
 	/* It takes two probes to raise the estimate, because one may have met a hiccup. */
 	w->base_ns = min_u64(p->min_ns, max_u64(p->previous_ns, w->base_ns));
@@ -166,6 +150,7 @@ void sched_window_sample(struct sched_window *w, const struct sched_sample *s, b
 	if (w->base_ns == 0 || (latency_ns < w->base_ns && !s->atypical))
 		w->base_ns = latency_ns;
 	w->latency_ns += latency_ns / 8 - w->latency_ns / 8;
+	w->return_ns += min_u64(s->return_ns, SCHED_QUEUE_NS_MAX) / 8 - (w->return_ns + 7) / 8;
 	if (!sched_window_is_probing(w) || s->sent.v < w->probe.began.v)
 		adjust_rate(w, s, latency_ns, contended);
 	if (!s->atypical)

@@ -5,14 +5,7 @@
 
 #include <stdbool.h>
 
-#include "engine/base/types.h"
-
-#define SCHED_PIECE_BYTES_MIN (16u << 10)
-#define SCHED_PIECE_BYTES_SHARED (256u << 10) /* the smallest that is not written to disk twice */
-/* With no more than this in flight, a request's latency is the path's own. */
-#define SCHED_UNLOADED_BYTES (96u << 10)
-
-enum sched_path { SCHED_PEER, SCHED_DISK_WRITE, SCHED_DISK_READ, SCHED_DISK_BACKGROUND };
+#include "engine/sched/constants.h"
 
 struct sched_window {
 	enum sched_path path;
@@ -20,6 +13,7 @@ struct sched_window {
 	double fair_bytes_per_ns; /* above it, the queue is kept shorter (share.c); 0: none */
 	uint64_t base_ns;	  /* the latency without a queue; 0: unknown */
 	uint64_t latency_ns;	  /* the recent average */
+	uint64_t return_ns;	  /* the part of that which the peer's traffic causes */
 	struct sched_probe {
 		struct mono_ns began; /* 0: none is running */
 		struct mono_ns due;
@@ -34,6 +28,7 @@ struct sched_sample {
 	uint64_t bytes;
 	uint64_t in_flight_bytes; /* when it was sent, including itself */
 	uint64_t delivered_bytes; /* while it was in flight, including itself */
+	uint64_t return_ns;	  /* its acknowledgement was queued for so long */
 	bool unqueued;		  /* it did not wait for a probe to drain the path */
 	bool atypical;		  /* its latency says nothing about the base latency */
 };
@@ -44,7 +39,6 @@ void sched_window_init(struct sched_window *w, enum sched_path path);
 uint64_t sched_window_target_ns(const struct sched_window *w, bool contended);
 uint64_t sched_window_limit_bytes(const struct sched_window *w, bool contended);
 /* What a copy may have outstanding: 8 MiB, or more if a long, fast path needs it. */
-#define SCHED_COPY_BYTES_MIN (8u << 20)
 uint64_t sched_window_copy_bytes(const struct sched_window *w);
 /* The size into which large requests are split: a power of two, at most IO_BYTES_MAX. */
 uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended);

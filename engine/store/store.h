@@ -123,6 +123,8 @@ enum store_room { STORE_ROOM_OK, STORE_ROOM_LOW, STORE_ROOM_LITTLE };
 enum store_room store_room(const struct store *s);
 /* Destaging, a checkpoint or an import has completed a disk request within the last `ns`. */
 bool store_is_working(const struct store *s, uint64_t ns);
+/* While this is set, the store slows its own I/O if that delays the journals. */
+void store_set_contended(struct store *s, bool contended);
 /* Writes find no room: what is kept to go back in goes first.  True: something of it is on its way out, since this call or
  * an earlier one: ask for a fold and look again. */
 bool store_history_give(struct store *s);

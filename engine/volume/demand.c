@@ -7,6 +7,7 @@
  * oldest waiting read of a volume holds the volume's place in the queue.  Writes do so as records, in
  * write_turn.c.
  */
+#include "engine/sched/admission.h"
 #include "engine/volume/io.h"
 
 static uint32_t payload_bytes(struct volume_io *io)
@@ -89,6 +90,7 @@ static void stop_waiting(struct volume_io *io)
 static enum sched_class read_turn(struct volume_io *io, struct mono_ns now)
 {
 	struct volume_demand *d = &io_state(io)->v->demand;
+	struct sched_request r = {.needs = {{&d->read_flow}}, .count = 1, .only = d->running_reads == 0};
 
 	if (io_state(io)->sparse && sched_admits_sparse(d->read_flow.budget, now))
 		return SCHED_SPARSE;
@@ -97,9 +99,9 @@ static enum sched_class read_turn(struct volume_io *io, struct mono_ns now)
 	if (list_first(&d->waiting_reads) != &io->turn_link)
 		return SCHED_CLASSES;
 	d->read_flow.op = &io->op;
-	if (sched_flow_has_turn(&d->read_flow, now)) {
-		sched_flow_served(&d->read_flow, payload_bytes(io) + BLOCK_BYTES);
-		return SCHED_CLIENT;
+	if (sched_admit(&r, now)) {
+		sched_started(&r, payload_bytes(io) + BLOCK_BYTES, 1, now);
+		return r.probes ? SCHED_SPARSE : SCHED_CLIENT;
 	}
 	if (now.v < d->read_flow.budget->resume_at.v && d->resume.waits == 0) {
 		d->timer.deadline = d->read_flow.budget->resume_at;
@@ -107,9 +109,7 @@ static enum sched_class read_turn(struct volume_io *io, struct mono_ns now)
 		clock_timer_arm(io_state(io)->v->g->c->env->clock, &d->timer);
 	}
 	io_state(io)->v->g->io.schedule.reads_busy_at = now;
-	/* The reads of another volume may be waiting for a repair. */
-	return d->running_reads == 0 && sched_is_stalled(d->read_flow.budget, now) ? SCHED_SPARSE
-										   : SCHED_CLASSES;
+	return SCHED_CLASSES;
 }
 
 bool demand_read_begin(struct volume_io *io)
@@ -151,7 +151,8 @@ void demand_leave(struct volume_io *io)
 
 	if (!s->counted)
 		return;
-	sched_demand_remove(demand_of(io), payload_bytes(io));
+	sched_demand_remove(demand_of(io), payload_bytes(io), &s->v->g->c->sched.contention,
+			    clock_now(s->v->g->c->env->clock));
 	if (io->kind == VOLUME_READ) {
 		stop_waiting(io);
 		demand_read_end(io, false);
@@ -162,6 +163,7 @@ void demand_leave(struct volume_io *io)
 
 void demand_poll(struct conductor *c)
 {
+	store_set_contended(c->store, sched_destage_must_yield(&c->sched, clock_now(c->env->clock)));
 	if (sched_is_stalled(&c->sched.reads, clock_now(c->env->clock)))
 		sched_wake_clients(&c->sched.reads);
 }

@@ -3,9 +3,11 @@
 #ifndef TS_VOLUME_WRITE_TURN_H
 #define TS_VOLUME_WRITE_TURN_H
 
+#include "engine/sched/admission.h"
 #include "engine/state/group.h"
 
 struct write_turn {
+	struct sched_request request;
 	enum sched_class class;
 	bool sparse_only;    /* the record takes only the writes of sparse volumes */
 	uint32_t blocks;     /* of payload, at most; a power of two */

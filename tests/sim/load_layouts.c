@@ -248,10 +248,11 @@ static void play_random(struct load_pool *p)
 static const struct {
 	void (*play)(struct load_pool *p);
 	uint32_t site_count;
+	uint64_t store_gib; /* from 4 on, the journal's segments have their full size */
 } layouts[LOAD_LAYOUTS] = {
-	{play_two_primaries, 2}, {play_slow_third_copy, 3}, {play_few_operations, 2},
-	{play_slow_flushes, 2},	 {play_random, 3},	    {play_random, 4},
-	{play_random, 3},	 {play_random, 4},
+	{play_two_primaries, 2, 1}, {play_slow_third_copy, 3, 1}, {play_few_operations, 2, 1},
+	{play_slow_flushes, 2, 4},	 {play_random, 3, 1},	    {play_random, 4, 1},
+	{play_random, 3, 4},	 {play_random, 4, 1},
 };
 
 void load_layout_run(uint32_t layout, uint64_t seed, uint32_t mutant, struct runner_result *ret)
@@ -260,7 +261,7 @@ void load_layout_run(uint32_t layout, uint64_t seed, uint32_t mutant, struct run
 
 	assert(p != NULL);
 	p->pool.mutant = mutant;
-	load_pool_open(p, seed, layouts[layout].site_count);
+	load_pool_open(p, seed, layouts[layout].site_count, layouts[layout].store_gib << 30);
 	layouts[layout].play(p);
 	load_conclude(&p->report, ret);
 	load_pool_close(p);

@@ -27,7 +27,7 @@ static const struct load_client shapes[] = {
 			 .volume_bytes = 256u << 20},
 };
 
-void load_pool_open(struct load_pool *p, uint64_t seed, uint32_t site_count)
+void load_pool_open(struct load_pool *p, uint64_t seed, uint32_t site_count, uint64_t store_bytes)
 {
 	static const char *const zones[POOL_FIXED_MAX] = {"", "", "", ""};
 
@@ -36,7 +36,7 @@ void load_pool_open(struct load_pool *p, uint64_t seed, uint32_t site_count)
 		  &(struct pool_spec){.site_count = site_count,
 				      .zones = zones,
 				      .groups_max = LOAD_USERS_MAX,
-				      .large = true});
+				      .large_bytes = store_bytes});
 	p->report = (struct load_report){p->pool.w, &p->pool.failed, p->pool.what};
 	for (uint32_t i = 0; i < site_count; i++)
 		world_set_drift(p->pool.nodes[i].node,

@@ -32,7 +32,7 @@ struct load_pool {
 	char faulty; /* the site whose copies may be out of sync */
 };
 
-void load_pool_open(struct load_pool *p, uint64_t seed, uint32_t site_count);
+void load_pool_open(struct load_pool *p, uint64_t seed, uint32_t site_count, uint64_t store_bytes);
 void load_pool_close(struct load_pool *p);
 struct pool_node *load_node(struct load_pool *p, char site);
 struct world_link *load_link(struct load_pool *p, char from, char to);

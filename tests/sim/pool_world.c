@@ -18,7 +18,6 @@
 #include "tests/sim/site_etcd.h"
 
 #define STORE_BYTES (192ull << 20)
-#define LARGE_STORE_BYTES (1ull << 30)
 #define SLICE_NS (10 * MS_NS)
 #define FOUNDERS 2u
 #define DISTANT_ID (CONFIG_DISTANT_ID + FOUNDERS + 1)
@@ -125,7 +124,7 @@ static int boot_site(struct pool_node *n)
 		.rules_mutant = n->pool->mutant};
 
 	o.store.mutant = n->pool->store_mutant;
-	if (n->pool->spec.large)
+	if (n->pool->spec.large_bytes != 0)
 		o.store.memory_bytes *= 4;
 	snprintf(o.name, sizeof(o.name), "%s", n->name);
 	snprintf(o.endpoints.nbd, sizeof(o.endpoints.nbd), "%s", n->nbd);
@@ -320,7 +319,7 @@ int pool_submit(struct pool_node *n)
 
 static void format_store(struct pool_node *n)
 {
-	struct store_format_opts o = {.journal_percent = n->pool->spec.large ? 10 : 25};
+	struct store_format_opts o = {.journal_percent = n->pool->spec.large_bytes != 0 ? 10 : 25};
 	struct env *env = &n->engine->env;
 	struct completion done;
 
@@ -367,8 +366,9 @@ static void add_node(struct pool *p, uint32_t index, const char *name, const cha
 	n->quorum_disk = sim_disk_new(n->node, "quorum", MEMBER_FILE_BYTES);
 	if (index >= p->site_count)
 		return;
-	n->engine = world_env_new(n->node, "engine", p->spec.large ? &many : &bufs);
-	n->disk = sim_disk_new(n->node, "store", p->spec.large ? LARGE_STORE_BYTES : STORE_BYTES);
+	n->engine = world_env_new(n->node, "engine", p->spec.large_bytes != 0 ? &many : &bufs);
+	n->disk = sim_disk_new(n->node, "store",
+			       p->spec.large_bytes != 0 ? p->spec.large_bytes : STORE_BYTES);
 	n->own_disk = sim_disk_new(n->node, "own", MEMBER_FILE_BYTES);
 	sim_disk_add_host_memory(n->disk, WATERMARK_BYTES);
 	format_store(n);

@@ -21,7 +21,7 @@
 #define LOAD_VOLUME_BYTES (4u << 20)
 #define COPIERS_MAX 64u
 #define STORE_BYTES (1ull << 30)
-#define MEASURED_BYTES (100 * MB)
+#define MEASURED_BYTES (300 * MB) /* equal copiers end their requests together, in steps of 12 MB */
 
 static const struct path {
 	enum group_limit bottleneck;
@@ -150,7 +150,7 @@ static void limit_path(struct run *r)
 static void measure(struct run *r, uint64_t alone_ns)
 {
 	const struct group *g = conductor_group_named(site_conductor(r->sim.sites[0].site), "g", 1);
-	uint64_t ns = transfer_ns(r, MEASURED_BYTES) * (r->path->crowded ? 25 : 1), total = 0,
+	uint64_t ns = transfer_ns(r, MEASURED_BYTES) * (r->path->crowded ? 8 : 1), total = 0,
 		 least = UINT64_MAX, most = 0;
 	/* On a slow link, the smallest window takes longer than 4 ms. */
 	uint64_t bound_ns = 8 * alone_ns + max_u64(4 * MS_NS, transfer_ns(r, 256u << 10));

@@ -5,15 +5,8 @@
  * A cloud disk needs a hundred requests in flight to deliver its rate, but if it is capped at 3,000
  * operations a second, those delay a client by 30 ms.  So destaging, checkpoints and deletions share a
  * congestion window of engine/sched, which grows while the latency is within three times the lowest.
- *
- * Such disks run out of operations before bandwidth, so a request costs one block, and only a fraction
- * of its further bytes.  Otherwise a few large writes would open the window for a flood of small ones.
  */
 #include "engine/store/common/disk_depth.h"
-
-#include "engine/base/saturate.h"
-
-#define TRANSFER_PART 8u
 
 void disk_depth_init(struct disk_depth *d, struct clock *clock)
 {
@@ -35,12 +28,13 @@ bool disk_depth_admits(struct disk_depth *d, uint32_t own, uint32_t least)
 
 struct sched_charge disk_depth_begin(struct disk_depth *d, uint64_t bytes)
 {
-	uint64_t cost = BLOCK_BYTES + sub_or_zero(bytes, BLOCK_BYTES) / TRANSFER_PART;
+	uint32_t cost = sched_operation_cost_bytes(bytes);
 
+	sched_destage_charge(&d->rate, cost, clock_now(d->clock));
 	d->in_flight += cost;
 	return (struct sched_charge){.sent = clock_now(d->clock),
 				     .delivered_before = d->delivered,
-				     .bytes = (uint32_t)cost,
+				     .bytes = cost,
 				     .in_flight_bytes = (uint32_t)d->in_flight};
 }
 

@@ -5,10 +5,12 @@
 
 #include "engine/port/clock.h"
 #include "engine/sched/budget.h"
+#include "engine/sched/destage.h"
 
 struct disk_depth {
 	struct clock *clock;
 	struct sched_window window;
+	struct sched_destage rate;
 	uint64_t in_flight, delivered; /* sums of costs */
 };
 

@@ -50,6 +50,7 @@ struct journal_opts {
 	void (*fail)(struct store *s, int rc, const char *what); /* a write has failed */
 	struct env *env;
 	struct disk *disk;
+	struct sched_destage *destage; /* is told the latency of writes; may be NULL */
 	struct space *space;
 	struct uuid store, group;
 	uint32_t records_max; /* appended and not yet both durable and committed */

@@ -43,7 +43,7 @@
 #define LOOK_BYTES (8ull << 20)
 #define WAIT_READ 1u
 
-_Static_assert(LOOK_BYTES > JOURNAL_WRITES * JOURNAL_WRITE_SPAN_MAX, "all in flight");
+_Static_assert(LOOK_BYTES > JOURNAL_SPAN_MAX, "all in flight");
 
 enum recover_phase {
 	RECOVER_HEADERS,

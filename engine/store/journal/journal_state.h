@@ -13,10 +13,12 @@
 #include "proto/record_place.h"
 #include "proto/segment.h"
 
-#define JOURNAL_WRITES 2u /* in flight */
+#define JOURNAL_WRITES 4u /* in flight */
+#define JOURNAL_WRITES_IN_PLACE 2u /* further records wait for these, and share one write */
 #define JOURNAL_PIECES 4u /* of one write: it leaves out payload that lies in chunks */
 #define JOURNAL_WRITE_BYTES_MAX (2u << 20)
 #define JOURNAL_WRITE_SPAN_MAX (7u << 19)	  /* of the segment, with what is left out */
+#define JOURNAL_SPAN_MAX (2 * JOURNAL_WRITE_SPAN_MAX) /* of all writes in flight */
 #define JOURNAL_SALT_BITS 0xffffffull /* in which a salt can differ from its link */
 
 /* What the journal's op waits for. */
@@ -78,6 +80,8 @@ struct jwrite {
 	uint32_t iov_count;
 	uint64_t begin;	 /* on the disk, of the first piece */
 	uint64_t bytes;	 /* of all pieces */
+	uint64_t span, span_max;
+	struct mono_ns submitted;
 	uint8_t *header; /* 4 KiB for a segment header */
 	bool busy;
 	bool is_header_alone;

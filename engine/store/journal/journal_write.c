@@ -2,7 +2,8 @@
 /*
  * engine/store/journal/journal_write.c
  *
- * Purpose.     Group commit: queued records become few large writes, two in flight, in order.
+ * Purpose.     Group commit: queued records become few large writes, two in flight, in order.  Records that
+ *              have already waited for their chunks may take further ones.
  * Invariants.  W1  Each write is contiguous but for payload that lies in chunks, within one segment, and
  *                  durable when all its pieces are complete.
  *              W2  Writes count in the order of submission, whatever the order of completion (J5).
@@ -22,7 +23,9 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/port/clock.h"
 #include "engine/port/env.h"
+#include "engine/sched/destage.h"
 #include "engine/store/journal/journal_state.h"
 #include "engine/store/store.h"
 
@@ -53,6 +56,14 @@ static void header_is_durable(struct journal *j)
 		completion_fire(done, 0);
 }
 
+static void note_latency(struct journal *j, const struct jwrite *w)
+{
+	struct mono_ns now = clock_now(j->o.env->clock);
+
+	if (j->o.destage != NULL)
+		sched_destage_sample(j->o.destage, w->bytes, now.v - w->submitted.v, now);
+}
+
 /* Take finished writes in order of submission; true when something moved. */
 static bool reap_writes(struct journal *j)
 {
@@ -66,6 +77,7 @@ static bool reap_writes(struct journal *j)
 		if ((j->op.waits & JOURNAL_WAIT_WRITE(i)) != 0)
 			break; /* W2 */
 		w->busy = false;
+		note_latency(j, w);
 		j->writes_ended++;
 		j->write_first = (i + 1) % JOURNAL_WRITES;
 		j->write_count--;
@@ -253,7 +265,7 @@ static bool write_has_room(const struct jwrite *w, const struct jpending *p)
 	return w->piece_count + pieces <= JOURNAL_PIECES &&
 	       w->iov_count + p->rec->iov_count + JOURNAL_PIECES <= DISK_IOV_MAX &&
 	       w->bytes + bytes <= JOURNAL_WRITE_BYTES_MAX &&
-	       p->off + (p->view.end.v - p->view.begin.v) - w->begin <= JOURNAL_WRITE_SPAN_MAX;
+	       p->off + (p->view.end.v - p->view.begin.v) - w->begin <= w->span_max;
 }
 
 /* Add the next queued record if it belongs into this write. */
@@ -277,6 +289,7 @@ static bool add_record(struct journal *j, struct jwrite *w)
 	local.next_link = s->next_link;
 	record_encode_local(p->rec->head->data, &local);
 	put_record(w, p); /* W1 */
+	w->span = p->off + (p->view.end.v - p->view.begin.v) - w->begin;
 	assert(f->state == FOOTER_FILLING);
 	f->bytes += footer_entry_put(f->data + f->bytes, &f->running, p->rec->head->data, &p->view,
 				     &local.chunks);
@@ -309,6 +322,7 @@ static void submit_pieces(struct journal *j, uint32_t i)
 
 	w->upto = j->submit_at;
 	w->busy = true;
+	w->submitted = clock_now(j->o.env->clock);
 	j->write_count++;
 	count(j, CTR_JOURNAL_WRITES, 1);
 	count(j, CTR_JOURNAL_BYTES, w->bytes);
@@ -320,13 +334,27 @@ static void submit_pieces(struct journal *j, uint32_t i)
 		journal_durable_move(j, w->upto);
 }
 
+/* How much of the segment a further write may cover; 0 if the next record must wait. */
+static uint64_t span_room(const struct journal *j)
+{
+	uint64_t room = JOURNAL_SPAN_MAX;
+
+	for (uint32_t i = 0; i < JOURNAL_WRITES; i++)
+		room -= j->writes[i].busy ? j->writes[i].span : 0;
+	if (j->write_count == JOURNAL_WRITES || room < JOURNAL_WRITE_BYTES_MAX ||
+	    (j->write_count >= JOURNAL_WRITES_IN_PLACE &&
+	     (j->submit_at == j->queue_tail || journal_pending(j, j->submit_at)->chunks.count == 0)))
+		return 0;
+	return room < JOURNAL_WRITE_SPAN_MAX ? room : JOURNAL_WRITE_SPAN_MAX;
+}
+
 static bool submit_one(struct journal *j)
 {
 	uint32_t i = (j->write_first + j->write_count) % JOURNAL_WRITES;
 	struct jwrite *w = &j->writes[i];
-	uint64_t segment;
+	uint64_t segment, span_max = span_room(j);
 
-	if (j->failed || j->write_count == JOURNAL_WRITES || j->header_waiting ||
+	if (j->failed || span_max == 0 || j->header_waiting ||
 	    !submit_next_segment(j, &segment))
 		return false;
 	if (j->submit_at < j->queue_tail && !journal_segment(j, segment)->alone &&
@@ -341,6 +369,8 @@ static bool submit_one(struct journal *j)
 	}
 	w->piece_count = w->iov_count = 0;
 	w->bytes = 0;
+	w->span = 2 * BLOCK_BYTES; /* of a header and its copy */
+	w->span_max = span_max;
 	w->is_header_alone = false;
 	w->header_of = 0;
 	if (!j->header_written) {

@@ -86,6 +86,7 @@ void replica_journal_opts(struct replica *r, struct journal_opts *ret)
 		.fail = store_fail,
 		.env = r->env,
 		.disk = store_journal_disk(r->s),
+		.destage = &r->s->depth.rate,
 		.space = store_space(r->s),
 		.store = *store_uuid(r->s),
 		.group = r->group,

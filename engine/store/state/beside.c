@@ -112,6 +112,11 @@ bool store_is_working(const struct store *s, uint64_t ns)
 	return clock_now(s->env->clock).v <= s->beside->ended.v + ns;
 }
 
+void store_set_contended(struct store *s, bool contended)
+{
+	s->depth.rate.contended = contended;
+}
+
 bool replica_is_destaging(const struct replica *r, uint64_t ns)
 {
 	const struct replica_entry *e;
@@ -153,6 +158,8 @@ static bool may_begin(struct beside *b, const struct disk_req *req)
 {
 	uint64_t times;
 
+	if (sched_destage_is_paused(&b->s->depth.rate, clock_now(b->s->env->clock)))
+		return false;
 	if (b->flying.count == SLOTS || !disk_depth_admits(&b->s->depth, b->flying.count, DEPTH_MIN))
 		return false;
 	if (!b->journals || SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_NOT_BESIDE))

@@ -104,7 +104,10 @@ static uint64_t journal_fill(const struct replica *r)
 		       r->s->destage_watch.failing_bytes;
 
 	used = used > own ? used - own : 0;
-	share = share > own + space_segment_bytes(sp) ? share - own : space_segment_bytes(sp);
+	/* With hardly anything to spare, a single segment would switch the longest delay on and off. */
+	share = max_u64(sub_or_zero(share, own), max_u64(share / 4, space_segment_bytes(sp)));
+	if (r->s->depth.rate.bytes_s != 0) /* the client that destaging yields to needs the rest */
+		share = share * 2 / 3;
 	used = used >= share ? 1000 : used * 1000 / share;
 	return r->s->sweeps.active > 0 ? sweep_scale_fill(used) : used;
 }
