@@ -20,7 +20,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/backup/backup_pace.h"
 #include "engine/base/assert.h"
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
@@ -29,6 +28,7 @@
 #include "engine/ops/command.h"
 #include "engine/port/clock.h"
 #include "engine/port/offload.h"
+#include "engine/sched/store.h"
 #include "engine/store/checksum.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
@@ -37,7 +37,6 @@
 
 #define WINDOW 256u
 #define BUSY_WINDOW 24u /* of a backup while clients are active; malloc would map a larger part */
-#define ACTIVE_NS (100 * MS_NS)
 #define READS 8u
 #define BIT_PART (1u << READS) /* a snapshot, or a part of the difference */
 #define BIT_REST (BIT_PART << 1)
@@ -88,11 +87,9 @@ struct archive_write {
 	bool reading[READS];
 	struct mono_ns window_begun;
 	struct timer rest;
-	uint64_t requests_seen;
-	struct mono_ns active_until;
-	struct backup_pace pace;
-	uint64_t pace_read_bytes;
-	struct hist reads_seen, writes_seen;
+	struct sched_job job;
+	struct mono_ns planned;
+	uint64_t read_bytes;
 	uint32_t read_blocks; /* of the window, including those that are then omitted */
 
 	/* An incremental backup also reads the window's blocks from the base. */
@@ -253,11 +250,11 @@ int archive_write_open(struct env *env, struct conductor *c, const struct archiv
 	w->env = env;
 	w->c = c;
 	w->spec = *spec;
-	backup_pace_begin(&w->pace, clock_now(env->clock).v, spec->finish_within_s);
+	w->job = (struct sched_job){&conductor_sched(c)->jobs, SCHED_BACKUP};
+	sched_job_set_deadline(&w->job, spec->finish_within_s, clock_now(env->clock));
 	w->data = aligned_alloc(BLOCK_BYTES, 2 * WINDOW * BLOCK_BYTES);
 	w->base_data = w->data != NULL ? w->data + WINDOW * BLOCK_BYTES : NULL;
 	w->window_blocks = WINDOW;
-	w->requests_seen = env->counters->v[CTR_NBD_REQUESTS];
 	w->part = malloc(ARCHIVE_PART_BYTES);
 	op_init(&w->op, env->ready, write_step);
 	rc = w->data == NULL || w->part == NULL || pack_open(&w->pack) < 0
@@ -485,60 +482,36 @@ static int fill(struct archive_write *w)
 	return 0;
 }
 
-/* A client that waits for each reply rarely has a request in flight when we look. */
-static bool clients_are_active(struct archive_write *w, uint64_t now)
+/* True if clients are active. */
+static bool backup_charge(struct archive_write *w, struct mono_ns now, uint64_t took_ns)
 {
-	uint64_t requests = w->env->counters->v[CTR_NBD_REQUESTS];
+	uint64_t bytes = (uint64_t)w->read_blocks * BLOCK_BYTES;
 
-	if (requests != w->requests_seen || conductor_has_io(w->c))
-		w->active_until.v = now + ACTIVE_NS;
-	w->requests_seen = requests;
-	return now < w->active_until.v;
-}
-
-/* Of what `total` has gained over `seen`, which then catches up. */
-static uint64_t recent_p99_ns(const struct hist *total, struct hist *seen)
-{
-	struct hist recent = *total;
-
-	recent.count -= seen->count;
-	for (uint32_t i = 0; i < HIST_BUCKET_COUNT; i++)
-		recent.buckets[i] -= seen->buckets[i];
-	*seen = *total;
-	return hist_quantile_ns(&recent, 990000);
-}
-
-static uint64_t backup_rest_ns(struct archive_write *w, uint64_t now, uint64_t took)
-{
-	const struct counters *c = w->env->counters;
-
-	if (now >= w->pace.due_ns) {
-		const uint64_t p99_ns[] = {recent_p99_ns(&c->client_reads, &w->reads_seen),
-					   recent_p99_ns(&c->client_writes, &w->writes_seen)};
-		struct backup_progress progress = {.read_bytes = w->pace_read_bytes};
+	w->read_bytes += bytes;
+	if (now.v >= w->planned.v + SCHED_JOB_INTERVAL_NS) {
+		struct sched_progress progress = {.read_bytes = w->read_bytes};
 
 		archive_write_progress(w, &progress.done, &progress.total);
 		for (uint32_t i = 0; i < w->volume_count; i++)
 			progress.allocated_bytes += w->volumes[i].used_bytes;
-		backup_pace_plan(&w->pace, now, &progress);
-		backup_pace_advance(&w->pace, now, p99_ns);
+		sched_job_plan(&w->job, &progress, now);
+		w->planned = now;
 	}
-	return backup_pace_rest_ns(&w->pace, now, (uint64_t)w->read_blocks * BLOCK_BYTES, took);
+	return sched_job_charge(&w->job, bytes, took_ns, now);
 }
 
 /* AW3: 1: rests. */
 static int rest(struct archive_write *w)
 {
 	uint64_t now = clock_now(w->env->clock).v, took = now - w->window_begun.v;
-	bool gentle = w->spec.for_backup && clients_are_active(w, now);
+	bool gentle = w->spec.for_backup && backup_charge(w, (struct mono_ns){now}, took);
 
-	w->pace_read_bytes += (uint64_t)w->read_blocks * BLOCK_BYTES;
 	w->window_blocks = gentle ? BUSY_WINDOW : WINDOW;
 	w->filled = w->packed = 0;
 	/* Clients wait while a part is sent, and a reader that has gone is noticed between parts. */
 	w->phase = gentle || w->omitted_blocks >= WINDOW ? WRITE_YIELD : WRITE_FILL;
 	if (gentle)
-		w->rest.deadline.v = now + backup_rest_ns(w, now, took);
+		w->rest.deadline = w->job.due;
 	else if (conductor_has_io(w->c))
 		w->rest.deadline.v = now + (took < REST_NS_MAX ? took : REST_NS_MAX);
 	else

@@ -4,7 +4,6 @@ backup_sources = files(
   'archive_resume.c',
   'archive_slots.c',
   'archive_write.c',
-  'backup_pace.c',
 )
 backup_deps = [base_dep, proto_dep, store_dep, volume_dep]
 backup_lib = static_library('ts_backup', backup_sources, include_directories: root_inc, dependencies: backup_deps)

@@ -471,7 +471,7 @@ static void group_shut(struct group *g)
 static void group_track_suspension(struct group *g)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
-	bool waiting = !list_empty(&g->io.flights) || !list_empty(&g->io.queued) ||
+	bool waiting = !list_empty(&g->io.flights) || !list_empty(&g->io.queued.entries) ||
 		       !list_empty(&g->io.parked) || !list_empty(&g->io.held) ||
 		       !list_empty(&g->io.unstable);
 	/* A record on its way to a disk or a peer that does not answer; one that waits for room in
@@ -540,7 +540,7 @@ static void group_arm(struct group *g)
 	/* Anything that is polled is looked at again within 50 ms.  A follower that streams tells its news. */
 	if (g->open_phase == OPEN_COMMIT || g->open_phase == OPEN_RECORD || g->eff.ask_tail ||
 	    handover_is_running(g) || (g->eff.follow && !group_follows_quietly(g)) || g->eff.set_floor ||
-	    !list_empty(&g->io.flights) || !list_empty(&g->io.queued) || !list_empty(&g->io.held) ||
+	    !list_empty(&g->io.flights) || !list_empty(&g->io.queued.entries) || !list_empty(&g->io.held) ||
 	    g->suspension.suspended_since.v != 0)
 		next = next < soon ? next : soon;
 	if (next > now + SEC_NS)

@@ -5,8 +5,7 @@
  *              a peer has it: by request, and by itself.
  * Invariants.  SB1 One pass at a time, group after group in name order, in any role: the store of a
  *                  secondary rots like a primary's.
- *              SB2 Clients come first: once a second the rate is decided anew (policy/pace.h) from the
- *                  slowest hundredth of their operations, beside what it was before the pass.
+ *              SB2 Clients come first: engine/sched/jobs.c sets the rate.
  *              SB3 A request is answered by the pass that does what it asks for, whoever began it.
  *              SB4 A pass keeps a bookmark in the store, and continues from it after a restart.
  * States.      idle -> running [asked, or SCRUB_EVERY_NS since the last of all groups] -> idle.
@@ -25,7 +24,6 @@
 #include "engine/ops/handler.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_store.h"
-#include "engine/policy/pace.h"
 #include "engine/store/scrub.h"
 #include "engine/store/snapshot.h"
 
@@ -34,9 +32,6 @@
 #define SCRUB_FIRST_NS (6 * HOUR_NS)
 #define SCRUB_EVERY_NS (14 * 24 * HOUR_NS)
 #define RESUME_NS (5 * SEC_NS) /* after the start, so that peers are there for repairs */
-#define BYTES_S_DEFAULT (64ull << 20)
-#define BYTES_S_FLOOR (1ull << 20)
-#define SLOW_PPM 990000u
 
 struct scrubs {
 	struct store_scrub scrub; /* of the group under way */
@@ -57,11 +52,7 @@ struct scrubs {
 		struct scrub_result sum;
 	} ended;
 
-	/* SB2 */
-	uint64_t bytes_s;
-	uint64_t baseline_ns;
-	struct mono_ns ticked;
-	struct hist before, now;
+	struct mono_ns bookmarked;
 };
 
 static void pass_next(struct conductor *c);
@@ -92,11 +83,6 @@ void conductor_scrub_status(const struct conductor *c, struct scrub_status *ret)
 	}
 }
 
-static uint64_t bytes_s_max(const struct conductor *c)
-{
-	return c->o.scrub_bytes_s != 0 ? c->o.scrub_bytes_s : BYTES_S_DEFAULT;
-}
-
 static void result_add(struct scrub_result *sum, const struct scrub_result *n)
 {
 	sum->bytes += n->bytes;
@@ -108,35 +94,12 @@ static void result_add(struct scrub_result *sum, const struct scrub_result *n)
 /* SB4 */
 static void bookmark_update(struct conductor *c)
 {
-	const struct scrubs *x = c->scrubs;
+	struct scrubs *x = c->scrubs;
 	struct scrub_bookmark b = {x->scrub.group, x->all, x->scrub.reached, x->sum};
 
+	x->bookmarked = clock_now(c->env->clock);
 	result_add(&b.result, &x->scrub.result_reached);
 	store_scrub_bookmark_set(c->store, &b);
-}
-
-static void pace_tick(struct conductor *c)
-{
-	struct scrubs *x = c->scrubs;
-	struct hist total;
-	struct pace_facts f = {.max = bytes_s_max(c),
-			       .floor = BYTES_S_FLOOR,
-			       .now = x->bytes_s,
-			       .baseline_ns = x->baseline_ns};
-
-	if (f.max < f.floor)
-		f.floor = f.max;
-	x->ticked = clock_now(c->env->clock);
-	times_of_clients(c, &x->now);
-	total = x->now;
-	if (times_since(&x->now, &x->before))
-		f.recent_ns = hist_quantile_ns(&x->now, SLOW_PPM);
-	x->before = total;
-	x->bytes_s = pace_next(&f);
-	if (f.recent_ns != 0 && (x->baseline_ns == 0 || f.recent_ns < x->baseline_ns))
-		x->baseline_ns = f.recent_ns;
-	store_scrub_pace(c->store, x->bytes_s);
-	bookmark_update(c);
 }
 
 /* --- a pass --- */
@@ -176,10 +139,7 @@ static void pass_init(struct conductor *c, const struct uuid *only)
 	x->group[0] = '\0';
 	x->sum = (struct scrub_result){0};
 	x->total_bytes = pass_bytes(c, only);
-	times_of_clients(c, &x->before);
-	x->baseline_ns = hist_quantile_ns(&x->before, SLOW_PPM);
-	x->bytes_s = x->baseline_ns == 0 ? bytes_s_max(c) : bytes_s_max(c) / 2;
-	x->ticked = clock_now(c->env->clock);
+	x->bookmarked = clock_now(c->env->clock);
 }
 
 static void pass_begin(struct conductor *c, const struct uuid *only)
@@ -244,10 +204,12 @@ static void group_begin(struct conductor *c, const struct group *g, struct scrub
 	int rc;
 
 	x->scrub.from = from;
+	x->scrub.jobs = &c->sched.jobs;
 	memcpy(x->group, g->name, sizeof(x->group));
 	x->scrub.group = g->uuid;
 	completion_arm(&x->scrub.done, &c->op, W_SCRUB);
-	rc = store_scrub_start(c->store, &x->scrub, x->bytes_s);
+	rc = store_scrub_start(c->store, &x->scrub,
+			       c->o.scrub_bytes_s != 0 ? c->o.scrub_bytes_s : SCHED_SCRUB_BYTES_S);
 	if (rc < 0)
 		completion_fire(&x->scrub.done, rc);
 }
@@ -302,8 +264,8 @@ void scrubs_progress(struct conductor *c)
 	if (completion_armed(&x->scrub.done)) {
 		if (c->stopping)
 			store_scrub_stop(c->store);
-		else if (now - x->ticked.v >= SEC_NS)
-			pace_tick(c);
+		else if (now - x->bookmarked.v >= SEC_NS)
+			bookmark_update(c);
 		return;
 	}
 	group_ended(c);

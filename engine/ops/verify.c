@@ -40,8 +40,6 @@
 #define LAG_NS (120 * SEC_NS)
 #define OTHERS_MAX 8u
 #define DEEP_ANSWER_NS (60 * SEC_NS)
-#define DEEP_BYTES_S_DEFAULT (64ull << 20)
-#define DEEP_BUSY_PART 4u /* of that rate, while clients are active */
 
 static void verify_step(struct op *op);
 static void serve_step(struct op *op);
@@ -563,12 +561,12 @@ static void node_done(struct verifies *x)
 /* The next row is taken when this one's data has had its share of the bandwidth. */
 static void pace(struct verifies *x)
 {
-	uint64_t requests = x->c->env->counters->v[CTR_NBD_REQUESTS];
-	uint64_t bytes_s = x->c->o.scrub_bytes_s != 0 ? x->c->o.scrub_bytes_s : DEEP_BYTES_S_DEFAULT;
-	uint64_t ns = x->query.read_bytes * SEC_NS / bytes_s;
-
-	x->pause.deadline.v = now_ns(x) + (requests != x->client_requests ? DEEP_BUSY_PART * ns : ns);
-	x->client_requests = requests;
+	x->job.jobs = &x->c->sched.jobs;
+	x->job.class = SCHED_COMPARISON;
+	x->job.cap_bytes_s = x->c->o.scrub_bytes_s != 0 ? x->c->o.scrub_bytes_s : SCHED_SCRUB_BYTES_S;
+	x->job.due.v = 0; /* a pause that was cut short is forgiven */
+	(void)sched_job_charge(&x->job, x->query.read_bytes, 0, clock_now(x->c->env->clock));
+	x->pause.deadline = x->job.due;
 	completion_arm(&x->pause.done, &x->op, W_PAUSE);
 	clock_timer_arm(x->c->env->clock, &x->pause);
 }

@@ -74,7 +74,7 @@ struct verifies {
 	bool incomplete;   /* some site was not compared to the end */
 	uint32_t renewals; /* of the snapshot, since the last row was compared */
 	uint64_t done_bytes, total_bytes;
-	uint64_t client_requests; /* at the last pause */
+	struct sched_job job;
 	struct timer pause;
 
 	struct {

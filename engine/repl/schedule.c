@@ -12,8 +12,6 @@
 #include "engine/repl/source.h"
 #include "engine/sched/admission.h"
 
-#define QUEUED_NS (2 * MS_NS) /* of delay in the network, beyond the base latency */
-
 static struct mono_ns now_of(const struct repl_source *s)
 {
 	return clock_now(s->env->clock);
@@ -38,7 +36,7 @@ void peer_schedule_tick(struct repl_peer *p, struct mono_ns now)
 	b->share.site = p->opts.site;
 	b->share.link_is_slow = now.v >= p->full_at.v + SEC_NS &&
 				b->window.latency_ns > max_u64(2 * p->schedule.journal_ns,
-							       b->window.base_ns + QUEUED_NS);
+							       b->window.base_ns + sched_paths[SCHED_PEER].slack_ns);
 }
 
 void peer_schedule_timestamp(struct repl_peer *p, uint64_t field)

@@ -85,6 +85,15 @@ static const struct sched_path_parameters {
 /* Beside one, destaging rests once in this many intervals, which costs it 3 %. */
 #define SCHED_DESTAGE_CYCLE 10u
 
+/* --- a journal that is filling --- */
+
+/* A record of this many blocks pauses for the whole delay that the journal asks for. */
+#define SCHED_FULL_PAUSE_BLOCKS 64u
+/* Groups pause side by side, so each of this many busy journals adds one delay... */
+#define SCHED_JOURNALS_PER_PAUSE 4u
+/* ...up to about a second. */
+#define SCHED_CROWD_PAUSES_MAX 20u
+
 /* --- a peer that is rejoining --- */
 
 /* Clients write this share of what the peer is sent, so its backlog shrinks at any speed. */
@@ -98,6 +107,21 @@ static const struct sched_path_parameters {
 #define SCHED_JOB_CYCLE 40u
 /* Where jobs start.  It is also the floor of those that hold a snapshot: 0.66 TiB a day. */
 #define SCHED_JOB_BYTES_S (8ull << 20)
+/* A client's time in a socket's queue is invisible, so a job leaves the thread mostly free. */
+#define SCHED_JOB_THREAD_PART 4u
+/* The default of scrub.bandwidth: a terabyte in under five hours. */
+#define SCHED_SCRUB_BYTES_S (64ull << 20)
+
+enum sched_job_class { SCHED_SCRUB, SCHED_COMPARISON, SCHED_BACKUP };
+
+/* A backup protects data that has no other protection.  A scrub has two weeks, and holds nothing. */
+static const struct sched_job_parameters {
+	uint64_t weight, floor_bytes_s;
+} sched_job_classes[] = {
+	[SCHED_SCRUB] = {1, 1u << 20},
+	[SCHED_COMPARISON] = {1, SCHED_JOB_BYTES_S},
+	[SCHED_BACKUP] = {2, SCHED_JOB_BYTES_S},
+};
 
 _Static_assert(SCHED_PIECE_BYTES_MIN < SCHED_SPARSE_BYTES &&
 		       SCHED_SPARSE_BYTES < SCHED_UNLOADED_BYTES &&

@@ -3,16 +3,20 @@
 #ifndef TS_SCHED_STORE_H
 #define TS_SCHED_STORE_H
 
-#include "engine/sched/budget.h"
+#include "engine/sched/jobs.h"
 
 struct sched_store {
 	struct sched_contention contention;
 	struct sched_budget reads, writes; /* apart, because only writes wait for a flush */
 	struct sched_reports reports;
+	struct sched_jobs jobs;
 };
 
-static inline void sched_store_init(struct sched_store *s)
+static inline void sched_store_init(struct sched_store *s, const struct counters *counters)
 {
+	s->jobs.counters = counters;
+	s->jobs.budgets[0] = &s->reads;
+	s->jobs.budgets[1] = &s->writes;
 	sched_budget_init(&s->reads, SCHED_DISK_READ, &s->contention);
 	sched_budget_init(&s->writes, SCHED_DISK_WRITE, &s->contention);
 	s->reads.share.reports = s->writes.share.reports = &s->reports;

@@ -60,7 +60,7 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 	list_init(&c->dropped);
 	list_init(&c->changes.groups);
 	list_init(&c->pings.groups);
-	sched_store_init(&c->sched);
+	sched_store_init(&c->sched, env->counters);
 	list_link_init(&c->site.watch.link);
 	c->site.watch.op = &c->op;
 	for (uint32_t i = 0; i < opts->site_count; i++) {

@@ -232,13 +232,12 @@ struct group_fence {
 /* Client operations and the records that carry them (engine/volume). */
 struct group_io {
 	struct group_fence fence;
-	struct list queued; /* operations ready for the next record, struct volume_io.link */
-	struct list held;   /* writes that wait for room in a full store (--on-full stop) */
+	struct sched_queue queued; /* operations ready for the next record, io_state.entry */
+	struct list held; /* writes that wait for room in a full store (--on-full stop), likewise */
 	uint32_t queued_blocks;
 	uint32_t queued_sparse, queued_deep; /* operations */
 	struct volume_io *split;	     /* a queued write of which a part has an LSN */
 	struct write_schedule schedule;
-	uint64_t share;	     /* of the newest change in a record (fair.c) */
 	uint32_t ios;	     /* operations of clients in flight, any phase */
 	struct list flights; /* in LSN order */
 	uint32_t flight_count, sparse_flights;

@@ -33,6 +33,7 @@ struct store_scrub {
 	struct completion done;
 	struct uuid group;
 	bool no_pages; /* those of the store, common to all groups, were looked at a moment ago */
+	struct sched_jobs *jobs; /* with which it yields to clients; may be NULL */
 	struct scrub_position from; /* zero: the beginning */
 	struct scrub_result result;
 	struct scrub_position reached; /* out, as it goes */
@@ -40,7 +41,6 @@ struct store_scrub {
 };
 /* 0: started; -ERR_BUSY: one is under way; -ERR_NOMEM.  At most bytes_s are read per second. */
 MUST_CHECK int store_scrub_start(struct store *s, struct store_scrub *q, uint64_t bytes_s);
-void store_scrub_pace(struct store *s, uint64_t bytes_s); /* from the next run of blocks on */
 void store_scrub_stop(struct store *s); /* done soon, -ERR_CLOSED; none: nothing */
 
 /* What a scrub needs to continue after a restart. */

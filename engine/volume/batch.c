@@ -2,7 +2,8 @@
 /*
  * Gathering queued writes into a record.
  *
- * Writes are taken in the order of fair.c until the turn is used up.  A write that is larger than the
+ * Volumes share the group's turns by fair queueing.  Any order is correct, because writes that overlap never
+ * wait here together (gate.c).  Writes are taken until the turn is used up.  A write that is larger than the
  * turn is split at multiples of the turn's size, so that whole chunks stay whole.  A group splits one
  * write at a time.  That write is admitted for all of its space with its first piece, keeps its place
  * in the gate and in the queue, and is answered with its last piece.  Other writes can come between
@@ -15,6 +16,49 @@
 #include "engine/volume/io.h"
 
 #define UNSPLIT_BLOCKS (CHUNK_BLOCKS + 1) /* 64 KiB at any alignment */
+
+static uint64_t cost_bytes(struct volume_io *io)
+{
+	return (io_payload_blocks(io) + 1ull) * BLOCK_BYTES;
+}
+
+void batch_queue(struct group *g, struct volume_io *io)
+{
+	struct io_state *s = io_state(io);
+
+	s->entry.virtual_bytes = s->v->demand.write_virtual_bytes;
+	sched_queue_insert(&g->io.queued, &s->entry);
+	s->v->demand.write_virtual_bytes = s->entry.virtual_bytes + cost_bytes(io);
+	s->queued = true;
+	g->io.queued_blocks += io_payload_blocks(io);
+	*(s->sparse ? &g->io.queued_sparse : &g->io.queued_deep) += 1;
+}
+
+void batch_unqueue(struct group *g, struct volume_io *io)
+{
+	struct io_state *s = io_state(io);
+
+	list_remove(&s->entry.link);
+	if (!s->queued)
+		return;
+	s->queued = false;
+	g->io.queued_blocks -= io_payload_blocks(io);
+	*(s->sparse ? &g->io.queued_sparse : &g->io.queued_deep) -= 1;
+}
+
+/* A sparse write that jumps the queue must not push the next writes of others to its back. */
+static void note_served(struct group *g, struct volume_io *io)
+{
+	const struct io_state *s = io_state(io);
+	struct list_link *front = list_first(&g->io.queued.entries);
+	uint64_t *next = &s->v->demand.write_virtual_bytes, own = s->entry.virtual_bytes;
+
+	if (s->sparse && front != NULL && sched_entry_of(front)->virtual_bytes < own &&
+	    *next == own + cost_bytes(io))
+		*next = own;
+	else
+		sched_queue_advance(&g->io.queued, &s->entry);
+}
 
 static void batch_clear(const struct group *g, struct batch *b)
 {
@@ -70,8 +114,8 @@ static void take_whole(struct group *g, struct volume_io *io, struct flight *f, 
 		replica_admit_last_piece(group_replica(g));
 		g->io.split = NULL;
 	}
-	fair_remove(g, io);
-	fair_taken(g, io);
+	batch_unqueue(g, io);
+	note_served(g, io);
 	for (uint32_t i = 0; i < count; i++)
 		add_piece(b, f->record, io_state(io)->v, &pieces[i]);
 	list_push_back(&f->ios, &io->link);
@@ -80,6 +124,7 @@ static void take_whole(struct group *g, struct volume_io *io, struct flight *f, 
 static void take_piece(struct group *g, struct volume_io *io, uint32_t piece_blocks,
 		       struct flight *f, struct batch *b)
 {
+	struct io_state *s = io_state(io);
 	struct io_piece pieces[IO_EXTENTS_MAX];
 
 	assert(io->kind == VOLUME_WRITE && io_payload_blocks(io) > piece_blocks);
@@ -88,15 +133,24 @@ static void take_piece(struct group *g, struct volume_io *io, uint32_t piece_blo
 	add_piece(b, f->record, io_state(io)->v, &pieces[0]);
 	g->io.split = io;
 	f->has_piece = true;
-	fair_piece_taken(g, io, pieces[0].count);
+	if (!s->queued) { /* it was held */
+		batch_unqueue(g, io);
+		batch_queue(g, io);
+	}
+	s->split_blocks += pieces[0].count;
+	g->io.queued_blocks -= pieces[0].count;
+	/* The smaller writes of other volumes need not wait for all its pieces. */
+	s->entry.virtual_bytes += (uint64_t)pieces[0].count * BLOCK_BYTES;
+	list_remove(&s->entry.link);
+	sched_queue_insert(&g->io.queued, &s->entry);
 }
 
 /* An operation without space ends, or is held, before it has an LSN (J13). */
 static void refuse(struct group *g, struct volume_io *io)
 {
-	fair_remove(g, io);
+	batch_unqueue(g, io);
 	if (g->view.config.on_full == VG_FULL_STOP && io->kind == VOLUME_WRITE)
-		list_push_back(&g->io.held, &io->link); /* suspended: group_track_suspension */
+		list_push_back(&g->io.held, &io_state(io)->entry.link); /* the group is suspended */
 	else
 		volume_io_ended(io, -ERR_FULL);
 }
@@ -105,7 +159,7 @@ static void gather(struct group *g, struct list *from, const struct write_turn *
 		   struct flight *f, struct batch *b)
 {
 	LIST_FOR_EACH_SAFE(link, from) {
-		struct volume_io *io = container_of(link, struct volume_io, link);
+		struct volume_io *io = queued_io(link);
 		bool split = needs_split(g, turn, io);
 		enum room_state room = ROOM_OK;
 
@@ -140,7 +194,7 @@ void batch_gather(struct group *g, const struct write_turn *turn, struct flight 
 	if (!turn->sparse_only)
 		gather(g, &g->io.held, turn, f, ret);
 	if (!f->has_piece)
-		gather(g, &g->io.queued, turn, f, ret);
+		gather(g, &g->io.queued.entries, turn, f, ret);
 }
 
 void batch_gather_rest(struct group *g, struct flight *f, struct batch *ret)

@@ -114,11 +114,11 @@ bool fence_denies(const struct group *g, const struct volume_client *client)
 static void drop_revoked(struct group *g, struct list *ios)
 {
 	LIST_FOR_EACH_SAFE(link, ios) {
-		struct volume_io *io = container_of(link, struct volume_io, link);
+		struct volume_io *io = queued_io(link);
 
 		if (completion_armed(&io->client->revoked) || io == g->io.split)
 			continue;
-		fair_remove(g, io);
+		batch_unqueue(g, io);
 		volume_io_ended(io, -ERR_CLOSED);
 	}
 }
@@ -142,7 +142,7 @@ static void revoke_clients(struct volume *v, bool fenced)
 	if (!any)
 		return;
 	g->io.fence.closing = true;
-	drop_revoked(g, &g->io.queued);
+	drop_revoked(g, &g->io.queued.entries);
 	drop_revoked(g, &g->io.held);
 	throttle_wake(&v->throttle);
 }

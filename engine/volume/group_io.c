@@ -305,7 +305,7 @@ static void flight_give(struct group *g, struct flight *f)
 static bool group_may_seal(const struct group *g)
 {
 	return g->open_phase == OPEN_DONE && g->eff.admit && g->io.stuck == NULL &&
-	       (!list_empty(&g->io.queued) || !list_empty(&g->io.held)) &&
+	       (!list_empty(&g->io.queued.entries) || !list_empty(&g->io.held)) &&
 	       g->io.flight_count < FLIGHTS_MAX - 3; /* the rest is for group_append_control */
 }
 
@@ -516,13 +516,13 @@ static void group_io_end_waiting(struct group *g)
 {
 	struct list_link *n;
 
-	while ((n = list_pop_front(&g->io.queued)) != NULL)
-		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
+	while ((n = list_pop_front(&g->io.queued.entries)) != NULL)
+		volume_io_ended(queued_io(n), -ERR_CLOSED);
 	g->io.queued_blocks = g->io.queued_sparse = g->io.queued_deep = 0;
 	batch_abandon_split(g);
 	write_turn_leave(g);
 	while ((n = list_pop_front(&g->io.held)) != NULL)
-		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
+		volume_io_ended(queued_io(n), -ERR_CLOSED);
 	while ((n = list_pop_front(&g->io.parked)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
 	while ((n = list_pop_front(&g->io.unstable)) != NULL)

@@ -24,6 +24,7 @@ struct volume_demand {
 	uint64_t buffer_bytes;	   /* of all submitted requests */
 	struct list waiting_reads; /* struct volume_io.turn_link */
 	struct sched_flow read_flow;
+	uint64_t write_virtual_bytes; /* of its next write in the group's queue */
 	struct mono_ns deep_at, limited_at; /* for status */
 };
 
@@ -45,7 +46,6 @@ struct volume {
 	bool fencing;				 /* a change of its holder is not committed yet */
 	char fenced_token[BDEV_TOKEN_BYTES + 1]; /* while fencing: whom it revokes; "": all */
 	bool writer_changing;			 /* the same for its LABEL_WRITER */
-	uint64_t share;	       /* of the group that it has taken, in blocks (fair.c) */
 	bool gone;	       /* deleted: freed when its last client has left */
 	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
 };
@@ -105,12 +105,6 @@ MUST_CHECK int group_append_control(struct group *g, enum record_type type, cons
 				    uint32_t body_bytes, struct lsn *ret_end);
 void group_refresh_volumes(struct group *g);
 void group_reap_volumes(struct group *g);
-
-/* latency.c */
-void times_of_clients(struct conductor *c,
-		      struct hist *ret); /* all reads and writes answered here */
-/* now -= before; false: a volume went meanwhile. */
-bool times_since(struct hist *now, const struct hist *before);
 
 /* peer_space.c */
 void peer_space_told(struct conductor *c, const struct link_msg *m);

@@ -29,7 +29,7 @@ struct io_state {
 	uint32_t split_blocks; /* of a WRITE, that earlier records have */
 	bool gated;
 	bool counted, sparse;	    /* demand.c */
-	bool queued;		    /* fair.c */
+	bool queued;		    /* batch.c */
 	struct sched_charge charge; /* of a READ */
 	struct buf_waiter wait;
 	union { /* of a STATUS: the second */
@@ -41,7 +41,7 @@ struct io_state {
 	uint64_t ping_mark; /* of the newest ping when it came: ping.c PG2 */
 	struct lsn stable;  /* FLUSH, FUA: answered when this is durable everywhere (J12) */
 	struct volume *v;
-	uint64_t share; /* fair.c */
+	struct sched_entry entry; /* while it is queued or held */
 };
 
 _Static_assert(sizeof(struct io_state) <= sizeof(((struct volume_io *)0)->private),
@@ -64,11 +64,16 @@ struct io_piece {
 uint32_t io_pieces(struct volume_io *io, struct io_piece ret[IO_EXTENTS_MAX]);
 uint32_t io_payload_blocks(struct volume_io *io);
 
-/* fair.c: into the queue of the group; out of it, into a record */
-void fair_queue(struct group *g, struct volume_io *io);
-void fair_taken(struct group *g, struct volume_io *io);
-void fair_piece_taken(struct group *g, struct volume_io *io, uint32_t blocks);
-void fair_remove(struct group *g, struct volume_io *io); /* queued or held */
+/* batch.c: the queue of the group */
+void batch_queue(struct group *g, struct volume_io *io);
+void batch_unqueue(struct group *g, struct volume_io *io); /* queued or held */
+
+static inline struct volume_io *queued_io(struct list_link *link)
+{
+	void *state = container_of(link, struct io_state, entry.link);
+
+	return (struct volume_io *)(void *)((char *)state - offsetof(struct volume_io, private));
+}
 
 /* demand.c */
 void demand_init(struct volume *v);

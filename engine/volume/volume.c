@@ -530,7 +530,7 @@ static bool io_edge(struct volume_io *io)
 
 	if (i == 2) {
 		s->phase = IO_QUEUED;
-		fair_queue(g, io);
+		batch_queue(g, io);
 		op_wake(&g->op);
 		return false; /* wait: commit */
 	}

@@ -12,10 +12,6 @@
 #include "engine/volume/io.h"
 
 #define UNSENT_FLIGHTS_MAX 2u	    /* while a peer that writes wait for is reconnecting */
-#define FULL_PAUSE_BLOCKS 64u
-#define PAGE_BLOCKS_MAX 4u /* of a database */
-#define JOURNALS_PER_PAUSE 4u
-#define CROWD_PAUSES_MAX 20u
 
 static struct mono_ns now_of(const struct group *g)
 {
@@ -147,7 +143,7 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn, u
 	struct write_schedule *w = &g->io.schedule;
 	struct mono_ns now = now_of(g);
 	uint64_t ns = 1000ull * replica_delay_us(group_replica(g));
-	uint64_t crowd = replica_busy_journals(group_replica(g)) / JOURNALS_PER_PAUSE;
+	uint64_t crowd = replica_busy_journals(group_replica(g)) / SCHED_JOURNALS_PER_PAUSE;
 
 	FOR_EACH_SYNC_PEER(p, g) {
 		ns = max_u64(ns, 1000ull * p->flow.peer_delay_us);
@@ -155,15 +151,15 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn, u
 	if (!sched_volumes_contend(&g->c->sched.contention, now))
 		w->paused_until.v = w->sparse_paused_until.v = now.v + ns;
 	else if (turn->sparse_only) /* it is not the one that fills the journal */
-		w->sparse_paused_until.v = now.v + ns * blocks / FULL_PAUSE_BLOCKS;
+		w->sparse_paused_until.v = now.v + ns * blocks / SCHED_FULL_PAUSE_BLOCKS;
 	else
 		w->paused_until.v = now.v + ns;
 	/* Groups pause side by side, so many of them must pause longer to get the same total rate. */
-	ns *= min_u64(crowd, CROWD_PAUSES_MAX);
+	ns *= min_u64(crowd, SCHED_CROWD_PAUSES_MAX);
 	if (!turn->sparse_only)
 		w->paused_until.v += ns;
-	else if (blocks * g->io.flight_count > PAGE_BLOCKS_MAX)
-		w->sparse_paused_until.v += ns * blocks / FULL_PAUSE_BLOCKS;
+	else if (blocks * g->io.flight_count > SCHED_PIECE_BYTES_MIN / BLOCK_BYTES)
+		w->sparse_paused_until.v += ns * blocks / SCHED_FULL_PAUSE_BLOCKS;
 }
 
 void write_turn_used(struct group *g, const struct write_turn *turn, const struct flight *f)

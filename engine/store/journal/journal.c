@@ -54,6 +54,7 @@ static int journal_alloc(const struct journal_opts *opts, struct journal **ret)
 {
 	struct journal *j = memory_alloc_sparse(1, sizeof(*j));
 	uint64_t segments;
+	uint32_t headers = 0;
 
 	if (j == NULL)
 		return -ERR_NOMEM;
@@ -66,12 +67,14 @@ static int journal_alloc(const struct journal_opts *opts, struct journal **ret)
 	j->segment_mask = segments - 1;
 	j->queue_mask = power_of_two(opts->records_max + 1) - 1;
 	j->queue = memory_alloc_sparse(j->queue_mask + 1, sizeof(*j->queue));
-	for (uint32_t i = 0; i < JOURNAL_WRITES; i++)
+	for (uint32_t i = 0; i < JOURNAL_WRITES; i++) {
 		j->writes[i].header = aligned_alloc(BLOCK_BYTES, BLOCK_BYTES);
+		headers += j->writes[i].header != NULL;
+	}
 	for (uint32_t i = 0; i < 2; i++)
 		j->footers[i].data = aligned_alloc(BLOCK_BYTES, j->footer_max + 2 * BLOCK_BYTES);
 	if (journal_names_open(j) < 0 || j->segments == NULL || j->queue == NULL ||
-	    j->writes[0].header == NULL || j->writes[1].header == NULL ||
+	    headers < JOURNAL_WRITES ||
 	    j->footers[0].data == NULL || j->footers[1].data == NULL) {
 		journal_free(&j);
 		return -ERR_NOMEM;

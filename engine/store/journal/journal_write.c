@@ -79,8 +79,7 @@ static bool reap_writes(struct journal *j)
 		w->busy = false;
 		note_latency(j, w);
 		j->writes_ended++;
-		j->write_first = (i + 1) % JOURNAL_WRITES;
-		j->write_count--;
+		j->write_first = --j->write_count > 0 ? (i + 1) % JOURNAL_WRITES : 0;
 		moved = true;
 		if (write_rc(w) < 0 && !j->failed)
 			j->o.fail(j->o.s, write_rc(w), "write to the journal");

@@ -54,7 +54,7 @@ struct scrub {
 	struct op *closer;
 	enum scrub_phase phase;
 	bool stopping;
-	struct scrub_pace pace;
+	struct sched_job pace;
 	struct mono_ns bookmark_due; /* of its next checkpoint */
 	struct timer timer;
 	uint32_t tries;
@@ -126,17 +126,12 @@ int store_scrub_start(struct store *s, struct store_scrub *q, uint64_t bytes_s)
 	x->lsn.v = 0;
 	x->bad.v = UINT64_MAX;
 	x->stopping = false;
-	x->pace.due.v = 0;
+	x->pace = (struct sched_job){q->jobs, SCHED_SCRUB,
+				     bytes_s > SCRUB_BYTES_S_MIN ? bytes_s : SCRUB_BYTES_S_MIN};
 	x->tries = x->floors = 0;
 	x->part.rc = 0;
-	store_scrub_pace(s, bytes_s);
 	op_wake(&x->op);
 	return 0;
-}
-
-void store_scrub_pace(struct store *s, uint64_t bytes_s)
-{
-	s->scrub->pace.bytes_s = bytes_s > SCRUB_BYTES_S_MIN ? bytes_s : SCRUB_BYTES_S_MIN;
 }
 
 void store_scrub_stop(struct store *s)
@@ -249,7 +244,7 @@ static int pages_step(struct scrub *x)
 
 	if (x->looking) {
 		x->looking = false;
-		x->pace.due.v = now + q->bytes * SEC_NS / x->pace.bytes_s;
+		(void)sched_job_charge(&x->pace, q->bytes, 0, (struct mono_ns){now});
 		n->bad += q->repaired + q->bad;
 		n->repaired += q->repaired;
 		n->unrepairable += q->bad;
@@ -313,7 +308,7 @@ static int record_ended(struct scrub *x)
 	if (rc == 0) {
 		x->lsn = rec->view.end;
 		bytes = (rec->view.payload_blocks + 1ull) * BLOCK_BYTES;
-		x->pace.due.v = clock_now(x->s->env->clock).v + bytes * SEC_NS / x->pace.bytes_s;
+		(void)sched_job_charge(&x->pace, bytes, 0, clock_now(x->s->env->clock));
 		x->tries = 0;
 		record_unref(&x->record.record);
 		return 0;

@@ -59,7 +59,7 @@ struct piece {
 struct scrub_data {
 	struct op op;
 	struct store *s;
-	struct scrub_pace *pace;
+	struct sched_job *pace;
 	struct scrub_order order;
 	uint8_t *buffers;
 	uint32_t leaves_max, tries;
@@ -296,9 +296,8 @@ static int read_step(struct scrub_data *d)
 				break;
 			return sleep_until(d, d->pace->due.v);
 		}
-		d->pace->due.v = max_u64(d->pace->due.v, now_ns(d)) + (uint64_t)p->wanted_count *
-									      BLOCK_BYTES * SEC_NS /
-									      d->pace->bytes_s;
+		(void)sched_job_charge(d->pace, (uint64_t)p->wanted_count * BLOCK_BYTES, 0,
+				       (struct mono_ns){now_ns(d)});
 		read_start(d, d->snapshot, &p->read, 1u << d->started);
 	}
 	d->phase = DATA_CHECK;
@@ -425,7 +424,7 @@ void scrub_data_round(struct scrub_data *d, struct completion *done)
 	(void)sleep_until(d, now_ns(d));
 }
 
-int scrub_data_open(struct store *s, struct store_scrub *q, struct scrub_pace *pace,
+int scrub_data_open(struct store *s, struct store_scrub *q, struct sched_job *pace,
 		    struct scrub_data **ret)
 {
 	struct scrub_data *d = calloc(1, sizeof(*d));

@@ -2,9 +2,6 @@
 test('policy-slow',
      executable('policy_slow_test', 'slow_test.c', dependencies: [testlib_dep, policy_dep, dep_check]),
      suite: 'unit', timeout: 60)
-test('policy-pace',
-     executable('policy_pace_test', 'pace_test.c', dependencies: [testlib_dep, policy_dep, dep_check]),
-     suite: 'unit', timeout: 60)
 foreach t : ['bucket', 'commit_delay', 'health', 'hours', 'ship']
   test('policy-' + t,
        executable('policy_' + t + '_test', t + '_test.c', dependencies: [testlib_dep, policy_dep, dep_check]),

@@ -1,4 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-test('sched-share',
-     executable('sched_share_test', 'share_test.c', dependencies: [testlib_dep, sched_dep, dep_check]),
-     suite: 'unit', timeout: 60)
+foreach t : ['admission', 'jobs', 'return_path', 'share']
+  test('sched-' + t,
+       executable('sched_' + t + '_test', t + '_test.c', dependencies: [testlib_dep, sched_dep, dep_check]),
+       suite: 'unit', timeout: 60)
+endforeach

@@ -38,7 +38,7 @@ static void setup(void)
 	ready_init(&ready);
 	op_init(&op, &ready, ignore);
 	for (struct user *u = users; u < users + 2; u++) {
-		sched_store_init(&u->store);
+		sched_store_init(&u->store, NULL);
 		u->volumes = u == users ? 1 : BUSY_VOLUMES;
 		for (uint32_t i = 0; i < u->volumes; i++)
 			sched_flow_init(&u->flows[i], &u->store.writes, SCHED_CLIENT, &op);

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The read rates of scrubs, comparisons and backups.
+ *
+ * Most of a backup's load arises outside the daemon, in compression, encryption and the upload, so
+ * the duration of our own reads says little about it.  We watch the clients instead.  Each cycle
+ * begins with two intervals of rest: in the first the uploads drain, and the second measures the
+ * undisturbed 99th percentile.  After each further interval, the rate of all jobs together halves if reads
+ * or writes were more than a third slower than that, and otherwise grows by a quarter.  The jobs divide it
+ * by weight.  None falls below its floor, and without clients only its cap applies.
+ *
+ * With a deadline, the floor rises to the rate that reads the rest in three quarters of the time,
+ * which leaves a margin for the upload and the prune.  The size of an incremental backup is unknown
+ * in advance: at first we extrapolate it, and after half of the time we assume the worst.
+ */
+#include "engine/sched/jobs.h"
+
+#include "engine/base/saturate.h"
+
+enum { INTERVAL_DRAIN = 1, INTERVAL_BASELINE };
+
+void sched_job_set_deadline(struct sched_job *j, uint32_t within_s, struct mono_ns now)
+{
+	uint64_t span_ns = within_s * SEC_NS / 4 * 3;
+
+	j->halfway.v = within_s != 0 ? now.v + span_ns / 2 : 0;
+	j->deadline.v = within_s != 0 ? now.v + span_ns : 0;
+}
+
+void sched_job_plan(struct sched_job *j, const struct sched_progress *progress, struct mono_ns now)
+{
+	const struct sched_progress *x = progress;
+	uint64_t ahead = sub_or_zero(x->total, x->done);
+	uint64_t left_bytes = min_u64(sub_or_zero(x->allocated_bytes, x->read_bytes), ahead);
+
+	if (j->deadline.v == 0)
+		return;
+	if (now.v < j->halfway.v && x->done > x->read_bytes)
+		left_bytes = min_u64(left_bytes, (uint64_t)((double)x->read_bytes /
+							    (double)x->done * (double)ahead));
+	j->needed_bytes_s = now.v + MS_NS < j->deadline.v
+				    ? left_bytes / ((j->deadline.v - now.v) / MS_NS) * 1000
+				    : UINT64_MAX;
+}
+
+/* A client that waits for each reply rarely has a request in flight when we look. */
+static bool clients_are_active(struct sched_job *j, struct mono_ns now)
+{
+	struct sched_jobs *s = j->jobs;
+	uint64_t requests = s->counters->client_reads.count + s->counters->client_writes.count;
+	bool active = j->has_looked && requests != s->requests;
+
+	for (uint32_t i = 0; i < ARRAY_COUNT(s->budgets) && s->budgets[i] != NULL; i++)
+		active |= sched_was_used(s->budgets[i], SCHED_SPARSE, 0, now) ||
+			  sched_was_used(s->budgets[i], SCHED_CLIENT, 0, now);
+	if (active)
+		s->active_until.v = now.v + SCHED_ACTIVE_NS;
+	s->requests = requests;
+	j->has_looked = true;
+	return now.v < s->active_until.v;
+}
+
+/* Of what `total` has gained over `seen`, which then catches up. */
+static uint64_t recent_p99_ns(const struct hist *total, struct hist *seen)
+{
+	struct hist recent = *total;
+
+	recent.count -= seen->count;
+	for (uint32_t i = 0; i < HIST_BUCKET_COUNT; i++)
+		recent.buckets[i] -= seen->buckets[i];
+	*seen = *total;
+	return hist_quantile_ns(&recent, 990000);
+}
+
+static void next_interval(struct sched_jobs *s, struct mono_ns now)
+{
+	const uint64_t p99_ns[] = {recent_p99_ns(&s->counters->client_reads, &s->seen[0]),
+				   recent_p99_ns(&s->counters->client_writes, &s->seen[1])};
+	uint64_t achieved = s->bytes * 1000 / ((now.v - s->began.v) / MS_NS + 1);
+	bool slow = false;
+
+	for (uint32_t i = 0; i < ARRAY_COUNT(p99_ns); i++) {
+		if (s->interval == INTERVAL_BASELINE)
+			s->baseline_ns[i] = p99_ns[i];
+		slow |= s->baseline_ns[i] != 0 && 3 * p99_ns[i] > 4 * s->baseline_ns[i];
+	}
+	if (s->interval == 0 || now.v > s->ends.v + SCHED_NEIGHBOR_NS) {
+		s->interval = 0; /* what was measured is out of date */
+		s->bytes_s = SCHED_JOB_BYTES_S;
+	} else if (s->interval > INTERVAL_BASELINE && slow) {
+		s->bytes_s = min_u64(achieved, s->bytes_s) / 2;
+	} else if (s->interval > INTERVAL_BASELINE && achieved >= s->bytes_s / 2) {
+		s->bytes_s = max_u64(achieved, s->bytes_s + s->bytes_s / 4);
+	}
+	s->interval = s->interval % SCHED_JOB_CYCLE + 1;
+	s->began = now;
+	s->ends.v = now.v + (s->interval == INTERVAL_DRAIN ? SCHED_QUEUE_NS_MAX : SCHED_JOB_INTERVAL_NS);
+	s->previous_weights = s->weights;
+	s->bytes = s->weights = 0;
+}
+
+/* How long a read takes at the job's share of the rate. */
+static uint64_t turn_ns(struct sched_job *j, uint64_t bytes, uint64_t took_ns, struct mono_ns now)
+{
+	const struct sched_job_parameters *p = &sched_job_classes[j->class];
+	struct sched_jobs *s = j->jobs;
+	uint64_t share_bytes_s;
+
+	if (now.v >= s->ends.v)
+		next_interval(s, now);
+	s->weights += j->counted_in.v != s->began.v ? p->weight : 0;
+	j->counted_in = s->began;
+	if (s->interval <= INTERVAL_BASELINE)
+		return took_ns + (s->ends.v - now.v);
+	s->bytes += bytes;
+	share_bytes_s = s->bytes_s * p->weight / max_u64(s->weights, s->previous_weights);
+	return min_u64(max_u64(bytes * SEC_NS / (share_bytes_s + 1), SCHED_JOB_THREAD_PART * took_ns),
+		       bytes * SEC_NS / max_u64(p->floor_bytes_s, j->needed_bytes_s));
+}
+
+bool sched_job_charge(struct sched_job *j, uint64_t bytes, uint64_t took_ns, struct mono_ns now)
+{
+	bool active = j->jobs != NULL && clients_are_active(j, now);
+	uint64_t ns = j->cap_bytes_s != 0 ? bytes * SEC_NS / j->cap_bytes_s : 0;
+
+	if (active)
+		ns = max_u64(ns, turn_ns(j, bytes, took_ns, now));
+	j->due.v = max_u64(j->due.v, now.v) + sub_or_zero(ns, took_ns);
+	return active;
+}
