@@ -5,6 +5,7 @@ admin_sources = files(
   'arena.c',
   'audit.c',
   'bridge.c',
+  'budget_metrics.c',
   'carry.c',
   'channel.c',
   'clients.c',

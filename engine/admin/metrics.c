@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/admin/budget_metrics.h"
 #include "engine/admin/problems.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
@@ -362,6 +363,24 @@ static void protect_write(const struct admin_server *s, struct text *t)
 	}
 }
 
+static void budgets_write(const struct admin_server *s, struct text *t)
+{
+	const char *names[BUDGET_METRIC_COUNT];
+	struct text texts[BUDGET_METRIC_COUNT];
+
+	_Static_assert(METRIC_BUDGET_RATE_LIMIT - METRIC_BUDGET_WINDOW == BUDGET_RATE_LIMIT, "order");
+	for (uint32_t i = 0; i < BUDGET_METRIC_COUNT; i++) {
+		names[i] = metrics[METRIC_BUDGET_WINDOW + i].name;
+		text_init(&texts[i], METRICS_TEXT_BYTES_MAX);
+		metric_head(&texts[i], (enum metric_id)(METRIC_BUDGET_WINDOW + i));
+	}
+	budget_samples(s, names, texts);
+	for (uint32_t i = 0; i < BUDGET_METRIC_COUNT; i++) {
+		text_join(t, &texts[i]);
+		text_fini(&texts[i]);
+	}
+}
+
 static void cluster_write(const struct admin_server *s, struct text *t)
 {
 	int unavailable;
@@ -391,6 +410,7 @@ static void site_write(const struct admin_server *s, struct text *t)
 	quorum_write(s, t);
 	if (!admin_is_site(&s->o))
 		return;
+	budgets_write(s, t);
 	cluster_write(s, t);
 	protect_write(s, t);
 	metric_head(t, METRIC_LONGEST_STEP);

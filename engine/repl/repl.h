@@ -432,6 +432,7 @@ void repl_source_close(struct repl_source **s); /* at once; tells the follower i
 void repl_source_require(struct repl_source *s, bool required);
 /* For the turns of the group's writes.  It wakes repl_source_spec.wake. */
 struct sched_flow *repl_source_write_flow(struct repl_source *s);
+void repl_visit_budgets(const struct repl *r, sched_visitor *visit, void *arg); /* of the sessions */
 /* A record that is appended at `tail` can be charged, and is then sent without a further turn. */
 bool repl_source_is_at_head(const struct repl_source *s, struct lsn tail);
 void repl_source_charge(struct repl_source *s, const struct record *rec, enum sched_class class);

@@ -34,9 +34,11 @@ void peer_schedule_tick(struct repl_peer *p, struct mono_ns now)
 	struct sched_budget *b = &p->schedule.budget;
 
 	b->share.site = p->opts.site;
-	b->share.link_is_slow = now.v >= p->full_at.v + SEC_NS &&
-				b->window.latency_ns > max_u64(2 * p->schedule.journal_ns,
-							       b->window.base_ns + sched_paths[SCHED_PEER].slack_ns);
+	b->share.link_is_slow =
+		now.v >= p->full_at.v + SEC_NS &&
+		b->window.latency_ns >
+			max_u64(2 * p->schedule.journal_ns,
+				b->window.base_ns + sched_paths[SCHED_PEER].slack_ns);
 }
 
 void peer_schedule_timestamp(struct repl_peer *p, uint64_t field)
@@ -53,7 +55,8 @@ uint64_t peer_schedule_flags(const struct repl_peer *p)
 {
 	const struct sched_budget *b = &p->schedule.budget;
 	struct mono_ns now = clock_now(p->env->clock);
-	bool sparse = b->contention != NULL && now.v < b->contention->seen[SCHED_DEPTH_SPARSE].until.v &&
+	bool sparse = b->contention != NULL &&
+		      now.v < b->contention->seen[SCHED_DEPTH_SPARSE].until.v &&
 		      sched_was_used(b, SCHED_SPARSE, SCHED_NEIGHBOR_NS, now);
 
 	return (sparse ? FRAME_RECEIPT_SPARSE : 0) |
@@ -78,6 +81,13 @@ void peer_schedule_told(struct repl_peer *p, uint64_t flags)
 		b->contention->remote_deep_until = until;
 	if ((flags & FRAME_RECEIPT_DEEP) != 0 && b->remote_interactive)
 		b->contention->seen[SCHED_DEPTH_MEDIUM].remote_until = until;
+}
+
+void repl_visit_budgets(const struct repl *r, sched_visitor *visit, void *arg)
+{
+	for (const struct repl_peer *p = r->peers; p < r->peers + r->peer_count; p++)
+		if (p->state == PEER_UP)
+			visit(arg, &p->schedule.budget, p->opts.name, p->shard);
 }
 
 void source_schedule_open(struct repl_source *s)

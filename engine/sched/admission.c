@@ -17,10 +17,11 @@
 /* Writers save at most one request's worth, so that a burst cannot undo the peer's progress. */
 static bool replay_is_ahead(struct sched_flow *f)
 {
-	uint64_t earned = f->replay->served_bytes / 100 * SCHED_REJOIN_CLIENT_PERCENT + IO_BYTES_MAX;
+	uint64_t earned =
+		f->replay->served_bytes / 100 * SCHED_REJOIN_CLIENT_PERCENT + IO_BYTES_MAX;
 
-	f->deferred_bytes = min_u64(max_u64(f->deferred_bytes, earned - IO_BYTES_MAX),
-				    earned + IO_BYTES_MAX);
+	f->deferred_bytes =
+		min_u64(max_u64(f->deferred_bytes, earned - IO_BYTES_MAX), earned + IO_BYTES_MAX);
 	return f->deferred_bytes < earned;
 }
 

@@ -38,9 +38,9 @@ static bool is_active(const struct sched_budget *b, enum sched_class class, stru
 
 bool sched_is_contended(const struct sched_budget *b, struct mono_ns now)
 {
-	return sched_volumes_contend(b->contention, now) ||
-	       ((is_active(b, SCHED_REPLAY, now) ||
-		 is_active(b, SCHED_COPY, now)) &&
+	return b->window.path == SCHED_DISK_BACKGROUND ||
+	       sched_volumes_contend(b->contention, now) ||
+	       ((is_active(b, SCHED_REPLAY, now) || is_active(b, SCHED_COPY, now)) &&
 		(b->remote_interactive || sched_has_interactive_volume(b->contention, now)));
 }
 
@@ -103,8 +103,9 @@ bool sched_is_stalled(const struct sched_budget *b, struct mono_ns now)
 	const struct sched_class_state *q = &b->classes[SCHED_CLIENT];
 	uint64_t target_ns = sched_window_target_ns(&b->window, false);
 
-	return q->in_flight_bytes > 0 && (now.v > b->progress_at.v + target_ns + SCHED_INTERVAL_NS ||
-					  now.v > q->progress_at.v + target_ns + SCHED_STALL_NS);
+	return q->in_flight_bytes > 0 &&
+	       (now.v > b->progress_at.v + target_ns + SCHED_INTERVAL_NS ||
+		now.v > q->progress_at.v + target_ns + SCHED_STALL_NS);
 }
 
 bool sched_sparse_is_waiting(const struct sched_budget *b, struct mono_ns now)
@@ -155,7 +156,9 @@ static uint64_t class_limit_bytes(const struct sched_budget *b, enum sched_class
 		weights += i == class || is_active(b, i, now) ? weight(b, i, now) : 0;
 	for (enum sched_class i = SCHED_CLIENT; i < SCHED_CLASSES; i++)
 		if (i != class)
-			taken += min_u64(list_empty(&b->classes[i].queue.entries) ? used_bytes(&b->classes[i]) : limit,
+			taken += min_u64(list_empty(&b->classes[i].queue.entries)
+						 ? used_bytes(&b->classes[i])
+						 : limit,
 					 limit * weight(b, i, now) / weights);
 	return limit - taken;
 }
@@ -267,7 +270,8 @@ struct sched_charge sched_charge(struct sched_budget *b, enum sched_class class,
 	assert(bytes > 0);
 	if (before == 0)
 		b->progress_at = now;
-	if (q->in_flight_bytes == 0 && class == SCHED_SPARSE) /* it must wait a quarter of the time */
+	if (q->in_flight_bytes == 0 &&
+	    class == SCHED_SPARSE) /* it must wait a quarter of the time */
 		b->sparse_wait_ns = sub_or_zero(b->sparse_wait_ns, (now.v - q->progress_at.v) / 3);
 	if (q->in_flight_bytes == 0)
 		q->progress_at = now;
@@ -301,15 +305,18 @@ void sched_complete(struct sched_budget *b, const struct sched_charge *c, struct
 		.bytes = c->bytes,
 		.in_flight_bytes = max_u64(c->in_flight_bytes, c->bytes),
 		.delivered_bytes = b->delivered_bytes + c->bytes - c->delivered_before,
-		.return_ns = b->remote_backlog ? sched_return_path_queued_ns(&b->return_path, now.v - c->sent.v) : 0,
+		.return_ns = b->remote_backlog ? sched_return_path_queued_ns(&b->return_path,
+									     now.v - c->sent.v)
+					       : 0,
 		.unqueued = c->class == SCHED_SPARSE,
 		/* A resync waits for no flush, unlike the clients beside it. */
 		.atypical = c->class == SCHED_COPY && is_active(b, SCHED_CLIENT, now),
 	};
 
 	if (c->class == SCHED_SPARSE)
-		b->sparse_wait_ns = min_u64(b->sparse_wait_ns + now.v - b->classes[c->class].progress_at.v,
-					    SCHED_ACTIVE_NS);
+		b->sparse_wait_ns =
+			min_u64(b->sparse_wait_ns + now.v - b->classes[c->class].progress_at.v,
+				SCHED_ACTIVE_NS);
 	b->delivered_bytes += c->bytes;
 	b->progress_at = b->classes[c->class].progress_at = now;
 	sched_window_sample(&b->window, &sample, sched_is_contended(b, now));

@@ -63,6 +63,9 @@ struct sched_charge {
 	enum sched_class class;
 };
 
+typedef void sched_visitor(void *arg, const struct sched_budget *b, const char *peer,
+			   uint32_t peer_shard);
+
 void sched_budget_init(struct sched_budget *b, enum sched_path path,
 		       struct sched_contention *contention);
 bool sched_is_contended(const struct sched_budget *b, struct mono_ns now);

@@ -14,7 +14,8 @@
 
 uint32_t sched_operation_cost_bytes(uint64_t bytes)
 {
-	return (uint32_t)(BLOCK_BYTES + sub_or_zero(bytes, BLOCK_BYTES) / SCHED_BLOCKS_PER_OPERATION);
+	return (uint32_t)(BLOCK_BYTES +
+			  sub_or_zero(bytes, BLOCK_BYTES) / SCHED_BLOCKS_PER_OPERATION);
 }
 
 void sched_destage_charge(struct sched_destage *d, uint32_t cost_bytes, struct mono_ns now)

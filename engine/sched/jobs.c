@@ -94,7 +94,8 @@ static void next_interval(struct sched_jobs *s, struct mono_ns now)
 	}
 	s->interval = s->interval % SCHED_JOB_CYCLE + 1;
 	s->began = now;
-	s->ends.v = now.v + (s->interval == INTERVAL_DRAIN ? SCHED_QUEUE_NS_MAX : SCHED_JOB_INTERVAL_NS);
+	s->ends.v = now.v +
+		    (s->interval == INTERVAL_DRAIN ? SCHED_QUEUE_NS_MAX : SCHED_JOB_INTERVAL_NS);
 	s->previous_weights = s->weights;
 	s->bytes = s->weights = 0;
 }
@@ -114,8 +115,9 @@ static uint64_t turn_ns(struct sched_job *j, uint64_t bytes, uint64_t took_ns, s
 		return took_ns + (s->ends.v - now.v);
 	s->bytes += bytes;
 	share_bytes_s = s->bytes_s * p->weight / max_u64(s->weights, s->previous_weights);
-	return min_u64(max_u64(bytes * SEC_NS / (share_bytes_s + 1), SCHED_JOB_THREAD_PART * took_ns),
-		       bytes * SEC_NS / max_u64(p->floor_bytes_s, j->needed_bytes_s));
+	return min_u64(
+		max_u64(bytes * SEC_NS / (share_bytes_s + 1), SCHED_JOB_THREAD_PART * took_ns),
+		bytes * SEC_NS / max_u64(p->floor_bytes_s, j->needed_bytes_s));
 }
 
 bool sched_job_charge(struct sched_job *j, uint64_t bytes, uint64_t took_ns, struct mono_ns now)

@@ -89,7 +89,8 @@ static void yield_to_slower(struct sched_budget *b, double volumes, struct mono_
 		const struct sched_report *c = &s->reports->entries[i];
 		double *fair = &b->window.fair_bytes_per_ns;
 
-		if (c->path != b->window.path || s->bytes_per_ns <= c->bytes_per_ns * SCHED_RATE_TOLERANCE)
+		if (c->path != b->window.path ||
+		    s->bytes_per_ns <= c->bytes_per_ns * SCHED_RATE_TOLERANCE)
 			continue;
 		if (*fair == 0 || c->bytes_per_ns * volumes < *fair)
 			*fair = c->bytes_per_ns * volumes;

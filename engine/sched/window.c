@@ -43,7 +43,8 @@ uint64_t sched_window_target_ns(const struct sched_window *w, bool contended)
 {
 	const struct sched_path_parameters *p = &sched_paths[w->path];
 
-	return w->base_ns + w->return_ns + min_u64(p->base_times * w->base_ns, SCHED_LONG_PATH_NS + w->base_ns / 2) +
+	return w->base_ns + w->return_ns +
+	       min_u64(p->base_times * w->base_ns, SCHED_LONG_PATH_NS + w->base_ns / 2) +
 	       (contended ? p->slack_ns : uncontended_slack_ns(w));
 }
 
@@ -52,7 +53,8 @@ static uint64_t limit_within(const struct sched_window *w, uint64_t ns)
 	uint64_t bytes = bytes_within(w, ns) + SCHED_EXTRA_BYTES;
 
 	if (w->path != SCHED_DISK_BACKGROUND) /* whose requests are small */
-		bytes = max_u64(bytes, min_u64(bytes_within(w, SCHED_QUEUE_NS_MAX), SCHED_PIPELINE_BYTES));
+		bytes = max_u64(bytes,
+				min_u64(bytes_within(w, SCHED_QUEUE_NS_MAX), SCHED_PIPELINE_BYTES));
 	return min_u64(max_u64(bytes, sched_paths[w->path].min_bytes), SCHED_WINDOW_BYTES_MAX);
 }
 
@@ -102,7 +104,8 @@ void sched_window_saturated(struct sched_window *w, struct mono_ns now)
 
 void sched_window_expire_probe(struct sched_window *w, struct mono_ns now)
 {
-	if (now.v > w->probe.began.v + 4 * SCHED_PROBE_SAMPLES * (w->latency_ns + SCHED_LONG_PATH_NS))
+	if (now.v >
+	    w->probe.began.v + 4 * SCHED_PROBE_SAMPLES * (w->latency_ns + SCHED_LONG_PATH_NS))
 		w->probe.began.v = 0;
 }
 
@@ -115,7 +118,8 @@ static void probe_sample(struct sched_window *w, const struct sched_sample *s, u
 	latency_ns = max_u64(latency_ns / 16 + 1, sub_or_zero(latency_ns, s->return_ns));
 	/* Reads and replayed records cannot be split.  Discount the time of their transfer. */
 	if (s->bytes > SCHED_UNLOADED_BYTES)
-		latency_ns = max_u64(latency_ns / 4 + 1, sub_or_zero(latency_ns, SCHED_LONG_PATH_NS));
+		latency_ns =
+			max_u64(latency_ns / 4 + 1, sub_or_zero(latency_ns, SCHED_LONG_PATH_NS));
 	p->min_ns = min_u64(p->min_ns, latency_ns);
 	if (s->unqueued || ++p->samples < SCHED_PROBE_SAMPLES)
 		return;

@@ -125,6 +125,8 @@ enum store_room store_room(const struct store *s);
 bool store_is_working(const struct store *s, uint64_t ns);
 /* While this is set, the store slows its own I/O if that delays the journals. */
 void store_set_contended(struct store *s, bool contended);
+/* For metrics.  The rate is the limit that this has set, or 0. */
+const struct sched_budget *store_destage_budget(const struct store *s, uint64_t *ret_bytes_s);
 /* Writes find no room: what is kept to go back in goes first.  True: something of it is on its way out, since this call or
  * an earlier one: ask for a fold and look again. */
 bool store_history_give(struct store *s);

@@ -90,7 +90,8 @@ static void stop_waiting(struct volume_io *io)
 static enum sched_class read_turn(struct volume_io *io, struct mono_ns now)
 {
 	struct volume_demand *d = &io_state(io)->v->demand;
-	struct sched_request r = {.needs = {{&d->read_flow}}, .count = 1, .only = d->running_reads == 0};
+	struct sched_request r = {
+		.needs = {{&d->read_flow}}, .count = 1, .only = d->running_reads == 0};
 
 	if (io_state(io)->sparse && sched_admits_sparse(d->read_flow.budget, now))
 		return SCHED_SPARSE;
@@ -163,7 +164,8 @@ void demand_leave(struct volume_io *io)
 
 void demand_poll(struct conductor *c)
 {
-	store_set_contended(c->store, sched_destage_must_yield(&c->sched, clock_now(c->env->clock)));
+	store_set_contended(c->store,
+			    sched_destage_must_yield(&c->sched, clock_now(c->env->clock)));
 	if (sched_is_stalled(&c->sched.reads, clock_now(c->env->clock)))
 		sched_wake_clients(&c->sched.reads);
 }

@@ -24,7 +24,7 @@ struct volume_demand {
 	uint64_t buffer_bytes;	   /* of all submitted requests */
 	struct list waiting_reads; /* struct volume_io.turn_link */
 	struct sched_flow read_flow;
-	uint64_t write_virtual_bytes; /* of its next write in the group's queue */
+	uint64_t write_virtual_bytes;	    /* of its next write in the group's queue */
 	struct mono_ns deep_at, limited_at; /* for status */
 };
 
@@ -46,7 +46,7 @@ struct volume {
 	bool fencing;				 /* a change of its holder is not committed yet */
 	char fenced_token[BDEV_TOKEN_BYTES + 1]; /* while fencing: whom it revokes; "": all */
 	bool writer_changing;			 /* the same for its LABEL_WRITER */
-	bool gone;	       /* deleted: freed when its last client has left */
+	bool gone;				 /* deleted: freed when its last client has left */
 	struct export *export; /* a volume of a snapshot; NULL: of the group, and in its list */
 };
 

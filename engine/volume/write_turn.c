@@ -11,7 +11,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/volume/io.h"
 
-#define UNSENT_FLIGHTS_MAX 2u	    /* while a peer that writes wait for is reconnecting */
+#define UNSENT_FLIGHTS_MAX 2u /* while a peer that writes wait for is reconnecting */
 
 static struct mono_ns now_of(const struct group *g)
 {
@@ -169,7 +169,8 @@ void write_turn_used(struct group *g, const struct write_turn *turn, const struc
 	g->meter.written_bytes += bytes;
 	replica_set_writers(group_replica(g), g->io.schedule.writers);
 	pause_for_journals(g, turn, f->blocks);
-	sched_started(&turn->request, bytes, (uint32_t)max_u64(g->io.schedule.writers, 1), now_of(g));
+	sched_started(&turn->request, bytes, (uint32_t)max_u64(g->io.schedule.writers, 1),
+		      now_of(g));
 }
 
 void write_turn_charge(struct group *g, struct flight *f)

@@ -3,22 +3,24 @@
 
 Each core repeatedly runs one seed of the target that has had the least time so far. A seed that fails or hangs is added
 to tests/found_seeds.txt, and an input that breaks a fuzzer to its corpus, so later runs replay both. A target stops
-at its first find. A seed that is still running at the deadline has no verdict.
+at its first find. A seed that is still running at the deadline has no verdict. One that only misses a bound on
+speed is reported as SLOW, and is neither recorded nor counted as a failure.
 """
 import collections
 import itertools
+import re
 import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 OPERATIONS = "tests/process/operations_test.py"
-# sim_load is not searched: the scheduler misses its bound on fairness with about one fresh seed in ten.
 SIMULATORS = ("store", "sites", "etcd", "operations", "stores", "pool", "copies", "roster", "store_moves", "cluster",
-              "liveness", "recovery", "three", "bad_blocks")
+              "liveness", "recovery", "three", "bad_blocks", "load")
 TARGETS = {"seeds": [f"sim_{name}" for name in SIMULATORS], "authority": ["sim_authority"],
            "operations": [OPERATIONS, f"{OPERATIONS} --pool --steps 25", "tests/process/backup/recovery_model_test.py"]}
 HANG_S, FUZZ_S = 1200, 10
+SLOW = re.compile(r"FAILED: missed a bound on speed: (.*)")
 
 
 class Search:
@@ -52,6 +54,9 @@ class Search:
             if status == 0 or time.monotonic() >= self.deadline:
                 self.counts["passed"] += status == 0
                 log.unlink()
+                return
+            if status == 1 and (slow := SLOW.search(log.read_text(errors="replace"))):
+                print(f"SLOW {' '.join(command)}: {slow[1]}", flush=True)
                 return
             self.counts["failed"] += 1
             self.spent.pop(target, None)

@@ -158,6 +158,13 @@ def test_a_search_records_its_find(project):
     assert (project.root / "tests/found_seeds.txt").read_text() == "sim_authority --seeds 12\n"
 
 
+def test_a_search_goes_on_after_a_missed_bound_on_speed(project):
+    project.write("build/gcc/tests/sim/sim_authority",
+                  '#!/bin/sh\n[ "$2" != 11 ] || echo "FAILED: missed a bound on speed: x"\n[ "$2" != 11 -a "$2" != 20 ]')
+    assert project.run("--search 5 --step authority", TS_SEED="10")[0] == 1
+    assert (project.root / "tests/found_seeds.txt").read_text() == "sim_authority --seeds 20\n"
+
+
 @pytest.mark.full
 def test_coverage_includes_a_killed_daemon(project):
     project.write("tests/lib/coverage.c", (ROOT / "tests/lib/coverage.c").read_text())

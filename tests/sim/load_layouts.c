@@ -251,8 +251,8 @@ static const struct {
 	uint64_t store_gib; /* from 4 on, the journal's segments have their full size */
 } layouts[LOAD_LAYOUTS] = {
 	{play_two_primaries, 2, 1}, {play_slow_third_copy, 3, 1}, {play_few_operations, 2, 1},
-	{play_slow_flushes, 2, 4},	 {play_random, 3, 1},	    {play_random, 4, 1},
-	{play_random, 3, 4},	 {play_random, 4, 1},
+	{play_slow_flushes, 2, 4},  {play_random, 3, 1},	  {play_random, 4, 1},
+	{play_random, 3, 4},	    {play_random, 4, 1},
 };
 
 void load_layout_run(uint32_t layout, uint64_t seed, uint32_t mutant, struct runner_result *ret)

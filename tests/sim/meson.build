@@ -30,7 +30,9 @@ test('sim-store-moves-2', sim_store_moves, args: ['--seeds', '5..60'], suite: ['
 sim_load = executable('sim_load', 'sim_load.c', 'load_client.c', 'load_layouts.c', 'load_pool.c', 'load_report.c', 'runner.c', link_with: simsite,
                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-load', sim_load, args: ['--seeds', '1..3'], suite: 'sim', timeout: 240)
-test('sim-load-2', sim_load, args: ['--seeds', '4..31', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
+test('sim-load-layouts', sim_load, args: ['--seeds', '13..17'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-load-third-copy', sim_load, args: ['--seeds', '34'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-load-2', sim_load, args: ['--seeds', '4..32', '--twice', '1'], suite: ['sim', 'full'], timeout: 900)
 sim_pool = executable('sim_pool', 'sim_pool.c', 'runner.c', link_with: simsite,
                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-pool', sim_pool, args: ['--seeds', '1..2'], suite: 'sim', timeout: 240)

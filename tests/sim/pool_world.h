@@ -26,7 +26,7 @@ struct pool_spec {
 	uint32_t groups_max;	  /* of a store */
 	bool has_distant;	  /* the last site is outside the quorum; not with POOL_FIXED */
 	uint32_t probe_ms;	  /* as in struct site_opts */
-	uint64_t large_bytes;	  /* of stores for saturating load, which also get more memory; or 0 */
+	uint64_t large_bytes; /* of stores for saturating load, which also get more memory; or 0 */
 };
 
 struct pool;

@@ -11,18 +11,19 @@
 void disk_depth_init(struct disk_depth *d, struct clock *clock)
 {
 	*d = (struct disk_depth){.clock = clock};
-	sched_window_init(&d->window, SCHED_DISK_BACKGROUND);
+	sched_budget_init(&d->budget, SCHED_DISK_BACKGROUND, NULL);
 }
 
 bool disk_depth_admits(struct disk_depth *d, uint32_t own, uint32_t least)
 {
-	if (sched_window_is_probing(&d->window))
-		sched_window_expire_probe(&d->window, clock_now(d->clock));
-	if (sched_window_is_probing(&d->window))
+	if (sched_window_is_probing(&d->budget.window))
+		sched_window_expire_probe(&d->budget.window, clock_now(d->clock));
+	if (sched_window_is_probing(&d->budget.window))
 		return own == 0;
-	if (own < least || d->in_flight < sched_window_limit_bytes(&d->window, true))
+	if (own < least ||
+	    sched_in_flight_bytes(&d->budget) < sched_window_limit_bytes(&d->budget.window, true))
 		return true;
-	sched_window_saturated(&d->window, clock_now(d->clock));
+	sched_window_saturated(&d->budget.window, clock_now(d->clock));
 	return false;
 }
 
@@ -31,25 +32,10 @@ struct sched_charge disk_depth_begin(struct disk_depth *d, uint64_t bytes)
 	uint32_t cost = sched_operation_cost_bytes(bytes);
 
 	sched_destage_charge(&d->rate, cost, clock_now(d->clock));
-	d->in_flight += cost;
-	return (struct sched_charge){.sent = clock_now(d->clock),
-				     .delivered_before = d->delivered,
-				     .bytes = cost,
-				     .in_flight_bytes = (uint32_t)d->in_flight};
+	return sched_charge(&d->budget, SCHED_COPY, cost, clock_now(d->clock));
 }
 
 void disk_depth_end(struct disk_depth *d, const struct sched_charge *charge)
 {
-	const struct sched_sample sample = {
-		.sent = charge->sent,
-		.now = clock_now(d->clock),
-		.bytes = charge->bytes,
-		.in_flight_bytes = charge->in_flight_bytes,
-		.delivered_bytes = d->delivered + charge->bytes - charge->delivered_before,
-	};
-
-	assert(d->in_flight >= charge->bytes);
-	d->in_flight -= charge->bytes;
-	d->delivered += charge->bytes;
-	sched_window_sample(&d->window, &sample, true);
+	sched_complete(&d->budget, charge, clock_now(d->clock));
 }

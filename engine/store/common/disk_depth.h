@@ -9,9 +9,8 @@
 
 struct disk_depth {
 	struct clock *clock;
-	struct sched_window window;
+	struct sched_budget budget;
 	struct sched_destage rate;
-	uint64_t in_flight, delivered; /* sums of costs */
 };
 
 void disk_depth_init(struct disk_depth *d, struct clock *clock);

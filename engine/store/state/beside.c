@@ -117,6 +117,12 @@ void store_set_contended(struct store *s, bool contended)
 	s->depth.rate.contended = contended;
 }
 
+const struct sched_budget *store_destage_budget(const struct store *s, uint64_t *ret_bytes_s)
+{
+	*ret_bytes_s = s->depth.rate.contended ? s->depth.rate.bytes_s : 0;
+	return &s->depth.budget;
+}
+
 bool replica_is_destaging(const struct replica *r, uint64_t ns)
 {
 	const struct replica_entry *e;

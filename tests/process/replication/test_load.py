@@ -36,6 +36,10 @@ def test_a_saturated_link_costs_no_copy(cluster, pattern, count, versions):
         wait_for("status names the link", 30, lambda: c.group("east", "g0")["limited_by"] == "link")
         wait_for("top names it", 30, lambda: limit_in_top(c, "g0") == "link")
         wait_for("a metric names it", 30, lambda: 'twinshore_group_limited{group="g0",by="link"}' in c.metrics("east"))
+        link = r'\{shard="\d+",budget="link",peer="west",peer_shard="\d+"'
+        wait_for("metrics show the link's window and its queue", 30, lambda: re.search(
+            rf'budget_window_bytes{link}}} [1-9].*budget_waiting_flows{link},class="client"}} [1-9]',
+            c.metrics("east"), re.S))
         assert not c.group("east")["limited_by"]
         c.do_io("east", "write -P 7 0 3M")
         c.kill("east")

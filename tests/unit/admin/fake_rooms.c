@@ -12,6 +12,7 @@
 #include "engine/ops/relay.h"
 #include "engine/store/admission.h"
 #include "engine/store/labels.h"
+#include "engine/shard/budgets.h"
 
 void fake_rooms_init(struct fake_rooms *f)
 {
@@ -457,6 +458,12 @@ uint32_t replica_snapshot_volumes(const struct replica *r, const struct uuid *uu
 				  struct replica_volume *ret, uint32_t max)
 {
 	return snapshot_volumes(NULL, ret, max);
+}
+
+struct background_limits conductor_visit_budgets(const struct conductor *c, sched_visitor *visit,
+						 void *arg)
+{
+	return (struct background_limits){0};
 }
 
 void conductor_activity(struct conductor *c, const char *group, activity_visitor *visit, void *arg)

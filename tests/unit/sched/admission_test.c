@@ -33,7 +33,8 @@ static void setup(void)
 		sched_flow_init(&p->shared, &p->budget, SCHED_CLIENT, &op);
 		p->count = 0;
 	}
-	both = (struct sched_request){.needs = {{&paths[0].shared}, {&paths[1].shared}}, .count = 2};
+	both = (struct sched_request){.needs = {{&paths[0].shared}, {&paths[1].shared}},
+				      .count = 2};
 }
 
 static bool try_start(struct sched_request *r)
@@ -119,8 +120,8 @@ END_TEST
 START_TEST(writers_follow_a_replay_and_keep_their_floor_without_it)
 {
 	struct sched_flow replay;
-	struct sched_request r = {.needs = {{&paths[0].own, .floor_bytes_s = BYTES, .deferred = true}},
-				  .count = 1};
+	struct sched_request r = {
+		.needs = {{&paths[0].own, .floor_bytes_s = BYTES, .deferred = true}}, .count = 1};
 	uint32_t started = 0;
 
 	sched_flow_init(&replay, &paths[0].budget, SCHED_REPLAY, &op);
@@ -150,7 +151,8 @@ int main(void)
 	int failed;
 
 	tcase_add_checked_fixture(c, setup, NULL);
-	tcase_add_loop_test(c, a_request_that_waits_for_one_budget_holds_up_nobody_at_the_other, 0, 2);
+	tcase_add_loop_test(c, a_request_that_waits_for_one_budget_holds_up_nobody_at_the_other, 0,
+			    2);
 	tcase_add_test(c, it_gets_an_equal_share_although_the_budgets_never_have_room_together);
 	tcase_add_test(c, grants_that_are_used_together_fill_at_most_two_windows);
 	tcase_add_test(c, writers_follow_a_replay_and_keep_their_floor_without_it);

@@ -43,12 +43,12 @@ static const struct {
 	uint64_t cap_mib_s, harmless_mib_s;
 	uint64_t least, most; /* the expected mean rate, in MiB/s */
 } machines[] = {
-	{SCHED_BACKUP, 0, 0, 1, 7, 8},	       {SCHED_BACKUP, 1, 0, 1, 7, 8},
-	{SCHED_BACKUP, 0, 0, 100, 60, 100},    {SCHED_BACKUP, 1, 0, 100, 60, 100},
-	{SCHED_BACKUP, 0, 0, 9999, 400, 470},  {SCHED_BACKUP, 2, 0, 0, 1870, 1880},
-	{SCHED_SCRUB, 2, 64, 0, 64, 64},       {SCHED_SCRUB, 0, 64, 9999, 58, 64},
-	{SCHED_SCRUB, 1, 64, 20, 12, 20},      {SCHED_SCRUB, 1, 64, 0, 1, 1},
-	{SCHED_COMPARISON, 1, 64, 0, 7, 8},    {SCHED_COMPARISON, 1, 2, 0, 2, 2},
+	{SCHED_BACKUP, 0, 0, 1, 7, 8},	      {SCHED_BACKUP, 1, 0, 1, 7, 8},
+	{SCHED_BACKUP, 0, 0, 100, 60, 100},   {SCHED_BACKUP, 1, 0, 100, 60, 100},
+	{SCHED_BACKUP, 0, 0, 9999, 400, 470}, {SCHED_BACKUP, 2, 0, 0, 1870, 1880},
+	{SCHED_SCRUB, 2, 64, 0, 64, 64},      {SCHED_SCRUB, 0, 64, 9999, 58, 64},
+	{SCHED_SCRUB, 1, 64, 20, 12, 20},     {SCHED_SCRUB, 1, 64, 0, 1, 1},
+	{SCHED_COMPARISON, 1, 64, 0, 7, 8},   {SCHED_COMPARISON, 1, 2, 0, 2, 2},
 };
 
 START_TEST(the_rate_settles_between_the_floor_and_what_clients_notice)

@@ -29,7 +29,8 @@ START_TEST(the_queue_is_found_for_an_hour_if_it_drains_once_a_second)
 		uint64_t found_ns = measure(&p, (uint64_t)ms * MS_NS, peer_ns, queue_ns);
 
 		if (found_ns > queue_ns + MS_NS / 5 || found_ns + MS_NS < queue_ns)
-			ck_abort_msg("%llu ns after %lld ms", (unsigned long long)found_ns, (long long)ms);
+			ck_abort_msg("%llu ns after %lld ms", (unsigned long long)found_ns,
+				     (long long)ms);
 	}
 }
 END_TEST
@@ -65,7 +66,8 @@ int main(void)
 	SRunner *r = srunner_create(s);
 	int failed;
 
-	tcase_add_loop_test(c, the_queue_is_found_for_an_hour_if_it_drains_once_a_second, 0, ARRAY_COUNT(drifts_ppm));
+	tcase_add_loop_test(c, the_queue_is_found_for_an_hour_if_it_drains_once_a_second, 0,
+			    ARRAY_COUNT(drifts_ppm));
 	tcase_add_test(c, a_jump_of_the_clock_is_never_taken_for_more_than_an_idle_round_trip);
 	tcase_add_test(c, a_peer_without_timestamps_has_no_queue);
 	suite_add_tcase(s, c);
