@@ -25,6 +25,13 @@ static uint64_t backlog_limit(uint32_t journals)
 	return max_u64(BACKLOG_ENTRIES, (uint64_t)journals * JOURNAL_ENTRIES_MIN);
 }
 
+static uint64_t present_fill(const struct crowding *c)
+{
+	return min_u64(min_u64(c->entries * 1000 / backlog_limit(c->journals),
+			       c->window_ns * c->journals * 1000 / ROUND_NS),
+		       1000);
+}
+
 void crowding_update(struct store *s)
 {
 	struct crowding *c = &s->crowding;
@@ -40,8 +47,16 @@ void crowding_update(struct store *s)
 	}
 	if (c->journals < JOURNALS_MIN || space_journals_suffice(s->space, c->journals * 8 / 5))
 		c->entries = 0;
-	if (c->entries == 0)
+	if (c->entries == 0) {
 		c->window_ns = c->fill = 0;
+		return;
+	}
+	/* Writers fill their segments before a round can be measured, so assume that it is long. */
+	if (c->window_ns == 0) {
+		c->window_ns = ROUND_NS / c->journals;
+		c->window_at = clock_now(s->env->clock);
+	}
+	c->fill = max_u64(c->fill, present_fill(c));
 }
 
 static uint64_t average(uint64_t mean, uint64_t sample)
@@ -49,7 +64,7 @@ static uint64_t average(uint64_t mean, uint64_t sample)
 	return (mean * (AVERAGED_WINDOWS - 1) + sample) / AVERAGED_WINDOWS;
 }
 
-/* The fill changes slowly, or a writer whose pause ends in a dip would have the store to itself. */
+/* The fill falls slowly, or a writer whose pause ends in a dip would have the store to itself. */
 void crowding_note_window(struct store *s)
 {
 	struct crowding *c = &s->crowding;
@@ -57,9 +72,7 @@ void crowding_note_window(struct store *s)
 
 	c->window_ns = average(c->window_ns, min_u64(now.v - c->window_at.v, SEC_NS));
 	c->window_at = now;
-	c->fill = average(c->fill, min_u64(c->entries * 1000 / backlog_limit(c->journals),
-					   c->window_ns * c->journals * 1000 / ROUND_NS));
-	c->fill = min_u64(c->fill, 1000);
+	c->fill = average(c->fill, present_fill(c));
 }
 
 uint64_t crowding_fill(const struct replica *r)

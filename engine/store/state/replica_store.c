@@ -128,7 +128,8 @@ bool replica_fold_wanted(const struct replica *r)
 		return false;
 	if (!list_empty(&r->snaps.marks))
 		return true; /* a snapshot holds index entries back, a restore holds readers back */
-	if (r->was_full || sweep_backlog_fill(r) > 500 || journal_fill(r) > 500)
+	if (r->was_full || sweep_backlog_fill(r) > 500 || journal_fill(r) > 500 ||
+	    crowding_fill(r) > 500)
 		return true;
 	if (r->sweep.active ? sweep_is_due(r) : write_cache_wants_destage(&r->cached))
 		return true;
