@@ -10,8 +10,8 @@ journal_bench_lib = static_library('ts_journal_bench', 'journal_bench.c', '../..
                                    '../../../engine/store/journal/journal_recover.c', '../../../engine/store/journal/journal_rules.c',
                                    '../../../engine/store/journal/journal_write.c', '../../../engine/store/journal/record.c',
                                    '../../../engine/store/journal/journal_segment.c', '../../../engine/store/journal/journal_salvage.c',
-                                   dependencies: [testlib_dep, proto_dep, dep_check], build_by_default: false)
-journal_bench_dep = declare_dependency(link_with: journal_bench_lib, dependencies: [testlib_dep, proto_dep, dep_check])
+                                   dependencies: [testlib_dep, proto_dep, sched_dep, dep_check], build_by_default: false)
+journal_bench_dep = declare_dependency(link_with: journal_bench_lib, dependencies: [testlib_dep, proto_dep, sched_dep, dep_check])
 foreach name : ['journal', 'journal_chunks']
   test('store-' + name.replace('_', '-'),
        executable('store_' + name + '_test', name + '_test.c', dependencies: [journal_bench_dep]),
