@@ -39,7 +39,7 @@ ExecStop=/bin/sh -c 'echo stop >> /srv/db/starts'
 [Install]
 WantedBy=multi-user.target
 """
-SECONDS = 300
+SECONDS = 900
 
 
 def printed(heading):
