@@ -160,7 +160,8 @@ def test_a_search_records_its_find(project):
 
 def test_a_search_goes_on_after_a_missed_bound_on_speed(project):
     project.write("build/gcc/tests/sim/sim_authority",
-                  '#!/bin/sh\n[ "$2" != 11 ] || echo "FAILED: missed a bound on speed: x"\n[ "$2" != 11 -a "$2" != 20 ]')
+                  '#!/bin/sh\n[ "$2" != 11 ] || echo "FAILED: missed a bound on speed: x"\n'
+                  '[ "$2" != 11 -a "$2" != 20 ]')
     assert project.run("--search 5 --step authority", TS_SEED="10")[0] == 1
     assert (project.root / "tests/found_seeds.txt").read_text() == "sim_authority --seeds 20\n"
 

@@ -131,8 +131,9 @@ static void play_slow_flushes(struct load_pool *p)
 	uint32_t depth = copier->client.depth;
 	uint64_t ns = 3 * SEC_NS, allowed_bytes;
 
-	for (char site = 'a'; site <= 'b'; site++) /* a durable write takes half of flush_ns */
-		load_node(p, site)->disk->flush_ns = 2 * FLUSH_NS;
+	for (uint32_t i = 0; i < p->pool.site_count;
+	     i++) /* a durable write takes half of flush_ns */
+		p->pool.nodes[i].disk->flush_ns = 2 * FLUSH_NS;
 	copier->client.depth = 1;
 	load_user_start(p, copier);
 	load_pool_measure(p, ns);
