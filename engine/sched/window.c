@@ -78,6 +78,10 @@ uint32_t sched_window_piece_bytes(const struct sched_window *w, bool contended)
 
 	while (bytes >= limit && bytes > SCHED_PIECE_BYTES_MIN) /* so that two are in flight */
 		bytes /= 2;
+	/* On a slow link, acknowledgements wait for a whole piece and then release ours in bursts. */
+	if (contended && w->return_ns > own_ns / 2 && bytes < SCHED_PIECE_BYTES_SHARED &&
+	    bytes > bytes_within(w, SCHED_YIELDING_SLACK_NS))
+		return (uint32_t)min_u64(bytes, SCHED_SPARSE_BYTES);
 	return bytes;
 }
 
