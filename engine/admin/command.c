@@ -27,7 +27,7 @@
 static const char *change_hint(int rc)
 {
 	if (rc == -ERR_NOT_PRIMARY)
-		return "Run this command on the primary, which 'twinshore status' shows.";
+		return "Name the primary with --on; 'twinshore status' shows it.";
 	if (rc == -ERR_TIMEOUT)
 		return "The operation may still complete. Check 'twinshore status' before you retry.";
 	if (rc == -ERR_NO_QUORUM)

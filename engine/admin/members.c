@@ -22,7 +22,7 @@
 static const char *hint(int rc, bool sites)
 {
 	if (rc == -ERR_UNSUPPORTED)
-		return "Run this command on a site that is a quorum member.";
+		return "Name a site that is a quorum member with --on.";
 	if (rc == -ERR_TIMEOUT)
 		return "The operation may still complete. Check 'twinshore status' before you retry.";
 	return sites ? "Run 'twinshore status --cluster' to list the sites."

@@ -130,7 +130,7 @@ void session_refuse_loss(struct session *s, int rc, const char *hint, char *text
 	error.exit_code = error_exit_code(rc);
 	access_redirect(s, rc, &error, uuid);
 	if (error.no_group && error.primary[0] != '\0' && strstr(text, s->access.group) != NULL)
-		snprintf(advice, sizeof(advice), "This site has no replica of it. Run the command on %s.",
+		snprintf(advice, sizeof(advice), "This site has no replica of it. Repeat the command with --on %s.",
 			 error.primary);
 	response.id = s->id;
 	response.body_case = ADM__RESPONSE__BODY_ERROR;

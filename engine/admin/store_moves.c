@@ -131,7 +131,7 @@ void serve_store_move(struct session *s, const Adm__StoreMove *m, uint32_t timeo
 	if (rc < 0 && !(m->cancel && rc == -ERR_NOT_FOUND)) {
 		session_refuse(s, rc,
 			       rc == -ERR_NOT_FOUND
-				       ? "Run this command on the site whose replica is to move."
+				       ? "Name the site whose replica is to move with --on."
 				       : "",
 			       "cannot %s group %s: %s", m->cancel ? "cancel the move of" : "move",
 			       m->group, status.note);

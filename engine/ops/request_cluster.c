@@ -178,7 +178,7 @@ static int check_stop_site(struct conductor_request *r)
 
 	/* A site outside the quorum can serve groups that no other site knows. */
 	if (site != r->c->o.site && (told || conductor_site_is_distant(r->c, site))) {
-		r->hint = "Run this command on the site that you want to stop.";
+		r->hint = "Ask the site that you want to stop, with --on.";
 		return request_fail(
 			r, -ERR_UNSUPPORTED,
 			"cannot tell whether %s can be stopped: %s is not in the quorum",

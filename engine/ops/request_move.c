@@ -452,7 +452,7 @@ bool command_site_mode(struct conductor_request *r, const Adm__SiteMode *m)
 	if (m->site[0] != '\0' && strcmp(m->site, self) != 0)
 		return request_refuse(
 			r, -ERR_INVALID,
-			"Run this command on that site, or name its address with --admin. To replace "
+			"Name that site with --on, or its address with --admin. To replace "
 			"the copies of a site that is lost, use 'twinshore group move --all --from SITE'.",
 			"cannot change the mode of %.40s: this site is %s", m->site, self);
 	while (a->mode < SITE_MODES && strcmp(site_mode_word(a->mode), m->mode) != 0)

@@ -21,7 +21,7 @@ int request_check_quorum_site(struct conductor_request *r, const char *verb)
 {
 	if (!authority_status(r->c->site.authority)->told)
 		return 0;
-	r->hint = "Run this command on a site that is in the quorum.";
+	r->hint = "Name a site that is in the quorum with --on.";
 	return request_fail(r, -ERR_UNSUPPORTED, "cannot %s: %s is not in the quorum", verb,
 			    conductor_site_name(r->c, r->c->o.site));
 }

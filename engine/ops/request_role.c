@@ -341,7 +341,7 @@ static int request_failover(struct conductor_request *r)
 		return request_group_refusal(r, g, r->group);
 	if (to != c->o.site)
 		return request_fail(r, -ERR_INVALID,
-				    "cannot promote another site; run this command on %s",
+				    "cannot promote another site; repeat this command with --on %s",
 				    role_args(r)->site);
 	if (vg_site_index(&g->view, to) < 0 && !former_copy_exists(g))
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no replica at %s", g->name,

@@ -260,7 +260,7 @@ static bool may_go(struct member *m, uint32_t id)
 
 	if (id == m->self) {
 		answer(m, -ERR_INVALID,
-		       "%s cannot remove itself; run this command on another member", name);
+		       "%s cannot remove itself; name another member with --on", name);
 		return false;
 	}
 	for (uint32_t i = 0; m->change.ask.kind == MEMBERS_REMOVE && i < fsm_count(m->fsm); i++) {

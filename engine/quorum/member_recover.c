@@ -278,7 +278,7 @@ static bool may_found_here(struct member *m, const struct member_survey *s)
 	if (self == NULL || self->id != m->site)
 		roster_request_fail(q, -ERR_STALE,
 				    "this site is not part of the cluster according to the newest "
-				    "state; run this command on another site");
+				    "state; name another site with --on");
 	else if (stranger != NULL && stranger->roster_version > s->known.version &&
 		 !SEEDED_BUG(m->mutant, RECOVERY_MUTANT_OWN_STATE))
 		roster_request_fail(q, -ERR_STALE, "%s has a later state; run this command there",

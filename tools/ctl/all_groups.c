@@ -271,7 +271,7 @@ int failover_all(const struct ctl *ctl, Adm__Request *request)
 
 	if (rc == 0 && strcmp(s.head->site, r.site) != 0)
 		rc = ctl_fail(ctl, CTL_FAILED, "invalid", "",
-			      "cannot promote another site; run this command on %s", r.site);
+			      "cannot promote another site; repeat this command with --on %s", r.site);
 	if (rc == 0 && ctl->on != NULL)
 		options.addresses =
 			ts_cluster_site_named(cluster_handle(ctl, &r.error), ctl->on)->admin;
