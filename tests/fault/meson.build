@@ -7,6 +7,9 @@ endif
 test('fault-journal-crash',
      executable('journal_crash_test', 'journal_crash_test.c', dependencies: [journal_bench_dep]),
      suite: 'fault', timeout: 240)
+test('fault-journal-writes',
+     executable('journal_writes_test', 'journal_writes_test.c', dependencies: [journal_bench_dep]),
+     env: fault_env, suite: 'fault', timeout: 240)
 test('fault-store-fail',
      executable('store_fail_test', 'store_fail_test.c', dependencies: [store_bench_dep]),
      suite: 'fault', timeout: 400)

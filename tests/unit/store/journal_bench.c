@@ -11,6 +11,7 @@
 #include "engine/store/state/store_parts.h"
 
 struct space {
+	uint64_t segment_bytes;
 	bool used[BENCH_SEGMENTS];
 	bool named[BENCH_CHUNKS];
 	uint32_t cursor; /* chunks are taken round, so that a reused one shows */
@@ -79,9 +80,9 @@ int space_segment_mark_journal(struct space *sp, uint32_t segment)
 }
 
 /* Chunks lie behind the segments. */
-static uint64_t chunk_at(uint32_t i)
+static uint64_t chunk_at(const struct space *sp, uint32_t i)
 {
-	return (BENCH_SEGMENTS * BENCH_SEGMENT_BYTES) + (uint64_t)i * CHUNK_BYTES;
+	return (BENCH_SEGMENTS * sp->segment_bytes) + (uint64_t)i * CHUNK_BYTES;
 }
 
 int space_chunk_name(struct space *sp, uint64_t *ret_chunk)
@@ -92,22 +93,22 @@ int space_chunk_name(struct space *sp, uint64_t *ret_chunk)
 		if (sp->named[i])
 			continue;
 		sp->named[i] = true;
-		*ret_chunk = chunk_at(i);
+		*ret_chunk = chunk_at(sp, i);
 		return 0;
 	}
 	return -ERR_FULL;
 }
 
-static uint32_t chunk_index(uint64_t chunk)
+static uint32_t chunk_index(const struct space *sp, uint64_t chunk)
 {
-	ck_assert_uint_ge(chunk, chunk_at(0));
-	ck_assert_uint_lt(chunk, chunk_at(BENCH_CHUNKS));
-	return (uint32_t)((chunk - chunk_at(0)) / CHUNK_BYTES);
+	ck_assert_uint_ge(chunk, chunk_at(sp, 0));
+	ck_assert_uint_lt(chunk, chunk_at(sp, BENCH_CHUNKS));
+	return (uint32_t)((chunk - chunk_at(sp, 0)) / CHUNK_BYTES);
 }
 
 int space_chunk_name_again(struct space *sp, uint64_t chunk)
 {
-	uint32_t i = chunk_index(chunk);
+	uint32_t i = chunk_index(sp, chunk);
 
 	if (sp->named[i])
 		return -ERR_CORRUPT;
@@ -117,8 +118,8 @@ int space_chunk_name_again(struct space *sp, uint64_t chunk)
 
 void space_chunk_unname(struct space *sp, uint64_t chunk)
 {
-	ck_assert(sp->named[chunk_index(chunk)]);
-	sp->named[chunk_index(chunk)] = false;
+	ck_assert(sp->named[chunk_index(sp, chunk)]);
+	sp->named[chunk_index(sp, chunk)] = false;
 }
 
 uint64_t space_free_bytes(const struct space *sp)
@@ -142,12 +143,12 @@ void bench_no_room(struct bench *b, bool no_room)
 
 uint64_t space_segment_bytes(const struct space *sp)
 {
-	return BENCH_SEGMENT_BYTES;
+	return sp->segment_bytes;
 }
 
 uint64_t space_segment_off(const struct space *sp, uint32_t segment)
 {
-	return segment * BENCH_SEGMENT_BYTES;
+	return segment * sp->segment_bytes;
 }
 
 static void bench_fail(struct store *s, int rc, const char *what)
@@ -189,13 +190,19 @@ static void opts_fill(struct bench *b)
 
 struct bench *bench_open(uint64_t seed)
 {
+	return bench_open_sized(seed, BENCH_SEGMENT_BYTES, 8);
+}
+
+struct bench *bench_open_sized(uint64_t seed, uint64_t segment_bytes, uint32_t large_bufs)
+{
 	struct bench *b = calloc(1, sizeof(*b));
-	struct buf_pool_sizes bufs = {{4000, 100, 8}};
+	struct buf_pool_sizes bufs = {{4000, 100, large_bufs}};
 
 	b->f = fake_open_bufs(
-		seed, BENCH_SEGMENTS * BENCH_SEGMENT_BYTES + (uint64_t)BENCH_CHUNKS * CHUNK_BYTES,
+		seed, BENCH_SEGMENTS * segment_bytes + (uint64_t)BENCH_CHUNKS * CHUNK_BYTES,
 		&bufs);
 	b->space = calloc(1, sizeof(*b->space));
+	b->space->segment_bytes = segment_bytes;
 	b->random = seed * 77 + 5;
 	opts_fill(b);
 	ck_assert_int_eq(record_pool_open(256, &b->pool), 0);

@@ -45,6 +45,7 @@ struct bench {
 };
 
 struct bench *bench_open(uint64_t seed);
+struct bench *bench_open_sized(uint64_t seed, uint64_t segment_bytes, uint32_t large_bufs);
 void bench_close(struct bench **b);
 uint64_t bench_random(struct bench *b);
 /* Append one record with `blocks` of payload (0: a NOTE); journal_append's answer.  Blocks ending in 99
