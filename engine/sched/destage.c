@@ -38,9 +38,11 @@ static void adjust_rate(struct sched_destage *d, uint64_t ns)
 		d->bytes_s += d->bytes_s / 8;
 }
 
+/* What did not wait for `due` has moved it too, and repaying that could stop destaging for minutes. */
 static void begin_interval(struct sched_destage *d, struct mono_ns now)
 {
 	d->began = now;
+	d->due.v = min_u64(d->due.v, now.v);
 	d->cost_bytes = d->commits = d->commit_ns = 0;
 }
 
