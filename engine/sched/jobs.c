@@ -88,7 +88,8 @@ static void next_interval(struct sched_jobs *s, struct mono_ns now)
 		s->interval = 0; /* what was measured is out of date */
 		s->bytes_s = SCHED_JOB_BYTES_S;
 	} else if (s->interval > INTERVAL_BASELINE && slow) {
-		s->bytes_s = min_u64(achieved, s->bytes_s) / 2;
+		s->bytes_s = max_u64(min_u64(achieved, s->bytes_s) / 2,
+				     sched_job_classes[SCHED_SCRUB].floor_bytes_s);
 	} else if (s->interval > INTERVAL_BASELINE && achieved >= s->bytes_s / 2) {
 		s->bytes_s = max_u64(achieved, s->bytes_s + s->bytes_s / 4);
 	}

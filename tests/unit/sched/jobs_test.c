@@ -66,6 +66,20 @@ START_TEST(the_rate_settles_between_the_floor_and_what_clients_notice)
 }
 END_TEST
 
+/* The metrics export this rate, and 0 there means that jobs are not slowed. */
+START_TEST(the_common_rate_stays_at_the_lowest_floor)
+{
+	struct sched_job j = {&jobs, SCHED_SCRUB};
+
+	read_once(&j, READ_NS); /* it does not know yet whether there are clients */
+	while (now.v < 60 * SEC_NS) {
+		serve_clients(1, 0);
+		read_once(&j, READ_NS);
+		ck_assert_uint_ge(jobs.bytes_s, MIB);
+	}
+}
+END_TEST
+
 START_TEST(jobs_divide_what_clients_do_not_notice_by_weight)
 {
 	struct sched_job both[] = {{&jobs, SCHED_SCRUB}, {&jobs, SCHED_BACKUP}};
@@ -122,6 +136,7 @@ int main(void)
 	tcase_add_checked_fixture(c, setup, NULL);
 	tcase_add_loop_test(c, the_rate_settles_between_the_floor_and_what_clients_notice, 0,
 			    ARRAY_COUNT(machines));
+	tcase_add_test(c, the_common_rate_stays_at_the_lowest_floor);
 	tcase_add_test(c, jobs_divide_what_clients_do_not_notice_by_weight);
 	tcase_add_loop_test(c, a_backup_that_clients_notice_meets_its_deadline_without_hurrying, 0,
 			    ARRAY_COUNT(deadlines));
