@@ -70,6 +70,7 @@ enum rules_mutant {
 	RULES_MUTANT_SNAPSHOT_IN_SPLIT, /* volume/group_io.c: a snapshot has part of a write */
 	RULES_MUTANT_KEEP_REPLACED, /* volume/writer.c: a replaced writer is admitted again */
 	RULES_MUTANT_SWEEP_DELETED, /* ops/deleted.c: a deleted volume is swept as garbage */
+	RULES_MUTANT_NO_GRANTS, /* sched/admission.c: a waiting request does not step aside */
 	RULES_MUTANT_COUNT
 };
 

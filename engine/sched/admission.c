@@ -13,6 +13,7 @@
 #include "engine/sched/admission.h"
 
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 
 /* Writers save at most one request's worth, so that a burst cannot undo the peer's progress. */
 static bool replay_is_ahead(struct sched_flow *f)
@@ -70,7 +71,8 @@ bool sched_admit(struct sched_request *r, struct mono_ns now)
 	for (uint32_t i = 0; i < r->count; i++)
 		admitted &= is_met(r, &r->needs[i], now);
 	for (uint32_t i = 0; i < r->count && !admitted && !r->sparse; i++)
-		sched_flow_step_aside(r->needs[i].flow, now);
+		if (!SEEDED_BUG(r->mutant, SCHED_MUTANT_NO_GRANTS))
+			sched_flow_step_aside(r->needs[i].flow, now);
 	if (r->probes)
 		r->piece_bytes = SCHED_PIECE_BYTES_MIN;
 	return admitted;

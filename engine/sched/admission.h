@@ -7,6 +7,8 @@
 
 #define SCHED_NEEDS_MAX 8u
 
+enum sched_mutant { SCHED_MUTANT_NONE, SCHED_MUTANT_NO_GRANTS };
+
 /* One of the budgets of a request. */
 struct sched_need {
 	struct sched_flow *flow;
@@ -21,7 +23,8 @@ struct sched_request {
 	struct sched_need needs[SCHED_NEEDS_MAX];
 	uint32_t count;
 	bool sparse;
-	bool only; /* its owner has nothing else in flight */
+	bool only;	 /* its owner has nothing else in flight */
+	uint32_t mutant; /* enum sched_mutant */
 	/* Out. */
 	bool probes; /* a budget has hung.  It may start, as a sparse one, so that its owner notices. */
 	uint32_t piece_bytes;	 /* how large it should be, at most */

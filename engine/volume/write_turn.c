@@ -78,6 +78,8 @@ static bool budgets_admit(struct group *g, struct write_turn *turn)
 	_Static_assert(GROUP_SOURCES_MAX < SCHED_NEEDS_MAX, "each source and the store");
 	r->sparse = turn->sparse_only;
 	r->only = g->io.flight_count == 0;
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_NO_GRANTS))
+		r->mutant = SCHED_MUTANT_NO_GRANTS;
 	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)
 		if (g->send.sources[i].site != 0 &&
 		    describe_need(g, &g->send.sources[i], r->sparse, &r->needs[r->count]))

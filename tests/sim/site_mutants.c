@@ -59,6 +59,7 @@ const char *const sim_mutant_names[] = {"none",
 					"snapshot-in-split",
 					"keep-replaced",
 					"sweep-deleted",
+					"no-grants",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -106,7 +107,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 55u
+#define RULES_MUTANTS 56u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

@@ -9,7 +9,7 @@ import pytest
 from cluster import BUILD, ROOT
 from marks import full
 
-SAMPLE = {"unscheduled", "snapshot-in-split",
+SAMPLE = {"unscheduled", "no-grants", "snapshot-in-split",
           "ack-alone", "unconfirmed-drop", "commit-alone", "open-before-commit", "no-grace", "no-tail", "no-branch",
           "memory-alone", "force-early", "no-floor", "fold-beyond-commit", "shared-in-place", "route-sticks",
           "no-peer-wait", "move-named", "release-early", "removal-unchecked", "lead-alone", "switch-behind",
@@ -34,7 +34,8 @@ MUTANTS = rows("tests/sim/mutants.txt")
 @pytest.mark.parametrize("row", [row if row.split()[1] in SAMPLE else full(row) for row in MUTANTS], ids=short)
 def test_seeded_bug_is_found(run_program, row):
     program, name, seeds, *scenario = row.split()
-    run_program("nice", f"{BUILD}/tests/sim/{program}", "--mutant", name, "--seeds", f"1..{seeds}", *scenario)
+    seeds = seeds if ".." in seeds else f"1..{seeds}"
+    run_program("nice", f"{BUILD}/tests/sim/{program}", "--mutant", name, "--seeds", seeds, *scenario)
 
 
 @pytest.mark.mutants
