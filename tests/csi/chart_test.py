@@ -27,10 +27,10 @@ PAGE = pathlib.Path(ROOT, "docs/kubernetes/kubernetes.md").read_text()
 MANUAL = re.search(r"```yaml\n(cluster:.*?)```", PAGE, re.S)[1]
 
 
-def render(values):
+def render(values, file=MANUAL):
     settings = [f"--set-json={key}={json.dumps(value)}" for key, value in values.items()]
     return subprocess.run([tool("helm"), "template", "t", f"{ROOT}/tools/deploy/chart", "-f", "-", *settings],
-                          input=MANUAL, capture_output=True, text=True, timeout=60, check=False)
+                          input=file, capture_output=True, text=True, timeout=60, check=False)
 
 
 def check_configs(build, directory, members):
@@ -60,7 +60,7 @@ def check_scheduling():
     def pod(found, kind, name):
         return found[kind, name]["spec"]["template"]["spec"]
 
-    found = objects({"sites.members": [EAST], "node.priorityClassName": "storage"})
+    found = objects({"sites.members": [EAST, SOUTH], "node.priorityClassName": "storage"})
     classes = found["ResourceQuota", "t-critical-pods"]["spec"]["scopeSelector"]["matchExpressions"][0]["values"]
     controller = pod(found, "Deployment", "t-controller")
     expect("the quota covers the default classes",
@@ -94,7 +94,7 @@ def check_supervisor_cpu():
 
 
 def check_monitor():
-    found = objects({"sites.members": [{**EAST, "portOffset": 10}], "serviceMonitor.enabled": True})
+    found = objects({"sites.members": [{**EAST, "portOffset": 10}, SOUTH], "serviceMonitor.enabled": True})
     service, site = found["Service", "t-metrics"], found["StatefulSet", "t-site-east"]["spec"]["template"]
     expect("the monitor selects the service",
            found["ServiceMonitor", "t"]["spec"]["selector"]["matchLabels"] == service["metadata"]["labels"])
@@ -158,9 +158,9 @@ def check_node_selector():
 
 def check_backups():
     page = pathlib.Path(ROOT, "docs/kubernetes/backups.md").read_text()
-    values = yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])
+    values = {"backup": yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])["backup"]}
     expect("a pool outside the cluster is refused", "backup needs sites" in render(values).stderr)
-    values["sites.members"] = [EAST]
+    values["sites.members"] = [EAST, SOUTH]
     found = objects(values)
     target, schedule, keep = json.loads(found["ConfigMap", "t-operator"]["data"]["operator.json"])["backup"]
     expect("deleted claims are kept", keep["command"] == ["settings", "set", "--keep-deleted=3d"], keep)
@@ -172,11 +172,52 @@ def check_backups():
            found["StatefulSet", "t-site-east"]["spec"]["template"]["spec"]["dnsPolicy"] == "ClusterFirstWithHostNet")
     for key, cause in ("backup", "not one of backup.targets"), ("every", "exactly one"), ("keepDayly", "keepDayly"):
         expect(f"a wrong {key} is refused", cause in render({**values, f"backup.schedules.nightly.{key}": "1h"}).stderr)
-    for key, valid, invalid in (("every", "1 hour", "0 2 * * *"), ("daily", "2:30:15", "25:00"),
-                                ("weekly", "Sunday 23:59", "02:00"), ("monthly", "last@02:00", "32@02:00")):
-        name = f"backup.schedules.other.{key}"
-        expect(f"{key} can be {valid}", render({**values, name: valid}).returncode == 0)
-        expect(f"but not {invalid}", f'{name} is "{invalid}"' in render({**values, name: invalid}).stderr)
+
+
+def check_schedules(ctl):
+    """The chart refuses what the command that it would run refuses, and nothing else."""
+    times = {
+        "every": ("6h", "1 hour", "1h30m", "1.5h", "90 Seconds", "0.5m", "2000ms", "1y", "366d", "PT6H", "1e3s",
+                  "0 2 * * *", "0s", "6", "5M", "6 parsecs", "500ms", "1500ms", "1h30", "367d", "-1h", "hourly", ""),
+        "daily": ("02:00", "2:30:15", "25:00", "02:60", "2am", "02:00 UTC"),
+        "weekly": ("sun@02:00", "Sunday 23:59", "Tues@1:00", "02:00", "sunny@02:00", "su@02:00", "sun"),
+        "monthly": ("last@02:00", "31 02:00", "32@02:00", "0@02:00", " last@02:00")}
+    others = ({}, {"keep": 0}, {"keep": 4000}, {"keep": 4001}, {"keepDaily": 7}, {"keepDaily": 0},
+              {"keep": 0, "keepDaily": 7}, {"keep": 1, "keepBackups": 2}, {"keep": 1, "keepBackupsDaily": 2},
+              {"keep": 1, "keepBackupsDaily": 0}, {"backup": "t", "keepBackupsDaily": 2}, {"keep": 1, "backup": ""},
+              {"keep": 1, "backup": "t", "keepBackups": 0}, {"keep": 1, "backup": "t", "keepBackups": 10000},
+              *({"keep": 1, "timezone": zone} for zone in ("UTC", "Etc/GMT+1", "berlin", "+01:00", "")))
+    cases = [*(("p", {kind: text, "keep": 1}) for kind, texts in times.items() for text in texts),
+             *(("p", {"daily": "02:00", **other}) for other in others),
+             *((name, {"daily": "02:00", "keep": 1}) for name in ("ship", "verify-db", "shipping"))]
+
+    def compare(values, *words):
+        status = subprocess.run([ctl, "--admin", "/dev/null", *words], capture_output=True, check=False).returncode
+        chart = render({"sites.members": [EAST, SOUTH], "backup.targets.t": {"location": "s3://b", "secret": "s"},
+                        **values})
+        expect(f"{values} renders if it is valid", (chart.returncode == 0) == (status != 2), chart.stderr)
+
+    for name, schedule in cases:
+        compare({f"backup.schedules.{name}": schedule}, "policy", "default", "set", name,
+                *(f"--{re.sub('(?=[A-Z])', '-', key).lower()}={value}" for key, value in schedule.items()))
+    for text in "3d", "off", "3650d", "3651d", "0s", "3 fortnights":
+        compare({"backup.keepDeleted": text}, "settings", "set", f"--keep-deleted={text}")
+    for text in "30s", "30", "10ms":
+        compare({"backup.pairing": {"target": "t", "interval": text}},
+                "standby", "default", "set", "t", "--as=a", f"--interval={text}")
+
+
+def check_manual():
+    """Each example of values can be installed as it is."""
+    keys = set(yaml.safe_load(pathlib.Path(ROOT, "tools/deploy/chart/values.yaml").read_text()))
+    examples = [(page.name, text) for page in sorted(pathlib.Path(ROOT, "docs/kubernetes").glob("*.md"))
+                for text in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.S)
+                if keys & set(yaml.safe_load(text))]
+    expect("the manual has examples", len(examples) >= 9, examples)
+    for page, text in examples:
+        chart = render({}, text)
+        expect(f"{page} has a complete example", chart.returncode == 0, text + chart.stderr)
+        expect("which names the image", '"registry.example.com/twinshore:' in chart.stdout, text)
 
 
 def check_drainable():
@@ -184,7 +225,8 @@ def check_drainable():
         return [name for (kind, name), o in objects(values).items() if kind in ("Deployment", "StatefulSet") and
                 any("emptyDir" in volume for volume in o["spec"]["template"]["spec"]["volumes"])]
     expect("kubectl drain needs no further option",
-           not pods_with_local_data({"sites.members": [EAST], "addons.enabled": True, "agent.enabled": True}))
+           not pods_with_local_data({"sites.members": [EAST, SOUTH], "addons.enabled": True,
+                                     "agent.enabled": True}))
     extra = {"controller.extraContainers": [{"name": "a", "volumeMounts": [{"name": "socket", "mountPath": "/s"}]}]}
     expect("an extra container still finds the socket in its volume",
            pods_with_local_data(extra) == ["t-controller"] and "/dev/shm" not in render(extra).stdout)
@@ -210,7 +252,7 @@ def check_numbers():
 def check_notes():
     def notes(*values):
         return sh([tool("helm"), "install", "t", f"{ROOT}/tools/deploy/chart", "--dry-run=client", "--set=cluster=a",
-                   f"--set-json=sites.members={json.dumps([EAST])}", *values])
+                   f"--set-json=sites.members={json.dumps([EAST, SOUTH])}", *values])
 
     expect("only the default image gets a warning",
            "Docker Hub" in notes() and "Docker Hub" not in notes("--set=image.repository=example.com/twinshore"))
@@ -223,10 +265,19 @@ def run(arguments):
                 "snapshots.enabled": {"snapshots.groups": True}, "pullSecrets": {"image.pullSecrets": ["a"]},
                 "add a witness": {"sites.members": [EAST, WEST]}, "config/nbd": {"sites.config.nbd.tls": "off"},
                 "addons.enabled": {"addons.reclaimSpace": True}, "agent.enabled": {"agent.standby": True},
-                "either": {"sites.members": [EAST], "sites.nodeSelector": {"a": "b"}},
+                "either": {"sites.members": [EAST, SOUTH], "sites.nodeSelector": {"a": "b"}},
                 "^/dev/": {"sites.devices": ["sdb"]}, "hostPath": {"sites.hostPath": "mnt/a"},
                 "storeSize": {"sites.storeSize": "lots"}, "image.tag": {"image.repository": "example.com/a:1"},
-                "portOffset": {"sites.members": [EAST, {**SOUTH, "address": EAST["address"]}]}}
+                "portOffset": {"sites.members": [EAST, {**SOUTH, "address": EAST["address"]}]},
+                "would both listen": {"sites.members": [EAST, WITNESS,
+                                                        {**WEST, "address": EAST["address"], "portOffset": 1}]},
+                "at least two sites": {"sites.members": [EAST]},
+                "that are not witnesses": {"sites.members": [EAST, WITNESS, {**WEST, "witness": True}]},
+                "not async": {"sites.members": [SOUTH, {**EAST, "async": True}]},
+                "two entries": {"sites.members": [EAST, {**SOUTH, "name": "east"}]},
+                "1/name": {"sites.members": [EAST, {**SOUTH, "name": "South"}]},
+                "1/zone": {"sites.members": [EAST, {**SOUTH, "zone": "a b"}]},
+                "1/address": {"sites.members": [EAST, {**SOUTH, "address": "10.0.0.2:7780"}]}}
     ctl = find_bin(arguments[0], "twinshore")
     with tempfile.TemporaryDirectory() as directory:
         sh([ctl, "pki", "init", directory])
@@ -241,7 +292,8 @@ def run(arguments):
         chart = render(values)
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
     checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes,
-              check_node_selector, check_drainable, check_backups, check_topology, check_numbers, check_supervisor_cpu)
+              check_node_selector, check_drainable, check_backups, check_topology, check_numbers, check_supervisor_cpu,
+              check_manual, lambda: check_schedules(ctl))
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

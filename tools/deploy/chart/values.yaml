@@ -5,7 +5,7 @@ cluster: ""
 driver: csi.twinshore
 
 image:
-  repository: twinshore # built from tools/deploy/Containerfile
+  repository: twinshore # set it to your copy of the release's image
   tag: "" # default: the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: [] # items of the form {name: SECRET}

@@ -102,18 +102,44 @@ livenessProbe:
 {{/* Takes the members. The names of those in the quorum, as a JSON array: an async site votes only to break a tie. */}}
 {{- define "twinshore.voters" -}}
 {{- $voters := list }}
-{{- $addresses := list }}
 {{- range . }}
   {{- if not .async }}{{ $voters = append $voters .name }}{{ end }}
-  {{- $address := include "twinshore.address" (list . 7780) }}
-  {{- if has $address $addresses }}{{ fail "sites.members that share an address need different portOffsets" }}{{ end }}
-  {{- $addresses = append $addresses $address }}
 {{- end }}
 {{- range . }}
   {{- if and .async (eq (mod (len $voters) 2) 0) }}{{ $voters = append $voters .name }}{{ end }}
 {{- end }}
 {{- if and . (eq (mod (len $voters) 2) 0) }}{{ fail "sites.members needs an odd number of voters; add a witness" }}{{ end }}
+{{- include "twinshore.checkMembers" (list . $voters) }}
 {{- toJson $voters }}
+{{- end }}
+
+{{/* Takes the members and the voters' names. Fails for members whose pods could never start. */}}
+{{- define "twinshore.checkMembers" -}}
+{{- $voters := last . }}
+{{- $names := list }}
+{{- $listeners := dict }}
+{{- $sites := 0 }}
+{{- $synchronous := false }}
+{{- range $member := first . }}
+  {{- if has .name $names }}{{ fail (printf "sites.members has two entries named %s" .name) }}{{ end }}
+  {{- $names = append $names .name }}
+  {{- $ports := list 9780 }}
+  {{- if and (gt (len $voters) 1) (has .name $voters) }}{{ $ports = append $ports 7781 }}{{ end }}
+  {{- if not .witness }}
+    {{- $ports = concat $ports (list 7780 7782 10809) }}
+    {{- $sites = add1 $sites }}
+    {{- $synchronous = or $synchronous (not .async) }}
+  {{- end }}
+  {{- range $ports }}
+    {{- $address := include "twinshore.address" (list $member .) }}
+    {{- with get $listeners $address }}
+      {{- fail (printf "sites.members %s and %s would both listen at %s; give them portOffsets that differ by 10" . $member.name $address) }}
+    {{- end }}
+    {{- $_ := set $listeners $address $member.name }}
+  {{- end }}
+{{- end }}
+{{- if and $names (lt $sites 2) }}{{ fail "sites.members needs at least two sites that are not witnesses" }}{{ end }}
+{{- if and $names (not $synchronous) }}{{ fail "sites.members needs a site that is not async" }}{{ end }}
 {{- end }}
 
 {{/* All pools, including the one in this cluster, as a JSON array. */}}
