@@ -38,18 +38,25 @@ dep_curl = dependency('libcurl', version: '>=7.68', include_type: sys)
 dep_jansson = dependency('jansson', version: '>=2.13', include_type: sys)
 dep_microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', include_type: sys)
 dep_yaml = dependency('yaml-0.1', include_type: sys)
-dep_raft = dependency('raft', version: ['>=0.22.1', '<0.23'], include_type: sys)
+dep_raft = dependency('raft', version: ['>=0.22.1', '<0.23'], include_type: sys, required: false, allow_fallback: false,
+                      static: get_option('static_raft'))
 dep_check = dependency('check', include_type: sys, required: get_option('tests'))
 dep_threads = dependency('threads')
 
 root_inc = include_directories('.')
 
-if meson.can_run_host_binaries()
+raft_is_usable = dep_raft.found()
+if raft_is_usable and meson.can_run_host_binaries()
   raft_probe = cc.run('#include "engine/quorum/raft_probe.c"\nint main(void) { return !raft_probe_is_compatible(); }',
                       include_directories: root_inc, dependencies: dep_raft, name: 'raft memory ownership')
-  if not raft_probe.compiled() or raft_probe.returncode() != 0
-    error('cannot use this raft library: its memory ownership differs from the cowsql/raft 0.22.1 release; install that release')
-  endif
+  raft_is_usable = raft_probe.compiled() and raft_probe.returncode() == 0
+endif
+if not raft_is_usable
+  message('this system lacks the 0.22.1 release of cowsql/raft; building it from subprojects/raft.wrap')
+  dep_raft = subproject('raft').get_variable('raft_dep')
+elif get_option('static_raft')
+  # libraft.a has its own io_submit, io_uring_enter and others, which report errors differently.  The real ones must come first.
+  dep_raft = declare_dependency(dependencies: [dep_aio, dep_uring, dep_raft])
 endif
 
 # Every installed program depends on this, so that the tests notice its crashes.  Sanitizers write their own reports.
