@@ -44,6 +44,8 @@ PROGRAMS = [
     *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
     ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),
     ("package", "package", "tests/install/install_test.py BUILD package"),
+    ("release", "package", "tests/install/release_test.py BUILD"),
+    ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),

@@ -51,7 +51,8 @@ class Reads:
 PROGRAMS = ("engine", "tools", "tests/process")
 TEST_DATA = ("proto", "tests/clients", "tests/csi", "tests/images", "tests/process", "tests/vm", "tools/completion",
              "tools/csi", "tools/deploy", "tools/monitoring", "tools/protect", "tools/systemd")
-PRODUCT = ("LICENSE", "README.md", "debian", "docs", "engine", "meson.build", "meson_options.txt", "proto", "tools")
+PRODUCT = ("LICENSE", "README.md", "debian", "docs", "engine", "meson.build", "meson_options.txt", "proto",
+           "subprojects", "tools")
 READS = {
     **dict.fromkeys(("unit", "fault", "corpus", "sim"), Reads()),
     **dict.fromkeys(("tidy", "lint"),
@@ -64,7 +65,8 @@ READS = {
                     Reads(PROGRAMS, TEST_DATA)),
     **dict.fromkeys(("applications", "kubernetes", "pool", "recovery"),
                     Reads(PROGRAMS, (*TEST_DATA, "tests/kubernetes"))),
-    **dict.fromkeys(("install", "package", "distro"), Reads(PROGRAMS, (*TEST_DATA, "tests/distro"), PRODUCT)),
+    **dict.fromkeys(("install", "package", "distro"),
+                    Reads(PROGRAMS, (*TEST_DATA, "tests/distro", "tests/kubernetes"), PRODUCT)),
 }
 
 

@@ -172,7 +172,7 @@ def external(build):
                         s.deletion_leaves_nothing)
 
 
-def internal(build):
+def internal(build, release=None):
     pool = Pool(build, host=NODE_ADDRESS, stores=1)  # never started: it only issues the certificates
     pool.make_certs()
     members = [{"name": name, "node": "127.0.1.1", "address": NODE_ADDRESS, "secret": name, "portOffset": 10 * i,
@@ -181,7 +181,7 @@ def internal(build):
              "readinessProbe": {"periodSeconds": 45, "timeoutSeconds": 120}, "operatorIntervalSeconds": 120,
              "config": {"memory": "64MiB", "timers": SLOW_TIMERS},
              "resources": {"requests": {"cpu": "200m", "memory": "100Mi"}}}
-    with deployed(pool, 1, {"pools": [], "sites": sites}) as bed:
+    with deployed(pool, 1, {"pools": [], "sites": sites}, release=release) as bed:
         shutil.rmtree(pool.dir)
         s = Scenes(pool, *bed)
         return play_all(s.a_stateful_set_writes, s.a_site_pod_restarts)

@@ -11,6 +11,7 @@ from testbed import ControlPlane, Node, is_ready, wait
 
 IMAGE = {"repository": "localhost/twinshore", "tag": "test", "pullPolicy": "Never"}
 IMAGE_NAME = "{repository}:{tag}".format(**IMAGE)
+RELAY = "localhost/relay:test"
 SYSTEM = "twinshore"  # the chart's release and namespace
 
 
@@ -35,7 +36,7 @@ def pod_spec(script, **container):
 
 def chart_values(node, cluster):
     """The sidecars give way to a relay, through which the stand-in on the host reaches the controller's socket."""
-    relay = {"name": "relay", "image": IMAGE_NAME, "imagePullPolicy": "Never",
+    relay = {"name": "relay", "image": RELAY, "imagePullPolicy": "Never",
              "command": ["socat", f"TCP-LISTEN:{node.spare_port},fork,reuseaddr", "UNIX:/dev/shm/csi.sock"]}
     return {"cluster": cluster, "image": IMAGE, "snapshots": {"enabled": True},
             "livenessProbe": {"periodSeconds": 300, "timeoutSeconds": 200},
@@ -47,25 +48,33 @@ def chart_values(node, cluster):
 
 
 @contextlib.contextmanager
-def deployed(pool, node_count, values=None, cluster="test", home=None, images=()):
-    """Yield a control plane and its nodes. The driver uses `pool`, and its controller runs on the last node."""
+def deployed(pool, node_count, values=None, cluster="test", home=None, images=(), release=None):
+    """Yield a control plane and its nodes. The driver uses `pool`, and its controller runs on the last node.
+
+    The image has the programs of the pool's build, unless a `release` brings its own image and chart.
+    """
     sites = pool.entry(home=home)["sites"]
     ports = [int(site[kind].split(":")[1]) for site in sites for kind in ("admin", "nbd")]
     programs = [program(pool.build), *map(pool.bin, ("twinshore", "twinshored", "twinshore-witness")),
                 f"{pool.build}/tools/operator/twinshore-operator",
-                "mkfs.ext4", "e2fsck", "resize2fs", "mkfs.xfs", "xfs_growfs", "socat"]
+                "mkfs.ext4", "e2fsck", "resize2fs", "mkfs.xfs", "xfs_growfs"]
     if "agent" in (values or {}):
         programs.append(f"{pool.build}/tools/app/twinshore-app")
     with ControlPlane() as plane:
-        archive = image(f"{plane.dir}/twinshore.tar", IMAGE_NAME, programs)
-        nodes = [Node(plane, i + 1, [archive, *images], [*ports, plane.etcd_ports[0]]) for i in range(node_count)]
+        archive = release.image if release else image(f"{plane.dir}/twinshore.tar", IMAGE_NAME, programs)
+        archives = [archive, image(f"{plane.dir}/relay.tar", RELAY, ["socat"]), *images]
+        nodes = [Node(plane, i + 1, archives, [*ports, plane.etcd_ports[0]]) for i in range(node_count)]
         plane.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}}, *snapshot_definitions(),
                     *(secret(pool, name) for name in ("csi-admin", "csi-nbd", *pool.all)))
         for node in nodes:
             node.wait_ready()
         pools = [{"name": pool.name, "adminSecret": "csi-admin", "nbdSecret": "csi-nbd", "sites": sites}]
-        file = write(f"{plane.dir}/values.json", {**chart_values(nodes[-1], cluster), "pools": pools, **(values or {})})
-        plane.run_tool("helm", "install", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM, "-f", file)
+        chart = f"{ROOT}/tools/deploy/chart"
+        values = {**chart_values(nodes[-1], cluster), "pools": pools, **(values or {})}
+        if release:
+            chart, values["image"] = str(release.chart), {**IMAGE, "tag": ""}
+        file = write(f"{plane.dir}/values.json", values)
+        plane.run_tool("helm", "install", SYSTEM, chart, "-n", SYSTEM, "-f", file)
         for node in nodes:
             wait("registration", lambda node=node: plane.get(f"{STORAGE}/csinodes/{node.name}")["spec"]["drivers"])
         wait("the chart's pods", lambda: all(map(is_ready, plane.items(f"/api/v1/namespaces/{SYSTEM}/pods"))))
