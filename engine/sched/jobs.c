@@ -17,6 +17,8 @@
 
 #include "engine/base/saturate.h"
 
+#define P99_PPM 990000u
+
 enum { INTERVAL_DRAIN = 1, INTERVAL_BASELINE };
 
 void sched_job_set_deadline(struct sched_job *j, uint32_t within_s, struct mono_ns now)
@@ -60,8 +62,8 @@ static bool clients_are_active(struct sched_job *j, struct mono_ns now)
 	return now.v < s->active_until.v;
 }
 
-/* Of what `total` has gained over `seen`, which then catches up. */
-static uint64_t recent_p99_ns(const struct hist *total, struct hist *seen)
+/* What `total` has gained over `seen`, which then catches up. */
+static struct hist take_recent(const struct hist *total, struct hist *seen)
 {
 	struct hist recent = *total;
 
@@ -69,20 +71,37 @@ static uint64_t recent_p99_ns(const struct hist *total, struct hist *seen)
 	for (uint32_t i = 0; i < HIST_BUCKET_COUNT; i++)
 		recent.buckets[i] -= seen->buckets[i];
 	*seen = *total;
-	return hist_quantile_ns(&recent, 990000);
+	return recent;
+}
+
+/*
+ * A few requests have no 99th percentile, and chance alone would keep the jobs at their floors.  So their two
+ * slowest are left out, down to the median, and the delay must be long enough for so light a client to notice.
+ */
+static bool is_delayed(const struct hist *recent, uint64_t baseline_ns)
+{
+	uint64_t count = recent->count, rank = max_u64(sub_or_zero(count, 2), (count + 1) / 2);
+
+	if (baseline_ns == 0 || count == 0)
+		return false;
+	if (count >= 100)
+		return 3 * hist_quantile_ns(recent, P99_PPM) > 4 * baseline_ns;
+	return 3 * hist_quantile_ns(recent, (uint32_t)(rank * 1000000 / count)) >
+	       4 * baseline_ns + 3 * SCHED_NOTICEABLE_NS;
 }
 
 static void next_interval(struct sched_jobs *s, struct mono_ns now)
 {
-	const uint64_t p99_ns[] = {recent_p99_ns(&s->counters->client_reads, &s->seen[0]),
-				   recent_p99_ns(&s->counters->client_writes, &s->seen[1])};
+	const struct hist *totals[] = {&s->counters->client_reads, &s->counters->client_writes};
 	uint64_t achieved = s->bytes * 1000 / ((now.v - s->began.v) / MS_NS + 1);
 	bool slow = false;
 
-	for (uint32_t i = 0; i < ARRAY_COUNT(p99_ns); i++) {
+	for (uint32_t i = 0; i < ARRAY_COUNT(totals); i++) {
+		struct hist recent = take_recent(totals[i], &s->seen[i]);
+
 		if (s->interval == INTERVAL_BASELINE)
-			s->baseline_ns[i] = p99_ns[i];
-		slow |= s->baseline_ns[i] != 0 && 3 * p99_ns[i] > 4 * s->baseline_ns[i];
+			s->baseline_ns[i] = hist_quantile_ns(&recent, P99_PPM);
+		slow |= is_delayed(&recent, s->baseline_ns[i]);
 	}
 	if (s->interval == 0 || now.v > s->ends.v + SCHED_NEIGHBOR_NS) {
 		s->interval = 0; /* what was measured is out of date */

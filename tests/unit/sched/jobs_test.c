@@ -66,6 +66,40 @@ START_TEST(the_rate_settles_between_the_floor_and_what_clients_notice)
 }
 END_TEST
 
+static const struct {
+	uint64_t period_ms, least_us, most_us; /* the latency is spread evenly */
+	uint64_t hiccup_one_in, harmed_times;  /* the latter while the scrub reads */
+	uint64_t least, most;		       /* its expected mean rate, in MiB/s */
+} light_clients[] = {
+	{100, 20, 25, 0, 3, 50, 64},	{100, 20, 150, 0, 1, 50, 64},
+	{100, 300, 330, 10, 1, 45, 64}, {20, 300, 330, 50, 1, 45, 64},
+	{100, 5000, 6000, 0, 3, 1, 2},	{190, 20000, 21000, 0, 3, 1, 2},
+};
+
+START_TEST(a_light_client_slows_a_scrub_only_if_it_is_delayed)
+{
+	const typeof(light_clients[0]) *c = &light_clients[_i];
+	struct sched_job j = {&jobs, SCHED_SCRUB, 64 * MIB};
+	uint64_t total = SECONDS * MIB / 2, next_ns = now.v, random = 1;
+
+	for (; now.v < (1 + SECONDS) * SEC_NS; total += READ_BYTES) {
+		for (; next_ns <= now.v || next_ns <= j.due.v; next_ns += c->period_ms * MS_NS) {
+			uint64_t us;
+
+			random = random * 6364136223846793005ull + 1;
+			us = c->least_us + (random >> 20) % (c->most_us - c->least_us);
+			us *= jobs.bytes > 0 ? c->harmed_times : 1;
+			us += c->hiccup_one_in != 0 && (random >> 40) % c->hiccup_one_in == 0 ? 5000
+											      : 0;
+			hist_record(&counters.client_reads, us * 1000);
+		}
+		read_once(&j, READ_NS);
+	}
+	ck_assert_uint_ge(total / SECONDS / MIB, c->least);
+	ck_assert_uint_le(total / SECONDS / MIB, c->most);
+}
+END_TEST
+
 /* The metrics export this rate, and 0 there means that jobs are not slowed. */
 START_TEST(the_common_rate_stays_at_the_lowest_floor)
 {
@@ -136,6 +170,8 @@ int main(void)
 	tcase_add_checked_fixture(c, setup, NULL);
 	tcase_add_loop_test(c, the_rate_settles_between_the_floor_and_what_clients_notice, 0,
 			    ARRAY_COUNT(machines));
+	tcase_add_loop_test(c, a_light_client_slows_a_scrub_only_if_it_is_delayed, 0,
+			    ARRAY_COUNT(light_clients));
 	tcase_add_test(c, the_common_rate_stays_at_the_lowest_floor);
 	tcase_add_test(c, jobs_divide_what_clients_do_not_notice_by_weight);
 	tcase_add_loop_test(c, a_backup_that_clients_notice_meets_its_deadline_without_hurrying, 0,
