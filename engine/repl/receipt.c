@@ -90,6 +90,8 @@ void receipt_tick(struct repl_peer *p)
 	if (receipt_expects_stalls(p) &&
 	    (network_is_stalled(p) || (same_frame && conn_partial_payload_bytes(data, 0) > 0)))
 		flags |= FRAME_RECEIPT_WORKING;
+	if (!conn_is_deferred(data) && conn_partial_payload_bytes(data, 0) > 0)
+		p->schedule.record_arriving_at = conn_last_heard(data);
 	if (flags != 0)
 		send_receipt(p, flags);
 	r->tick_frames = conn_heard_frames(data);

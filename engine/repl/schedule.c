@@ -12,6 +12,8 @@
 #include "engine/repl/source.h"
 #include "engine/sched/admission.h"
 
+#define QUEUED_DROPS_MAX 4ull /* more than peer_drop, as for a connection that packet loss stalls */
+
 static struct mono_ns now_of(const struct repl_source *s)
 {
 	return clock_now(s->env->clock);
@@ -236,6 +238,13 @@ void repl_source_require(struct repl_source *s, bool required)
 	s->schedule.required = required;
 }
 
+/* The peer's window can be far too large at first, or when the link has just become slower. */
+static uint64_t queued_behind_records_until(const struct repl_peer *p, struct mono_ns sent)
+{
+	return min_u64(p->schedule.record_arriving_at.v,
+		       sent.v + QUEUED_DROPS_MAX * p->repl->opts.drop_ms * MS_NS);
+}
+
 void repl_source_poll(struct repl_source *s, struct repl_progress *ret)
 {
 	struct source_schedule *q = &s->schedule;
@@ -249,7 +258,8 @@ void repl_source_poll(struct repl_source *s, struct repl_progress *ret)
 		waiting_since = q->records.entries[0].charge.sent;
 		/* Records that were sent after ours do not excuse the peer. */
 		if (p->schedule.acknowledged_sent_at.v <= waiting_since.v)
-			q->progress_at = p->schedule.acknowledged_at;
+			q->progress_at.v = max_u64(p->schedule.acknowledged_at.v,
+						   queued_behind_records_until(p, waiting_since));
 		q->progress_at.v = max_u64(q->progress_at.v, p->schedule.working_at.v);
 	} else if (sched_in_flight_bytes(&p->schedule.budget) > 0) {
 		waiting_since.v =

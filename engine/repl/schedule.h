@@ -15,8 +15,9 @@ struct peer_schedule {
 	struct sched_budget budget;
 	struct sched_stream copies; /* by payload bytes on the bulk connection */
 	struct mono_ns acknowledged_at, acknowledged_sent_at; /* of the last record of any group */
-	struct mono_ns working_at; /* it last said that it is busy with a record */
-	uint64_t journal_ns;	   /* the average latency of its journal */
+	struct mono_ns working_at;	   /* it last said that it is busy with a record */
+	struct mono_ns record_arriving_at; /* its acknowledgements were behind one of its records */
+	uint64_t journal_ns;		   /* the average latency of its journal */
 };
 
 /* What this site reports to a peer that sends to it.  Zero at the start of a session. */

@@ -215,24 +215,36 @@ static void starve_the_primary(struct run *r)
 		sim_fail(&r->sim, "the role has moved without a fault");
 }
 
+static bool peer_was_full_after(struct run *r, uint64_t local_ns)
+{
+	const struct group *g = conductor_group_named(site_conductor(r->sim.sites[0].site), "g", 1);
+
+	return g->peers[0].flow.peer_full_at.v > local_ns;
+}
+
 static void lose_and_regain_the_peer(struct run *r)
 {
 	struct sim_disk *own = r->sim.sites[0].disk;
 	struct sim_site *b = &r->sim.sites[1];
 	uint64_t bytes = (r->copier_count + 1ull) * LOAD_VOLUME_BYTES;
+	uint64_t began = world_node_now(r->sim.sites[0].node);
+	/* It may replay the journal instead of comparing. */
+	uint64_t rejoin_ns = 5 * SEC_NS + 3 * transfer_ns(r, bytes + STORE_BYTES / 10);
 
 	r->faulty = true;
 	if (own->total_bytes_per_sec == 0) /* so that the simulation of the outage ends */
 		own->total_bytes_per_sec = 300 * MB;
 	b->disk->faults.stuck = true;
+	(void)sim_run(&r->sim, 1200 * MS_NS, none_in_sync);
 	/* A peer with a full journal reports backpressure for one more peer_drop. */
-	expect_within(r, (r->path->crowded ? 1800 : 1200) * MS_NS, none_in_sync,
-		      "every group drops a hung peer");
+	expect_within(r, peer_was_full_after(r, began) ? 600 * MS_NS : 0, none_in_sync,
+		      "after 1.2 s, every group drops a hung peer");
 	sim_site_crash(b, WORLD_CRASH_POWER, SEC_NS / 2);
 	sim_disk_unstick(b->disk);
-	/* It may replay the journal instead of comparing. */
-	expect_within(r, 5 * SEC_NS + 3 * transfer_ns(r, bytes + STORE_BYTES / 10), all_in_sync,
-		      "the peer rejoins under load");
+	began = r->sim.w->now;
+	expect_within(r, 4 * rejoin_ns, all_in_sync, "the peer rejoins under load");
+	load_expect_at_most(&r->report, "the time to rejoin in ns", r->sim.w->now - began,
+			    rejoin_ns);
 	r->faulty = false;
 	run_for(r, transfer_ns(r, 20 * MB));
 }
