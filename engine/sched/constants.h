@@ -87,6 +87,10 @@ static const struct sched_path_parameters {
 
 /* --- a journal that is filling --- */
 
+/* Destaging stops yielding here.  Just below, writers already have the longest delay... */
+#define SCHED_URGENT_JOURNAL_PERCENT 72u
+/* ...and the rest of an index must last until a whole window has been destaged. */
+#define SCHED_URGENT_INDEX_PERCENT 93u
 /* A record of this many blocks pauses for the whole delay that the journal asks for. */
 #define SCHED_FULL_PAUSE_BLOCKS 64u
 /* Groups pause side by side, so each of this many busy journals adds one delay... */

@@ -121,7 +121,26 @@ static void play_few_operations(struct load_pool *p)
 				     random->client.done_bytes / BLOCK_BYTES * SEC_NS / ns,
 				     DISK_IOS_S / 5);
 	}
+	/* The longest delay of writers no longer suffices, and yet nobody may starve. */
+	for (char site = 'a'; site <= 'b'; site++)
+		load_node(p, site)->disk->total_ios_per_sec /= 3;
+	for (uint32_t i = 0; i < 30; i++)
+		load_pool_measure(p, SEC_NS);
 	load_pool_fail_over(p, 'a');
+}
+
+/* A large store fills its index before its journal. */
+static void play_full_index(struct load_pool *p)
+{
+	struct load_user *database = load_user_add(p, LOAD_DATABASE, "ab");
+	struct load_user *random = load_user_add(p, LOAD_RANDOM, "ab");
+
+	load_node(p, 'b')->disk->total_ios_per_sec = DISK_IOS_S / 3;
+	load_user_start(p, database);
+	load_pool_run(p, 10 * SEC_NS);
+	load_user_start(p, random);
+	for (uint32_t i = 0; i < 120; i++)
+		load_pool_measure(p, SEC_NS);
 }
 
 /* The disk serves any number of requests side by side, so depth should not add to the latency. */
@@ -262,8 +281,14 @@ void load_layout_run(uint32_t layout, uint64_t seed, uint32_t mutant, struct run
 
 	assert(p != NULL);
 	p->pool.mutant = mutant;
-	load_pool_open(p, seed, layouts[layout].site_count, layouts[layout].store_gib << 30);
-	layouts[layout].play(p);
+	if (layouts[layout].play == play_few_operations && seed % 7 == 0) {
+		load_pool_open(p, seed, 2, 8ull << 30);
+		play_full_index(p);
+	} else {
+		load_pool_open(p, seed, layouts[layout].site_count,
+			       layouts[layout].store_gib << 30);
+		layouts[layout].play(p);
+	}
 	load_conclude(&p->report, ret);
 	load_pool_close(p);
 	free(p);

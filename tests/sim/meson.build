@@ -32,6 +32,7 @@ sim_load = executable('sim_load', 'sim_load.c', 'load_client.c', 'load_layouts.c
 test('sim-load', sim_load, args: ['--seeds', '1..3'], suite: 'sim', timeout: 240)
 test('sim-load-layouts', sim_load, args: ['--seeds', '13..17'], suite: ['sim', 'ci'], timeout: 240)
 test('sim-load-third-copy', sim_load, args: ['--seeds', '34'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-load-full-index', sim_load, args: ['--seeds', '35'], suite: ['sim', 'full'], timeout: 400)
 test('sim-load-2', sim_load, args: ['--seeds', '4..32', '--twice', '1'], suite: ['sim', 'full'], timeout: 900)
 sim_pool = executable('sim_pool', 'sim_pool.c', 'runner.c', link_with: simsite,
                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)

@@ -164,7 +164,8 @@ static bool may_begin(struct beside *b, const struct disk_req *req)
 {
 	uint64_t times;
 
-	if (sched_destage_is_paused(&b->s->depth.rate, clock_now(b->s->env->clock)))
+	if (sched_destage_is_paused(&b->s->depth.rate, clock_now(b->s->env->clock)) &&
+	    !store_journals_are_nearly_full(b->s))
 		return false;
 	if (b->flying.count == SLOTS || !disk_depth_admits(&b->s->depth, b->flying.count, DEPTH_MIN))
 		return false;

@@ -96,20 +96,34 @@ bool replica_is_writing(const struct replica *r)
 }
 
 /* Thousandths of the journal's share in use, not counting what every replica holds anyhow. */
-static uint64_t journal_fill(const struct replica *r)
+static uint64_t share_fill(const struct store *s)
 {
-	struct space *sp = store_space(r->s);
+	const struct space *sp = s->space;
 	uint64_t used = space_journal_used_bytes(sp), share = space_journal_share_bytes(sp);
-	uint64_t own = 2 * space_segment_bytes(sp) * r->s->entry_count +
-		       r->s->destage_watch.failing_bytes;
+	uint64_t own = 2 * space_segment_bytes(sp) * s->entry_count + s->destage_watch.failing_bytes;
 
-	used = used > own ? used - own : 0;
 	/* With hardly anything to spare, a single segment would switch the longest delay on and off. */
 	share = max_u64(sub_or_zero(share, own), max_u64(share / 4, space_segment_bytes(sp)));
+	return sub_or_zero(used, own) * 1000 / share;
+}
+
+static uint64_t journal_fill(const struct replica *r)
+{
+	uint64_t used = share_fill(r->s);
+
 	if (r->s->depth.rate.bytes_s != 0) /* the client that destaging yields to needs the rest */
-		share = share * 2 / 3;
-	used = used >= share ? 1000 : used * 1000 / share;
+		used = used * 3 / 2;
+	used = min_u64(used, 1000);
 	return r->s->sweeps.active > 0 ? sweep_scale_fill(used) : used;
+}
+
+bool store_journals_are_nearly_full(const struct store *s)
+{
+	FOR_EACH_ACTIVE(e, s)
+		if (!e->leaving && (e->r->space_waiter_count > 0 ||
+				    sweep_backlog_fill(e->r) >= 10ull * SCHED_URGENT_INDEX_PERCENT))
+			return true;
+	return share_fill(s) >= 10ull * SCHED_URGENT_JOURNAL_PERCENT;
 }
 
 uint32_t replica_delay_us(const struct replica *r)
