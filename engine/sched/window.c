@@ -113,6 +113,18 @@ void sched_window_expire_probe(struct sched_window *w, struct mono_ns now)
 		w->probe.began.v = 0;
 }
 
+/* Reads, replayed records and writes of 64 KiB are not split, so a probe discounts their transfer. */
+static uint64_t transfer_ns(const struct sched_window *w, uint64_t bytes)
+{
+	double ns = (double)sub_or_zero(bytes, SCHED_PIECE_BYTES_MIN) / w->bytes_per_ns;
+
+	if (bytes > SCHED_UNLOADED_BYTES)
+		return SCHED_LONG_PATH_NS;
+	if (bytes <= SCHED_SPARSE_BYTES || w->path != SCHED_PEER)
+		return 0;
+	return ns < SCHED_LONG_PATH_NS ? (uint64_t)ns : SCHED_LONG_PATH_NS;
+}
+
 static void probe_sample(struct sched_window *w, const struct sched_sample *s, uint64_t latency_ns)
 {
 	struct sched_probe *p = &w->probe;
@@ -120,10 +132,7 @@ static void probe_sample(struct sched_window *w, const struct sched_sample *s, u
 	if (!sched_window_is_probing(w) || s->sent.v < p->began.v)
 		return;
 	latency_ns = max_u64(latency_ns / 16 + 1, sub_or_zero(latency_ns, s->return_ns));
-	/* Reads and replayed records cannot be split.  Discount the time of their transfer. */
-	if (s->bytes > SCHED_UNLOADED_BYTES)
-		latency_ns =
-			max_u64(latency_ns / 4 + 1, sub_or_zero(latency_ns, SCHED_LONG_PATH_NS));
+	latency_ns = max_u64(latency_ns / 4 + 1, sub_or_zero(latency_ns, transfer_ns(w, s->bytes)));
 	p->min_ns = min_u64(p->min_ns, latency_ns);
 	if (s->unqueued || ++p->samples < SCHED_PROBE_SAMPLES)
 		return;
