@@ -122,8 +122,8 @@ static void play_few_operations(struct load_pool *p)
 				     DISK_IOS_S / 5);
 	}
 	/* The longest delay of writers no longer suffices, and yet nobody may starve. */
-	for (char site = 'a'; site <= 'b'; site++)
-		load_node(p, site)->disk->total_ios_per_sec /= 3;
+	load_node(p, 'a')->disk->total_ios_per_sec /= 3;
+	load_node(p, 'b')->disk->total_ios_per_sec /= 3;
 	for (uint32_t i = 0; i < 30; i++)
 		load_pool_measure(p, SEC_NS);
 	load_pool_fail_over(p, 'a');
