@@ -91,6 +91,10 @@ static const struct sched_path_parameters {
 #define SCHED_URGENT_JOURNAL_PERCENT 72u
 /* ...and the rest of an index must last until a whole window has been destaged. */
 #define SCHED_URGENT_INDEX_PERCENT 93u
+/* While the delay stays above this, half of its maximum... */
+#define SCHED_OVERLOAD_DELAY_NS (25 * MS_NS)
+/* ...each extent adds this part of the time for which it has: 500 writes a second after a second. */
+#define SCHED_OVERLOAD_PART 512u
 /* A record of this many blocks pauses for the whole delay that the journal asks for. */
 #define SCHED_FULL_PAUSE_BLOCKS 64u
 /* Groups pause side by side, so each of this many busy journals adds one delay... */

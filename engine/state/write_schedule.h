@@ -9,6 +9,7 @@ struct write_schedule {
 	struct sched_flow flow;				  /* at the store */
 	struct sched_stream journal;			  /* by LSN */
 	struct mono_ns paused_until, sparse_paused_until; /* for a journal that is filling */
+	struct mono_ns overloaded_since;
 	uint32_t writers; /* volumes that have more than sparse writes outstanding */
 	/* For status: when each last held clients back. */
 	struct mono_ns busy_at, reads_busy_at, limited_at, rejoin_at;

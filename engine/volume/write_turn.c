@@ -139,17 +139,32 @@ bool write_turn_take(struct group *g, struct write_turn *ret)
 	return false;
 }
 
-/* Slow writers down smoothly while a journal fills, here or at the peer. */
-static void pause_for_journals(struct group *g, const struct write_turn *turn, uint32_t blocks)
+/* If a long delay persists, destaging is still slower than the writers, so each operation costs more and more. */
+static uint64_t overload_ns(struct write_schedule *w, uint64_t delay_ns, uint32_t extents,
+			    struct mono_ns now)
 {
+	if (delay_ns < SCHED_OVERLOAD_DELAY_NS || now.v > w->paused_until.v + SCHED_STALL_NS)
+		w->overloaded_since = now;
+	return min_u64((now.v - w->overloaded_since.v) / SCHED_OVERLOAD_PART * extents,
+		       SCHED_STALL_NS / 2);
+}
+
+/* Slow writers down smoothly while a journal fills, here or at the peer. */
+static void pause_for_journals(struct group *g, const struct write_turn *turn,
+			       const struct flight *f)
+{
+	uint32_t blocks = f->blocks;
 	struct write_schedule *w = &g->io.schedule;
 	struct mono_ns now = now_of(g);
 	uint64_t ns = 1000ull * replica_delay_us(group_replica(g));
 	uint64_t crowd = replica_busy_journals(group_replica(g)) / SCHED_JOURNALS_PER_PAUSE;
+	uint64_t extra_ns = 0;
 
 	FOR_EACH_SYNC_PEER(p, g) {
 		ns = max_u64(ns, 1000ull * p->flow.peer_delay_us);
 	}
+	if (!turn->sparse_only)
+		extra_ns = overload_ns(w, ns, f->record->view.extent_count, now);
 	if (!sched_volumes_contend(&g->c->sched.contention, now))
 		w->paused_until.v = w->sparse_paused_until.v = now.v + ns;
 	else if (turn->sparse_only) /* it is not the one that fills the journal */
@@ -159,7 +174,7 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn, u
 	/* Groups pause side by side, so many of them must pause longer to get the same total rate. */
 	ns *= min_u64(crowd, SCHED_CROWD_PAUSES_MAX);
 	if (!turn->sparse_only)
-		w->paused_until.v += ns;
+		w->paused_until.v += max_u64(ns, extra_ns);
 	else if (blocks * g->io.flight_count > SCHED_PIECE_BYTES_MIN / BLOCK_BYTES)
 		w->sparse_paused_until.v += ns * blocks / SCHED_FULL_PAUSE_BLOCKS;
 }
@@ -170,7 +185,7 @@ void write_turn_used(struct group *g, const struct write_turn *turn, const struc
 
 	g->meter.written_bytes += bytes;
 	replica_set_writers(group_replica(g), g->io.schedule.writers);
-	pause_for_journals(g, turn, f->blocks);
+	pause_for_journals(g, turn, f);
 	sched_started(&turn->request, bytes, (uint32_t)max_u64(g->io.schedule.writers, 1),
 		      now_of(g));
 }

@@ -121,11 +121,15 @@ static void play_few_operations(struct load_pool *p)
 				     random->client.done_bytes / BLOCK_BYTES * SEC_NS / ns,
 				     DISK_IOS_S / 5);
 	}
-	/* The longest delay of writers no longer suffices, and yet nobody may starve. */
-	load_node(p, 'a')->disk->total_ios_per_sec /= 3;
-	load_node(p, 'b')->disk->total_ios_per_sec /= 3;
-	for (uint32_t i = 0; i < 30; i++)
-		load_pool_measure(p, SEC_NS);
+	/* The usual delay of writers no longer suffices, and yet nobody may starve. */
+	for (uint32_t part = 3; part > 1; part--) {
+		for (uint32_t i = 0; i < p->pool.site_count; i++)
+			p->pool.nodes[i].disk->total_ios_per_sec /= part;
+		for (uint32_t i = 0; i < 40; i++)
+			load_pool_measure(p, SEC_NS);
+	}
+	for (uint32_t i = 0; i < p->pool.site_count; i++) /* the check reads every block */
+		p->pool.nodes[i].disk->total_ios_per_sec = 0;
 	load_pool_fail_over(p, 'a');
 }
 
