@@ -9,6 +9,8 @@
  *
  * Deadlines refer to the group's retention clock, which counts the seconds for which a primary has served
  * the group.  The wall clock is only shown, and orders entries when space is short.
+ *
+ * A forced failover can lose the undelete of an entry, so it cancels the deadlines of all earlier ones.
  */
 #ifndef TS_PROTO_DELETED_H
 #define TS_PROTO_DELETED_H
@@ -22,6 +24,7 @@
 
 #define LABEL_KEEP_DELETED ".keep-deleted" /* group: seconds; it overrides the cluster's setting */
 #define LABEL_DELETED ".deleted"	   /* group or snapshot: "TIME_NS DEADLINE_S NAME" */
+#define LABEL_DELETED_EPOCH ".deleted-in"  /* with it: the epoch of the deletion; absent: 0 */
 #define LABEL_RETENTION_CLOCK ".retention" /* group: a recent reading, in seconds */
 #define LABEL_UNDELETED_AS ".undeleted-as" /* snapshot: the volume that still awaits its labels */
 #define LABEL_UNDELETED_FROM ".undeleted-from" /* volume: "UUID NAME" of the deleted one */

@@ -106,8 +106,10 @@ static uint32_t load_volumes(struct listing *l)
 	return count < 0 ? 0 : (uint32_t)count;
 }
 
-static void add_deletion(struct listing *l, Adm__Object *m, struct deletion d, uint32_t volumes)
+static void add_deletion(struct listing *l, Adm__Object *m, const struct uuid *owner,
+			 struct deletion d, uint32_t volumes)
 {
+	d.deadline_s = catalog_deadline_s(&l->catalog, owner, &d);
 	m->deletion = arena_message(&l->arena, &adm__deletion__descriptor);
 	if (m->deletion == NULL)
 		return;
@@ -130,7 +132,8 @@ static void list_group(struct listing *l)
 		return;
 	m->volume_count = load_volumes(l);
 	if (deleted)
-		add_deletion(l, m, deletion_of_group(catalog_labels(&l->catalog), l->catalog.name),
+		add_deletion(l, m, NULL,
+			     deletion_of_group(catalog_labels(&l->catalog), l->catalog.name),
 			     m->volume_count);
 	m->snapshot_count = catalog_snapshot_count(&l->catalog, l->query->with_deferred);
 }
@@ -251,7 +254,7 @@ static void add_deleted_volume(struct listing *l, const struct snapshot_status *
 		return;
 	m->lsn = info->lsn.v;
 	m->volume = volume_message(l, d.name, &l->volumes[0]);
-	add_deletion(l, m, d, 1);
+	add_deletion(l, m, &info->uuid, d, 1);
 }
 
 static void list_snapshots(struct listing *l)

@@ -69,6 +69,17 @@ uint64_t deleted_clock_s(const struct group *g)
 	return s->clock_base_s + (clock_now(g->c->env->clock).v - s->clock_since.v) / SEC_NS;
 }
 
+uint64_t deleted_deadline_s(const struct group *g, const struct uuid *owner,
+			    const struct deletion *d)
+{
+	const struct replica *replica = group_replica(g);
+	const char *text =
+		replica != NULL ? replica_label(replica, owner, LABEL_DELETED_EPOCH) : NULL;
+	uint64_t epoch = text != NULL ? strtoull(text, NULL, 10) : 0;
+
+	return epoch < g->view.last_forced_epoch ? UINT64_MAX : d->deadline_s;
+}
+
 void deleted_step(struct group *g)
 {
 	struct group_sweep *s = &g->ops->sweep;
@@ -111,6 +122,8 @@ void deleted_draft_entry(struct record_draft *d, const struct group *g, const st
 		 deleted_clock_s(g) + keep_s + 1, name);
 	draft_clock(d, g);
 	put(d, owner != NULL ? OBJECT_SNAPSHOT : OBJECT_GROUP, owner, LABEL_DELETED, text);
+	snprintf(text, sizeof(text), "%" PRIu64, g->open_epoch);
+	put(d, owner != NULL ? OBJECT_SNAPSHOT : OBJECT_GROUP, owner, LABEL_DELETED_EPOCH, text);
 	if (owner != NULL && !SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_SWEEP_DELETED))
 		put(d, OBJECT_SNAPSHOT, owner, LABEL_DEFERRED, NULL);
 }
@@ -175,12 +188,14 @@ bool deleted_maintain(struct group *g)
 		return false;
 	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
 	if (!group_is_deleted(g) && replica_label(replica, NULL, LABEL_DELETED) != NULL &&
-	    !g->c->o.ops->has_request(g))
+	    !g->c->o.ops->has_request(g)) {
 		draft_label(&d, LABEL_DELETED, NULL);
-	else if (deleted_clock_s(g) >= saved_s + CLOCK_SAVE_S &&
-		 (group_is_deleted(g) || deleted_volume_count(replica) != 0))
+		draft_label(&d, LABEL_DELETED_EPOCH, NULL);
+	} else if (deleted_clock_s(g) >= saved_s + CLOCK_SAVE_S &&
+		   (group_is_deleted(g) || deleted_volume_count(replica) != 0)) {
 		draft_clock(&d, g);
-	else if (!draft_pending_inheritance(&d, replica))
+	} else if (!draft_pending_inheritance(&d, replica)) {
 		return false;
+	}
 	return draft_append(NULL, g, &d, &end) == 0;
 }

@@ -24,6 +24,9 @@ uint32_t deleted_volume_count(const struct replica *replica);
 /* How long a deletion in this group is kept; 0: not at all. */
 uint32_t deleted_keep_s(const struct replica *replica, uint32_t cluster_keep_s);
 uint64_t deleted_clock_s(const struct group *g);
+/* Of the entry `owner`, a snapshot or NULL for the group.  UINT64_MAX: it does not expire. */
+uint64_t deleted_deadline_s(const struct group *g, const struct uuid *owner,
+			    const struct deletion *d);
 
 /* Add the labels that make `owner`, a snapshot or NULL for the group, an entry with that name. */
 void deleted_draft_entry(struct record_draft *d, const struct group *g, const struct uuid *owner,

@@ -42,6 +42,12 @@ bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)
 	return true;
 }
 
+uint64_t catalog_deadline_s(const struct group_catalog *catalog, const struct uuid *owner,
+			    const struct deletion *d)
+{
+	return deleted_deadline_s(catalog->group, owner, d);
+}
+
 int catalog_volumes(const struct group_catalog *catalog, struct volume_status *ret)
 {
 	struct replica_volume *list = malloc(VOLUMES_MAX * sizeof(*list));

@@ -21,6 +21,11 @@ struct group_catalog {
 	uint64_t retention_clock_s; /* with with_deleted; see proto/deleted.h */
 };
 
+struct deletion;
+/* Of a deleted volume's snapshot, or with NULL of the deleted group.  UINT64_MAX: none. */
+uint64_t catalog_deadline_s(const struct group_catalog *catalog, const struct uuid *owner,
+			    const struct deletion *d);
+
 /* Iterate in name order, from a zeroed *catalog; false at the end. */
 bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog);
 /* False while the site may not know all its groups yet. */

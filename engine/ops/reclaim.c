@@ -31,7 +31,8 @@ static void consider(const struct group *g, const struct kept *k, struct invento
 		return;
 	if (ret->oldest.kind == KEPT_NOTHING || k->deletion.time.v < ret->oldest.deletion.time.v)
 		ret->oldest = *k;
-	if (k->deletion.deadline_s <= deleted_clock_s(g))
+	if (deleted_deadline_s(g, k->kind == KEPT_GROUP ? NULL : &k->snapshot.uuid, &k->deletion) <=
+	    deleted_clock_s(g))
 		ret->expired = *k;
 }
 

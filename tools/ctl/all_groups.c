@@ -233,7 +233,9 @@ static void failover_deleted(const struct ctl *ctl, const struct ts_options *opt
 				ctl_note("left out the deleted group %s: %s", o->group,
 					 o->error.message);
 			else
-				ctl_note("promoted the deleted group %s too", o->group);
+				ctl_note(
+					"promoted the deleted group %s too; if it had been undeleted, undelete it again",
+					o->group);
 	}
 }
 
@@ -271,7 +273,8 @@ int failover_all(const struct ctl *ctl, Adm__Request *request)
 
 	if (rc == 0 && strcmp(s.head->site, r.site) != 0)
 		rc = ctl_fail(ctl, CTL_FAILED, "invalid", "",
-			      "cannot promote another site; repeat this command with --on %s", r.site);
+			      "cannot promote another site; repeat this command with --on %s",
+			      r.site);
 	if (rc == 0 && ctl->on != NULL)
 		options.addresses =
 			ts_cluster_site_named(cluster_handle(ctl, &r.error), ctl->on)->admin;

@@ -232,12 +232,19 @@ static void print_text(const struct objects *all, const char *group)
 {
 	struct columns table;
 	FILE *out = columns_begin(&table, stdout);
+	bool all_expire = true;
 
 	fputs("NAME\tUUID\tUSED\tDELETED\tLEFT\tKUBERNETES\n", out);
-	for (size_t i = 0; i < all->count; i++)
-		if (is_in_group(all, all->list[i], group))
-			print_row(out, all, all->list[i]);
+	for (size_t i = 0; i < all->count; i++) {
+		if (!is_in_group(all, all->list[i], group))
+			continue;
+		print_row(out, all, all->list[i]);
+		all_expire &= all->list[i]->deletion->expires;
+	}
 	columns_end(&table);
+	if (!all_expire)
+		ctl_note(
+			"entries without a time left do not expire, because a failover may have lost their undelete; undelete or purge them");
 }
 
 int cmd_deleted_list(struct ctl *ctl, int argc, char **argv)

@@ -10,6 +10,7 @@ import pytest
 
 from cases import MIB
 from cluster import wait_for
+from marks import needs_root
 from paired import Side
 from protection import SteppedClock
 from workstation import Workstation
@@ -153,6 +154,36 @@ def test_deleted_groups_follow_a_failover_of_all_groups_to_a_distant_site(cluste
     assert wait_for("the failover", 90, lambda: w.run(*failover).doc.get("promoted")) == ["pg"]
     wait_for("the group", 30, lambda: w.run("group", "undelete", "web").code == 0)
     c.do_io("south", "read -P 7 0 4k", volume="web/db")
+
+
+@pytest.mark.full
+@needs_root()
+def test_entries_whose_undelete_a_failover_has_lost_do_not_expire(cluster):
+    c = cluster(size="64MiB", south="distant", netns=True)
+    for group in "pg", "web":
+        create = "group", "create", group, "--primary", "east", "--async", "south", "--keep-deleted", "15s"
+        wait_for("the group", 60, lambda args=create: c.run("east", *args)[0] == 0)
+        c.ctl("east", "volume", "create", f"{group}/db", "--size", "1MiB")
+        c.do_io("east", "write -P 7 0 4k", volume=f"{group}/db")
+    c.ctl("east", "volume", "delete", "pg/db")
+    c.ctl("east", "group", "delete", "web", "--force")
+    wait_for("south has the entries", 60,
+             lambda: [e["seconds_left"] is not None for e in entries(c, "south")] == [True, True])
+    c.cut("south")
+    c.ctl("east", "volume", "undelete", "pg/db")
+    c.ctl("east", "group", "undelete", "web")
+    for site in "east", "west":
+        c.kill(site)
+    failover = "failover --all --to south --without-quorum --accept-loss unknown --fenced east".split()
+    wait_for("the failover", 90, lambda: c.run("south", *failover)[1].get("promoted"))
+    wait_for("a volume", 30, lambda: c.run("south", "volume", "create", "pg/later", "--size", "1MiB")[0] == 0)
+    c.ctl("south", "volume", "delete", "pg/later")
+    assert wait_for("a later entry expires", 60, lambda: purges(c, "south")) == ["later"]
+    assert {e["name"]: e["seconds_left"] for e in entries(c, "south")} == {"db": None, "web": None}
+    c.ctl("south", "volume", "undelete", "pg/db")
+    c.ctl("south", "group", "undelete", "web")
+    for group in "pg", "web":
+        c.do_io("south", "read -P 7 0 4k", volume=f"{group}/db")
 
 
 def test_a_silent_site_is_not_taken_to_have_no_entries(cluster):
