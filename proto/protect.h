@@ -17,9 +17,10 @@
 #define PROTECT_UPLOAD "protect/upload/"     /* + POLICY: its last backup */
 #define PROTECT_PAUSED "protect/paused/"     /* + POLICY: when it was paused */
 #define PROTECT_HORIZON "protect/horizon/"   /* + POLICY: it retains nothing of earlier epochs */
-#define PROTECT_ENDED "protect/ended/" /* + POLICY: a changed selector has ended its backups */
-#define PROTECT_SITE "protect/site/"   /* + SITE/NAME: a drill or manual backup at that site */
-#define PROTECT_RTO "protect/rto"      /* in seconds */
+/* + POLICY: this default no longer backs the group up; "true", or the time until which to report it. */
+#define PROTECT_ENDED "protect/ended/"
+#define PROTECT_SITE "protect/site/" /* + SITE/NAME: a drill or manual backup at that site */
+#define PROTECT_RTO "protect/rto"    /* in seconds */
 /* Of a snapshot: */
 #define PROTECT_OWNER "protect/owner" /* the policy that created it and will delete it */
 #define PROTECT_EPOCH "protect/epoch" /* of the primary at its creation */

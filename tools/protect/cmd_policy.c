@@ -324,7 +324,7 @@ int run_policy_delete(struct invocation *v)
 			&v->error, "in_use",
 			"Pause it, change the group's labels, or run 'twinshore policy default delete'.",
 			"cannot delete policy %s: it is a default of the cluster", p.name);
-	if (view_remove_policy(&v->context, &v->views.items[0], p.name, false, &v->error) < 0)
+	if (view_remove_policy(&v->context, &v->views.items[0], p.name, NULL, &v->error) < 0)
 		return -1;
 	if (p.backup[0] != '\0' && !has_other_backups(v->views.items[0].labels, p.name))
 		ctl_note("no other policy backs up %s", v->group);

@@ -56,11 +56,36 @@ static void print_groups(const json_t *groups)
 	table_print(rows);
 }
 
+/* An owner's recovery point is its newest backup in the pair's target, as in `status` and `assess`. */
+static int64_t backup_point_s(const struct context *c, const struct group_view *g,
+			      const char *target)
+{
+	struct tasks tasks = tasks_collect(c, g, NULL);
+	int64_t point_s = 0;
+
+	for (const struct task *t = tasks.items; t < tasks.items + tasks.count; t++)
+		if (strcmp(t->kind, "backup") == 0 && strcmp(t->target, target) == 0 &&
+		    t->outcome.point_s > point_s)
+			point_s = t->outcome.point_s;
+	free(tasks.items);
+	return point_s;
+}
+
 static int add_groups(struct invocation *v, void *groups)
 {
-	for (const struct group_view *g = v->views.items; g < v->views.items + v->views.count; g++)
-		if (standby_state_of(g->labels, g->id).role != STANDBY_UNPAIRED)
-			json_array_append_new(groups, describe(g));
+	for (size_t i = 0; i < v->views.count; i++) {
+		const struct group_view *g = &v->views.items[i];
+		struct standby_state s = standby_state_of(g->labels, g->id);
+		json_t *row;
+
+		if (s.role == STANDBY_UNPAIRED)
+			continue;
+		row = describe(g);
+		if (s.role == STANDBY_OWNER)
+			json_object_set_new(row, "recovery_point",
+					    time_value(backup_point_s(&v->context, g, s.target)));
+		json_array_append_new(groups, row);
+	}
 	return 0;
 }
 

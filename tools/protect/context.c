@@ -212,13 +212,14 @@ int view_store_policy(const struct context *c, const struct group_view *g, struc
 }
 
 int view_remove_policy(const struct context *c, const struct group_view *g, const char *name,
-		       bool ends_backups, struct ts_error *error)
+		       const char *ended_value, struct ts_error *error)
 {
 	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
 					       PROTECT_UPLOAD, PROTECT_PAUSED,	PROTECT_HORIZON,
 					       PROTECT_ENDED};
 	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
-	Adm__Label *ended = LABEL_OF(keys[ARRAY_COUNT(prefixes) - 1], "true");
+	bool ends_backups = ended_value != NULL;
+	Adm__Label *ended = LABEL_OF(keys[ARRAY_COUNT(prefixes) - 1], ended_value);
 	Adm__LabelMatch match = ADM__LABEL_MATCH__INIT, *matches = &match;
 
 	for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {

@@ -62,8 +62,10 @@ MUST_CHECK int view_set_label(const struct context *c, const struct group_view *
 /* These fail in the same way.  `inherited` is the version of the default that `p` is from, or 0. */
 MUST_CHECK int view_store_policy(const struct context *c, const struct group_view *g,
 				 struct policy *p, uint64_t inherited, struct ts_error *error);
+/* `ended_value` is the value for PROTECT_ENDED, or NULL to remove that label too. */
 MUST_CHECK int view_remove_policy(const struct context *c, const struct group_view *g,
-				  const char *name, bool ends_backups, struct ts_error *error);
+				  const char *name, const char *ended_value,
+				  struct ts_error *error);
 /* The mode of the replica on this link, which for the link to the primary is this site. */
 enum ts_mode replica_mode(const Adm__Group *status, const Adm__Peer *peer);
 

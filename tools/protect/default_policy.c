@@ -17,6 +17,8 @@
 #include "tools/protect/drill.h"
 #include "tools/protect/standby_jobs.h"
 
+#define RELABEL_REPORT_S (7 * 86400LL)
+
 int label_selector_parse(const json_t *conditions, struct label_selector *ret,
 			 struct ts_error *error)
 {
@@ -99,17 +101,25 @@ static int inherit_job(const struct context *c, const struct job *job, struct ts
 		       : view_store_policy(c, job->group_data, &p, job->version, error);
 }
 
+/*
+ * Deleting the default is deliberate, but a new selector can be a typo, and is reported until someone
+ * reacts.  New labels can be either: they are also the way to leave a default, so that report expires.
+ */
 static int withdraw_job(const struct context *c, const struct job *job, struct ts_error *error)
 {
 	const struct group_view *g = job->group_data;
+	struct outcome upload;
 	struct policy p;
-	/* Deleting the default or relabeling the group is deliberate, but a new selector can be a typo. */
-	bool ends_backups = json_object_size(job->document) != 0 &&
-			    inherited_version(g->labels, job->name) != job->version &&
-			    policy_load(g->labels, job->name, &p, error) == 0 &&
-			    p.backup[0] != '\0';
+	char until[32];
 
-	return view_remove_policy(c, g, job->name, ends_backups, error);
+	if (json_object_size(job->document) == 0 ||
+	    policy_load(g->labels, job->name, &p, error) < 0 || p.backup[0] == '\0')
+		return view_remove_policy(c, g, job->name, NULL, error);
+	if (inherited_version(g->labels, job->name) != job->version)
+		return view_remove_policy(c, g, job->name, "true", error);
+	outcome_load(g->labels, PROTECT_UPLOAD, job->name, &upload);
+	FORMAT(until, "%lld", (long long)wall_s() + RELABEL_REPORT_S);
+	return view_remove_policy(c, g, job->name, upload.success_s != 0 ? until : NULL, error);
 }
 
 struct pass {

@@ -284,11 +284,14 @@ const char *tasks_backup_name(const struct tasks *tasks, const char *target, con
 	return group;
 }
 
-/* A default's new selector has left the group out, and no other policy backs it up. */
+/* A new selector or new labels have left the group out of a default, and no other policy backs it up. */
 static void add_ended(struct collector *x, const char *name)
 {
+	int64_t until_s = label_number(x->group->labels, PROTECT_ENDED, name);
 	struct task *t;
 
+	if (until_s != 0 && wall_s() > until_s)
+		return;
 	for (size_t i = 0; i < x->tasks.count; i++)
 		if (x->tasks.items[i].period_s != 0 &&
 		    (strcmp(x->tasks.items[i].kind, "backup") == 0 ||
@@ -296,8 +299,8 @@ static void add_ended(struct collector *x, const char *name)
 			return;
 	t = add_task(x, "selector", "", "");
 	FORMAT(t->outcome.error,
-	       "backups have ended, because the default policy %s does not select the group; correct its selector, or run 'twinshore policy delete %s %s'",
-	       name, x->group->name, name);
+	       "backups have ended, because the default policy %s does not select the group; correct %s, or run 'twinshore policy delete %s %s'",
+	       name, until_s != 0 ? "the group's labels" : "its selector", x->group->name, name);
 }
 
 /* What a prune or verification found in a target overrides the results, until the next backup. */
