@@ -29,15 +29,15 @@ static void write_budget(void *arg, const struct sched_budget *b, const char *pe
 					    [SCHED_DISK_BACKGROUND] = "destage"};
 	static const char *const classes[SCHED_CLASSES] = {"sparse", "client", "replay", "copy"};
 	const struct collection *c = arg;
-	char labels[160], number[16] = "";
+	char labels[176], link[128] = "";
 
 	if (b->progress_at.v == 0)
 		return;
 	if (peer[0] != '\0')
-		(void)snprintf(number, sizeof(number), "%u", peer_shard);
-	(void)snprintf(labels, sizeof(labels),
-		       "shard=\"%u\",budget=\"%s\",peer=\"%s\",peer_shard=\"%s\"", c->shard,
-		       paths[b->window.path], peer, number);
+		(void)snprintf(link, sizeof(link), ",peer=\"%s\",peer_shard=\"%u\"", peer,
+			       peer_shard);
+	(void)snprintf(labels, sizeof(labels), "shard=\"%u\",budget=\"%s\"%s", c->shard,
+		       paths[b->window.path], link);
 	text_add(&c->texts[BUDGET_WINDOW], "%s{%s} %llu\n", c->names[BUDGET_WINDOW], labels,
 		 (unsigned long long)sched_window_limit_bytes(&b->window,
 							      sched_is_contended(b, c->now)));
@@ -50,7 +50,7 @@ static void write_budget(void *arg, const struct sched_budget *b, const char *pe
 
 		if (b->classes[i].progress_at.v == 0)
 			continue;
-		LIST_FOR_EACH(link, &b->classes[i].queue.entries)
+		LIST_FOR_EACH(entry, &b->classes[i].queue.entries)
 			waiting++;
 		text_add(&c->texts[BUDGET_IN_FLIGHT], "%s{%s,class=\"%s\"} %llu\n",
 			 c->names[BUDGET_IN_FLIGHT], labels, classes[i],
