@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 project('twinshore', 'c', version: '0.5.0', license: 'Apache-2.0', meson_version: '>=1.0',
+        subproject_dir: 'tools/subprojects',
         default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized',
                           'b_ndebug=false', 'b_staticpic=false', 'b_pie=true'])
 
@@ -52,7 +53,7 @@ if raft_is_usable and meson.can_run_host_binaries()
   raft_is_usable = raft_probe.compiled() and raft_probe.returncode() == 0
 endif
 if not raft_is_usable
-  message('this system lacks the 0.22.1 release of cowsql/raft; building it from subprojects/raft.wrap')
+  message('this system lacks the 0.22.1 release of cowsql/raft; building it from tools/subprojects/raft.wrap')
   dep_raft = subproject('raft').get_variable('raft_dep')
 elif get_option('static_raft')
   # libraft.a has its own io_submit, io_uring_enter and others, which report errors differently.  The real ones must come first.

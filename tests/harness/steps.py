@@ -51,8 +51,7 @@ class Reads:
 PROGRAMS = ("engine", "tools", "tests/process")
 TEST_DATA = ("proto", "tests/clients", "tests/csi", "tests/images", "tests/process", "tests/vm", "tools/completion",
              "tools/csi", "tools/deploy", "tools/monitoring", "tools/protect", "tools/systemd")
-PRODUCT = ("LICENSE", "README.md", "debian", "docs", "engine", "meson.build", "meson_options.txt", "proto",
-           "subprojects", "tools")
+PRODUCT = ("LICENSE", "README.md", "debian", "docs", "engine", "meson.build", "meson_options.txt", "proto", "tools")
 READS = {
     **dict.fromkeys(("unit", "fault", "corpus", "sim"), Reads()),
     **dict.fromkeys(("tidy", "lint"),

@@ -39,7 +39,7 @@ def run(arguments):
         work = Path(name)
         source, build = work / "source", work / "source/build"
         copy_sources(source)
-        fetch_source(work, source / "subprojects/packagecache")
+        fetch_source(work, source / "tools/subprojects/packagecache")
         (work / "raft.pc").write_text("Name: raft\nDescription: too old\nVersion: 0.22.0\nLibs: -lraft\n")
         sh(["meson", "setup", "build", "--wrap-mode=nodownload", "-Doptimization=0", "-Ddebug=false"],
            cwd=source, env={**os.environ, "PKG_CONFIG_PATH": name})
