@@ -198,8 +198,7 @@ bool access_admit(struct session *s, const Adm__Request *request)
 	return !request->primary_only || admit_primary(s);
 }
 
-void access_redirect(const struct session *s, int rc, Adm__Error *error,
-		     char uuid[UUID_TEXT_BYTES])
+void access_redirect(const struct session *s, int rc, Adm__Error *error, char uuid[UUID_TEXT_BYTES])
 {
 	struct group_status g;
 

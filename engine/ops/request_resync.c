@@ -30,8 +30,8 @@ static int resync_refusal(struct conductor_request *r, const struct group *g)
 	if (v->primary == here || g->open_epoch != 0)
 		return request_fail(
 			r, -ERR_INVALID,
-			"cannot resync group %s on its primary; name the secondary to rebuild "
-			"with --on",
+			"cannot resync group %s on its primary; use --on to run this command on the "
+			"secondary to rebuild",
 			g->name);
 	if (from != 0 && from != v->primary)
 		return request_fail(

@@ -87,7 +87,8 @@ def inspect(t, root, test_build, is_release):
         program = text.split("\nExecStart=/")[1].split()[0]
         t.check(f"{unit}.service starts an installed program", os.access(root / program, os.X_OK), program)
     rule = (root / "usr/lib/udev/rules.d/60-twinshore.rules").read_text()
-    t.check("the udev rule runs an installed program", os.access(root / rule.split('PROGRAM="/')[1].split()[0], os.X_OK))
+    t.check("the udev rule runs an installed program",
+            os.access(root / rule.split('PROGRAM="/')[1].split()[0], os.X_OK))
 
 
 def fail_over(c, test_build):

@@ -99,7 +99,8 @@ static int add_site(struct reader *r, const yaml_node_t *node, const char *text)
 	char complete[ADDRESS_BYTES_MAX + 1];
 
 	if (address_complete(text, PORT_NBD, false, complete) < 0 || strchr(text, ',') != NULL)
-		return INVALID(r, node, "invalid site '%.80s': expected HOST, HOST:PORT or unix:/PATH",
+		return INVALID(r, node,
+			       "invalid site '%.80s': expected HOST, HOST:PORT or unix:/PATH",
 			       text);
 	r->address_count++;
 	r->config.nbd_sites = region_format(&r->memory, "%s%s%s", before != NULL ? before : "",
@@ -127,7 +128,8 @@ static int read_addresses(struct reader *r, enum key key, const yaml_node_t *nod
 			rc = word[0] != '\0' ? add(r, node, word) : 0;
 	}
 	return rc == 0 && r->address_count == 0
-		       ? INVALID(r, node, "%s must be a list with at least one item", key_names[key])
+		       ? INVALID(r, node, "%s must be a list with at least one item",
+				 key_names[key])
 		       : rc;
 }
 

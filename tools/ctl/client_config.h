@@ -16,7 +16,7 @@ struct client_config {
 	bool cluster;
 	bool has_nbd_keys; /* also if they are invalid */
 	bool is_named;	   /* by an option or a variable */
-	bool invalid; /* `error` says why */
+	bool invalid;	   /* `error` says why */
 	struct ts_error error;
 };
 

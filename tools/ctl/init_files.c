@@ -153,7 +153,8 @@ void init_print_site_add(FILE *out, const struct init_machine *m)
 		init_print_address(out, m->address.host, PORT_REPLICATION + m->port_offset);
 	else
 		fputs(m->address.host, out);
-	fputs("\n  Append --async if it is distant, so that it gets no synchronous replicas.\n", out);
+	fputs("\n  Append --async if it is distant, so that it gets no synchronous replicas.\n",
+	      out);
 }
 
 void init_print_config(FILE *out, const struct init_plan *plan, const struct init_machine *m)
