@@ -4,7 +4,7 @@
  *
  * A peer that is catching up is not waited for, so nothing would stop clients from outrunning it.
  * This file decides whether clients are slowed for it, and lets policy/catchup.c choose the rate that
- * they keep in any case.  volume/write_turn.c enforces that.  Progress is the peer's received LSN, which
+ * they keep in any case.  sched/admission.c enforces that.  Progress is the peer's received LSN, which
  * advances on every resync path because new writes are streamed during a copy, too.
  *
  * A peer that is waited for reports the pressure on its journal with each acknowledgement.  Writers

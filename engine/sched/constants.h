@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every parameter of the scheduler, with its reason.  README.md explains how they work together. */
+/* The parameters of the scheduler, with their reasons.  README.md explains how they work together. */
 #ifndef TS_SCHED_CONSTANTS_H
 #define TS_SCHED_CONSTANTS_H
 
