@@ -17,6 +17,12 @@ static bool is_recent(const struct group *g, struct mono_ns at)
 	return at.v != 0 && clock_now(g->c->env->clock).v < at.v + RECENT_NS;
 }
 
+/* Records start a latency divided by their number in flight apart.  A shorter pause has no effect. */
+static bool peer_delay_sets_the_pace(const struct group *g, const struct flow *f)
+{
+	return 2000ull * f->peer_delay_us * (g->io.flight_count + 1) >= f->progress.latency_ns;
+}
+
 static enum group_limit limit_beside(const struct group *g, const struct flow *f)
 {
 	const struct replica *r = group_replica(g);
@@ -25,7 +31,8 @@ static enum group_limit limit_beside(const struct group *g, const struct flow *f
 
 	if (f->peer != CATCHUP_IN_SYNC && !f->rejoining)
 		return GROUP_LIMIT_DISK;
-	if (is_recent(g, f->peer_full_at) || f->peer_delay_us > own_delay_us)
+	if (is_recent(g, f->peer_full_at) ||
+	    (f->peer_delay_us > own_delay_us && peer_delay_sets_the_pace(g, f)))
 		return GROUP_LIMIT_PEER_DISK;
 	if (g->io.stuck != NULL ||
 	    own_ns + own_delay_us * 1000ull >= f->progress.latency_ns * 2 / 3)
