@@ -14,6 +14,7 @@
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
 #include "proto/cluster_group.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/cmd_store_move.h"
 #include "tools/ctl/commands.h"
@@ -326,7 +327,7 @@ static int await_primaries(const struct work *w, uint64_t deadline_ms)
 			return 0;
 		if (ctl_now_ms() >= deadline_ms)
 			return ctl_fail(w->ctl, CTL_TIMEOUT, "timeout",
-					"Run 'twinshore explain GROUP' on that site.",
+					"Run 'twinshore explain GROUP --on SITE' for that site.",
 					"timed out waiting to %s: %s does not serve group %s yet",
 					w->verb, r->groups[i]->primary, r->groups[i]->name);
 		client_forget();
@@ -529,6 +530,8 @@ static int change_mode(struct work *w, const char *given, uint32_t seconds)
 	if (rc == 0 && w->cancel && (w->wait || w->dry_run))
 		rc = ctl_usage(w->ctl, "--cancel cannot be combined with %s",
 			       w->wait ? "--wait" : "--dry-run");
+	if (rc == 0 && given == NULL && cluster_entry_is_arbitrary(w->ctl))
+		rc = ctl_usage(w->ctl, "name the site for the %s", mode);
 	if (rc == 0 && !w->dry_run)
 		rc = client_call(w->ctl, REQUEST_OF(SITE_MODE, site_mode, .site = named,
 						    .mode = (char *)(w->cancel ? "normal" : mode),

@@ -80,11 +80,11 @@ static int check_unique_data(const struct ctl *ctl, const char *name)
 		const Adm__ClusterGroup *g = r->cluster->groups[i];
 
 		if (g->primary[0] == '\0')
-			return ctl_fail(
-				ctl, CTL_FAILED, "in_use",
-				"'twinshore site drain --dry-run' on that site lists such data. "
-				"Use --force to give it up.",
-				"cannot remove site %s: group %s: %s", name, g->name, g->note);
+			return ctl_fail(ctl, CTL_FAILED, "in_use",
+					"'twinshore site drain SITE --dry-run' lists such data. "
+					"Use --force to give it up.",
+					"cannot remove site %s: group %s: %s", name, g->name,
+					g->note);
 	}
 	return rc;
 }

@@ -91,6 +91,21 @@ def test_a_partial_action_fails_and_a_partial_answer_says_so(w):
     assert w.run("doctor").code == 1
 
 
+def test_a_change_of_mode_does_not_choose_its_site(cluster):
+    w = Workstation.of(cluster(size="64MiB", admin_tcp=True, memory="64MiB"))
+
+    def modes():
+        return {site["name"]: site["mode"] for site in w.ok("status", "--on", "west", "--cluster")["sites"]}
+
+    for command in ("drain", "drain --dry-run", "drain --cancel", "maintenance --for 1h", "maintenance --cancel"):
+        w.refuses("name the site", "site", *command.split())
+    assert modes() == {"east": "normal", "west": "normal"}
+    w.ok("site", "maintenance", "--for", "1h", "--on", "west")
+    assert modes() == {"east": "normal", "west": "maintenance"}
+    w.ok(*w.at("west"), "site", "maintenance", "--cancel")
+    assert modes() == {"east": "normal", "west": "normal"}
+
+
 def test_the_default_widens_neither_all_nor_a_deletion(w):
     c = w.cluster
     w.refuses("acts on one site", "switchover", "--all", "--to", "b")
