@@ -28,6 +28,8 @@ from scenes import expect, play
 from stand_in import StandIn
 from testbed import ControlPlane, wait
 
+LEASE_S = 600
+
 
 def secret(name, data):
     return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": SYSTEM}, "stringData": data}
@@ -35,7 +37,7 @@ def secret(name, data):
 
 class Side(Scenes):
     def install(self, name, build, s3, key, schedule):
-        self.name, self.program = name, find_bin(build, "twinshore")
+        self.name, self.program, self.s3 = name, find_bin(build, "twinshore"), s3
         shutil.copy(f"{build}/tools/app/twinshore-app", self.kubelets.programs)
         for i in 1, 2, 3:
             self.kubelets.add(f"{name}-{i}", STORAGE)
@@ -68,7 +70,7 @@ class Side(Scenes):
         return [f"--admin-{option}=" + write(f"{self.plane.dir}/admin/{key}", base64.b64decode(data[key]).decode())
                 for option, key in (("cert", "tls.crt"), ("key", "tls.key"))]
 
-    def wait_recovery_point(self):
+    def wait_recovery_point(self, seconds=300):
         """Until a failover to this cluster would keep what has been committed so far."""
         now = time.time()
 
@@ -77,7 +79,7 @@ class Side(Scenes):
             p = self.try_app("failover", "--dry-run")
             point = p.returncode == 0 and json.loads(p.stdout)["loss"]["recovery_point"]
             return point and datetime.datetime.fromisoformat(point).timestamp() > now
-        wait(f"a recovery point in {self.name}", check, 300)
+        wait(f"a recovery point in {self.name}", check, seconds)
 
     def commit(self, first, last):
         query = ("create table if not exists t (n int primary key); "
@@ -119,10 +121,12 @@ def the_first_cluster_is_lost(first, second):
 
 
 def it_returns_and_becomes_the_standby(first, _):
+    """If the cluster was lost during a prune, the new owner's backups wait until that lease expires."""
+    pruning = any("/prune-" in version[0] for version in first.s3.versions("pair", "leases/"))
     first.plane.boot()
     for node in first.nodes.values():
         node.boot()
-    first.wait_recovery_point()
+    first.wait_recovery_point(300 + LEASE_S * pruning)
     first.start_sidecars()
     first.wait_stopped()
 
