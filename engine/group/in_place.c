@@ -35,7 +35,7 @@ static const char *obstacle(const struct group *g, bool discard_snapshots,
 		if (ret->held_until.v != 0)
 			return "has a hold";
 		if (ret->clones != 0)
-			return "is the origin of a clone; delete the clone first";
+			return "is the origin of a clone; delete the clone first, and purge it if it is kept";
 		if (!discard_snapshots && !is_temporary(ret))
 			return "would be deleted here, and returns only if the primary has it; pass "
 			       "--discard-snapshots to accept that";

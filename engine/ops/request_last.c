@@ -59,8 +59,8 @@ int request_snapshot_forget(struct conductor_request *r, const struct group *g,
 	if (info->clones != 0) /* RL2 */
 		return request_fail(
 			r, -ERR_IN_USE,
-			"snapshot %s@%s has a clone at this site; delete the clone first", g->name,
-			info->name);
+			"snapshot %s@%s has a clone at this site; delete the clone first, and purge it if it is kept",
+			g->name, info->name);
 	if (info->readers != 0)
 		return request_refuse_readers(r, info);
 	completion_arm(&s->opened, &r->op, 1);

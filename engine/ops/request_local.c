@@ -14,9 +14,10 @@
 static int delete_refused(struct conductor_request *r, const struct snapshot_info *i)
 {
 	if (i->clones != 0)
-		return request_fail(r, -ERR_IN_USE,
-				    "branch %s@%s has a clone at this site; delete the clone first",
-				    r->group, i->name);
+		return request_fail(
+			r, -ERR_IN_USE,
+			"branch %s@%s has a clone at this site; delete the clone first, and purge it if it is kept",
+			r->group, i->name);
 	return i->readers != 0 ? request_refuse_readers(r, i) : 0;
 }
 

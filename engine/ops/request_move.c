@@ -72,7 +72,7 @@ static int cancel(struct conductor_request *r, const struct vg_view *v)
 	if (move->kind == VG_RELOCATION_REBUILD || move->kind == VG_RELOCATION_DRAIN) {
 		r->hint =
 			move->kind == VG_RELOCATION_DRAIN
-				? "Run 'twinshore site drain --cancel' on the site that is being drained."
+				? "Run 'twinshore site drain SITE --cancel' for the site that is being drained."
 				: "To keep the group at its present sites, run 'twinshore group set "
 				  "GROUP --copies off'.";
 		return request_fail(r, -ERR_INVALID,
@@ -422,11 +422,13 @@ static int request_site_mode(struct conductor_request *r)
 					(a->cancel[0] != '\0' && strcmp(a->cancel, "drain") != 0)))
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot change the maintenance: this site is being drained; to "
-				    "end that, run 'twinshore site drain --cancel'");
+				    "end that, run 'twinshore site drain %s --cancel'",
+				    conductor_site_name(r->c, r->c->o.site));
 	if (mode == SITE_MODE_MAINTENANCE && strcmp(a->cancel, "drain") == 0)
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot cancel a drain: this site is in maintenance; to end "
-				    "that, run 'twinshore site maintenance --cancel'");
+				    "that, run 'twinshore site maintenance %s --cancel'",
+				    conductor_site_name(r->c, r->c->o.site));
 	rc = a->mode == SITE_MODE_DRAIN ? request_needs(r, VG_PLACEMENT_VERSION) : 0;
 	if (rc < 0)
 		return rc;

@@ -108,7 +108,9 @@ bool command_connect_locally(struct invocation *v, const char *site)
 	if (!v->context.is_local)
 		error_set(
 			&v->error, "invalid",
-			"Run it on the site's machine, or schedule it with 'twinshore policy set'.",
+			strcmp(v->ctl.command->name, "drill") == 0
+				? "Run it on the site's machine, or schedule it with 'twinshore policy set'."
+				: "Run it on the site's machine.",
 			"cannot run '%s' remotely: it needs the site's files",
 			v->ctl.command->name);
 	return v->context.is_local;

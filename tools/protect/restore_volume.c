@@ -158,7 +158,7 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 {
 	struct destination d = {site->client, (char *)group, (char *)name};
 	const struct backup_sink sink = {volume_write, volume_settle, volume_checkpoint, &d};
-	char export[PATH_BYTES];
+	char export[PATH_BYTES], remedy[sizeof(error->hint)];
 	int rc;
 
 	FORMAT(d.source, "%s/%s", backup_reader_contents(reader)->point.id,
@@ -175,8 +175,9 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 	ts_disconnect(d.client);
 	if (rc == 0 && change_holder(&d, true, error) == 0)
 		return change_labels(&d, NULL, error);
+	COPY(remedy, error->hint);
 	FORMAT(error->hint,
-	       "Repeat the command to resume, or release the holder of %s/%s and delete it.", group,
-	       name);
+	       "%s%sRepeat the command to resume, or release the holder of %s/%s and delete it.",
+	       remedy, remedy[0] != '\0' ? " " : "", group, name);
 	return -1;
 }

@@ -199,6 +199,17 @@ def test_a_verification_of_all_backups_is_recorded_at_each_primary(cluster, tmp_
     assert answer.code == 1 and "is damaged" in str(answer.doc)
 
 
+def test_a_restore_that_cannot_write_keeps_the_remedy(cluster, tmp_path):
+    c = cluster(admin_tcp=True)
+    c.create("8MiB")
+    w = Workstation.of(c)
+    w.ok("backup", "target", "add", "nas", tmp_path / "nas", "--key-file", tmp_path / "key", "--generate-key")
+    w.ok("backup", "create", "pg")
+    w.ok("group", "set", "pg", "--allow", "client")
+    hint = w.run("backup", "restore", "pg/db", "--as", "pg/copy").doc["error"]["hint"]
+    assert "allow list" in hint and "Repeat the command to resume" in hint
+
+
 @pytest.mark.full
 def test_a_former_copy_explains_a_group_whose_sites_are_down(cluster):
     c = cluster(sites=("north", "east", "west"), admin_tcp=True)
