@@ -183,6 +183,7 @@ def check_schedules(ctl):
         "weekly": ("sun@02:00", "Sunday 23:59", "Tues@1:00", "02:00", "sunny@02:00", "su@02:00", "sun"),
         "monthly": ("last@02:00", "31 02:00", "32@02:00", "0@02:00", " last@02:00")}
     others = ({}, {"keep": 0}, {"keep": 4000}, {"keep": 4001}, {"keepDaily": 7}, {"keepDaily": 0},
+              {"keepDaily": 4000}, {"keepDaily": 4001}, {"keep": 1, "backup": "t", "keepBackupsYearly": 4001},
               {"keep": 0, "keepDaily": 7}, {"keep": 1, "keepBackups": 2}, {"keep": 1, "keepBackupsDaily": 2},
               {"keep": 1, "keepBackupsDaily": 0}, {"backup": "t", "keepBackupsDaily": 2}, {"keep": 1, "backup": ""},
               {"keep": 1, "backup": "t", "keepBackups": 0}, {"keep": 1, "backup": "t", "keepBackups": 10000},
@@ -205,6 +206,27 @@ def check_schedules(ctl):
     for text in "30s", "30", "10ms":
         compare({"backup.pairing": {"target": "t", "interval": text}},
                 "standby", "default", "set", "t", "--as=a", f"--interval={text}")
+
+
+def check_pools():
+    """The chart refuses what would keep the driver from starting."""
+    site = {"name": "east", "admin": "10.0.0.1", "nbd": "10.0.0.1"}
+    pool = {"name": "local", "adminSecret": "a", "sites": [site]}
+    for cause, values in (("pools/0/name", {"pools": [{**pool, "name": "a b"}]}),
+                          ("sites/pool", {"sites.pool": "a b", "sites.members": [EAST, SOUTH]}),
+                          ("two pools", {"pools": [pool, pool]}),
+                          ("two pools", {"pools": [pool], "sites.nodeSelector.a": "b"}),
+                          ("two sites", {"pools": [{**pool, "sites": [site, site]}]}),
+                          ("0/name", {"pools": [{**pool, "sites": [{**site, "name": "East"}]}]}),
+                          ("0/nbd", {"pools": [{**pool, "sites": [{**site, "nbd": ""}]}]}),
+                          ("0/address", {"sites.members": [{**EAST, "address": "10.0.0.1/24"}, SOUTH]}),
+                          ("65535", {"sites.members": [{**EAST, "portOffset": 55000}, SOUTH]}),
+                          ("maxVolumes", {"node.maxVolumes": 0}), ("maxVolumes", {"node.maxVolumes": 4097}),
+                          ("driver", {"driver": "csi.twinshore2"}), ("cluster", {"cluster": "-a"})):
+        chart = render(values)
+        expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
+    objects({"pools": [{**pool, "name": "Main_1.a"}, pool], "node.maxVolumes": 4096, "driver": "a"})
+    objects({"sites.members": [EAST, WEST, {**WITNESS, "zone": "Not_Used", "portOffset": 55000}]})
 
 
 def check_manual():
@@ -293,7 +315,7 @@ def run(arguments):
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
     checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes,
               check_node_selector, check_drainable, check_backups, check_topology, check_numbers, check_supervisor_cpu,
-              check_manual, lambda: check_schedules(ctl))
+              check_pools, check_manual, lambda: check_schedules(ctl))
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

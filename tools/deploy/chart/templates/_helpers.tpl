@@ -132,6 +132,9 @@ livenessProbe:
   {{- end }}
   {{- range $ports }}
     {{- $address := include "twinshore.address" (list $member .) }}
+    {{- if gt (add . ($member.portOffset | default 0)) 65535 }}
+      {{- fail (printf "sites.members %s would listen at %s; its portOffset must keep the port within 65535" $member.name $address) }}
+    {{- end }}
     {{- with get $listeners $address }}
       {{- fail (printf "sites.members %s and %s would both listen at %s; give them portOffsets that differ by 10" . $member.name $address) }}
     {{- end }}
@@ -162,6 +165,16 @@ livenessProbe:
   {{- $pools = append $pools (merge (dict "name" .Values.sites.pool "sites" list) $secrets) }}
 {{- end }}
 {{- if not $pools }}{{ fail "set pools, or sites.nodeSelector or sites.members to run the sites in this cluster" }}{{ end }}
+{{- $names := list }}
+{{- range $pool := $pools }}
+  {{- if has .name $names }}{{ fail (printf "two pools are named %v; each of pools, and sites.pool, needs its own name" .name) }}{{ end }}
+  {{- $names = append $names .name }}
+  {{- $listed := list }}
+  {{- range .sites }}
+    {{- if has .name $listed }}{{ fail (printf "pool %v has two sites named %v" $pool.name .name) }}{{ end }}
+    {{- $listed = append $listed .name }}
+  {{- end }}
+{{- end }}
 {{- toJson $pools }}
 {{- end }}
 
