@@ -11,6 +11,7 @@
 #include <glob.h>
 #include <unistd.h>
 
+#include "engine/base/err.h"
 #include "engine/uring/file.h"
 #include "tools/common/child.h"
 #include "tools/common/util.h"
@@ -70,12 +71,29 @@ static int check_other_units(const struct ctl *ctl, const char *volume, const ch
 	return rc;
 }
 
+/* A unit that runs would not try the new options until the next boot. */
+static int check_own_unit(const struct ctl *ctl, const char *volume, const struct boot_unit *u)
+{
+	char text[sizeof(u->text)], hint[2 * BOOT_UNIT_NAME_BYTES];
+	int bytes = file_read(u->path, text, sizeof(text) - 1);
+
+	text[bytes > 0 ? bytes : 0] = '\0';
+	if (bytes == -ERR_NOT_FOUND || strcmp(text, u->text) == 0 || !boot_unit_is_active(u))
+		return 0;
+	FORMAT(hint, "To change them, unmount the volume and run 'systemctl stop %s' first.",
+	       u->name);
+	return ctl_fail(ctl, CTL_FAILED, "exists", hint,
+			"cannot attach %s at boot: it is attached with the other options in %s",
+			volume, u->path);
+}
+
 int boot_unit_plan(const struct ctl *ctl, const struct attachment *a, const char *socket,
 		   const struct boot_options *o, struct boot_unit *ret)
 {
 	int group_bytes = (int)strcspn(a->volume, "/");
 	struct writer w = {ret};
 	char timeout[32];
+	int rc;
 
 	FORMAT(ret->name, "twinshore-attach@%.*s:%s.service", group_bytes, a->volume,
 	       a->volume + group_bytes + 1);
@@ -109,7 +127,8 @@ int boot_unit_plan(const struct ctl *ctl, const struct attachment *a, const char
 	if (geteuid() != 0)
 		return ctl_fail(ctl, CTL_FAILED, "permission", "",
 				"cannot attach %s at boot: run this command as root", a->volume);
-	return check_other_units(ctl, a->volume, ret->path);
+	rc = check_other_units(ctl, a->volume, ret->path);
+	return rc != 0 ? rc : check_own_unit(ctl, a->volume, ret);
 }
 
 static int systemctl(const struct boot_unit *u, const char *verb, struct ts_error *error)

@@ -447,6 +447,23 @@ static int reserve(const struct ctl *ctl, const char *socket, const char *device
 	return rc;
 }
 
+/* A helper that resumes an attachment reports success without reaching a site, so a mistake would block its I/O. */
+static int check_hand_over(const struct ctl *ctl, const char *folder, const struct attachment *a)
+{
+	char hint[ATTACHMENT_SITE_BYTES + sizeof(a->certs) + 64];
+	struct attachment old;
+
+	if (attachment_load(folder, a->key, &old) < 0 ||
+	    (share_a_site(&old, a) &&
+	     (strcmp(old.certs, a->certs) == 0 || is_same_file(old.certs, a->certs))))
+		return 0;
+	snprintf(hint, sizeof(hint), "Detach it first, or pass --site %s%s%s.", old.sites[0],
+		 old.certs[0] != '\0' ? " --tls-certs " : "", old.certs);
+	return ctl_fail(ctl, CTL_FAILED, "exists", hint,
+			"cannot attach %s at boot: it is attached with other sites or another certificate",
+			a->volume);
+}
+
 static int explain(const struct ctl *ctl, const struct attachment *a, int rc)
 {
 	int exit_code = rc == -ERR_NOT_FOUND ? CTL_NOT_FOUND
@@ -744,7 +761,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	s.a.silent_ms = ctl->timeout_given ? ctl->timeout_ms : SILENT_DEFAULT_MS;
 	rc = reserve(ctl, socket, device, folder, &s.a);
-	if (rc != 0)
+	if (rc != 0 || (at_boot && (rc = check_hand_over(ctl, folder, &s.a)) != 0))
 		return rc;
 	if (cache != NULL)
 		take_cached_sites(cache, &s.a);
