@@ -37,6 +37,7 @@
 #define CLIENTS_MAX 16u
 #define REQUESTS_MAX 128u /* per client: what the kernel has on a connection */
 #define CLOSE_NS (5 * SEC_NS)
+#define SHUTDOWN_PAUSE_NS (120 * SEC_NS) /* far longer than a failover or a site's restart */
 #define LOOK_NS (500 * MS_NS) /* how often a search without an end is looked at */
 
 _Static_assert(CLIENTS_MAX *(REQUESTS_MAX + 32) < ERRANDS_MAX, "every request has a place");
@@ -314,7 +315,7 @@ static void step_drop(struct helper *h)
 	pass_stop(h->pass, &h->pass_stopped);
 }
 
-/* SIGHUP: the files of TLS are others.  Everything else: the end. */
+/* SIGHUP: the files of TLS are others.  SIGURG: the machine is shutting down.  Everything else: the end. */
 static void take_signals(struct helper *h)
 {
 	int sig;
@@ -322,6 +323,11 @@ static void take_signals(struct helper *h)
 	while ((sig = uring_signals_take(h->signals)) != 0) {
 		if (sig == SIGHUP && h->pass != NULL && h->phase < HELPER_DROP) {
 			pass_renew(h->pass);
+		} else if (sig == SIGURG && h->phase < HELPER_CLOSE) {
+			log_info(h->env->log, "attach",
+				 "shutting down: %s fails if no site serves it for %u s",
+				 h->a->volume, (unsigned)(SHUTDOWN_PAUSE_NS / SEC_NS));
+			remote_limit_pauses(h->remote, SHUTDOWN_PAUSE_NS);
 		} else if (sig != SIGHUP && h->phase < HELPER_CLOSE) {
 			uring_notify("STOPPING=1");
 			h->phase = HELPER_CLOSE;
@@ -402,7 +408,7 @@ static int helper_begin(struct helper *h)
 
 int helper_run(const struct helper_opts *opts, struct attachment *a)
 {
-	static const int signals[] = {SIGTERM, SIGINT, SIGHUP, 0};
+	static const int signals[] = {SIGTERM, SIGINT, SIGHUP, SIGURG, 0};
 	struct uring_options uo = {
 		.poll_us = opts->no_busy_poll ? 0 : URING_BUSY_POLL_US,
 		.log = opts->log,

@@ -14,7 +14,7 @@
  *                  is told so, and decides.
  *              R7  A learned site is tried only after a short pause, and not while another line reaches it.  Its address may be
  *                  outdated, so its word alone never fails the volume as unknown or replaced.
- * States.      SEEKING <-> SERVED     both -> FAILED [R2]
+ * States.      SEEKING <-> SERVED     both -> FAILED [R2]     SEEKING -> FAILED [remote_limit_pauses]
  * Failure.     Seeking never ends by itself: a volume that is away is a pause, until it is detached.
  * Limits.      Between two attempts at a site passes a tenth of the pause so far: RETRY_NS_MIN to RETRY_NS_MAX.
  */
@@ -75,6 +75,10 @@ struct remote {
 		uint32_t sites;	      /* one bit for each that last answered "no such export" */
 		struct mono_ns since; /* when that became all of them */
 	} unknown;
+	struct {
+		uint64_t ns; /* 0: none */
+		struct mono_ns since;
+	} pause_limit;
 	struct line *serving;
 	uint64_t takeover_gen; /* of the offer for which a silent site was left */
 	struct timer timer;
@@ -178,6 +182,12 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 				    .waiting = r->errands.count,
 				    .learned = &r->discovery.sites,
 				    .exploring = is_exploring(r)};
+}
+
+void remote_limit_pauses(struct remote *r, uint64_t limit_ns)
+{
+	r->pause_limit.ns = limit_ns;
+	r->pause_limit.since = clock_now(r->env.clock);
 }
 
 void remote_submit(struct remote *r, struct volume_io *io)
@@ -449,6 +459,13 @@ static bool is_silent(const struct remote *r, uint64_t ns)
 	return r->serving != NULL && pause_ns(r) > ns;
 }
 
+static bool has_paused_too_long(const struct remote *r)
+{
+	return r->pause_limit.ns != 0 && r->state == REMOTE_SEEKING &&
+	       pause_ns(r) > r->pause_limit.ns &&
+	       clock_now(r->env.clock).v - r->pause_limit.since.v > r->pause_limit.ns;
+}
+
 /* What somebody has to do something about is told before what may pass by itself. */
 static uint32_t weight(uint32_t refusal)
 {
@@ -699,6 +716,8 @@ static void remote_step(struct op *op)
 	}
 	if (r->serving != NULL && r->serving->state == LINE_IDLE)
 		let_go(r);
+	if (has_paused_too_long(r))
+		fail(r, "no site has served it before the deadline of the shutdown");
 	if (r->state == REMOTE_FAILED) {
 		if (r->serving == NULL)
 			answer_all(r, -ERR_IO);

@@ -67,6 +67,9 @@ void remote_close(struct remote **remote, struct completion *done);
 
 void remote_view(const struct remote *remote, struct remote_view *ret);
 
+/* From now on, the volume fails when no site has served it for `limit_ns`.  The past does not count. */
+void remote_limit_pauses(struct remote *remote, uint64_t limit_ns);
+
 /* The contract of volume_submit, but that no client is attached: never synchronously, io is borrowed until done. */
 void remote_submit(struct remote *remote, struct volume_io *io);
 

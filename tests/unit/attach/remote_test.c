@@ -344,6 +344,28 @@ START_TEST(after_a_loss_everything_is_answered_with_an_error_for_good)
 }
 END_TEST
 
+START_TEST(only_a_whole_pause_after_the_limit_was_set_fails_the_volume)
+{
+	ask(&asks[0], VOLUME_FLUSH, 0, 0, 0);
+	ck_assert_int_eq(answer(&asks[0]), 0);
+	for (uint32_t pause = 0; pause < 3; pause++) {
+		sites[0].conductor->refuse_rc = -ERR_NOT_PRIMARY;
+		fake_revoke(sites[0].volume);
+		ask(&asks[0], VOLUME_WRITE, 0, 4096, 1);
+		if (pause == 0) {
+			fake_run_for(f, 60 * SEC_NS);
+			remote_limit_pauses(remote, 20 * SEC_NS);
+		}
+		fake_run_for(f, (pause < 2 ? 18 : 21) * SEC_NS);
+		ck_assert(answered(&asks[0]) == (pause == 2));
+		sites[0].conductor->refuse_rc = 0;
+		ck_assert_int_eq(answer(&asks[0]), pause < 2 ? 0 : -ERR_IO);
+		fake_run_for(f, 30 * SEC_NS);
+		ck_assert_int_eq(state(), pause < 2 ? REMOTE_SERVED : REMOTE_FAILED);
+	}
+}
+END_TEST
+
 /* It accepts the client and closes the connection, again and again. */
 START_TEST(a_site_that_does_nothing_is_not_asked_without_end)
 {
@@ -557,6 +579,7 @@ int main(void)
 	tcase_add_loop_test(tc, a_site_that_is_not_primary_yet_is_asked_again_over_the_same_connection, 0, 2);
 	tcase_add_test(tc, many_waiting_attachments_are_served_as_soon_as_the_site_is_primary);
 	tcase_add_test(tc, after_a_loss_everything_is_answered_with_an_error_for_good);
+	tcase_add_test(tc, only_a_whole_pause_after_the_limit_was_set_fails_the_volume);
 	tcase_add_test(tc, a_site_that_does_nothing_is_not_asked_without_end);
 	tcase_add_test(tc, a_volume_that_has_grown_is_known_by_its_new_size);
 	tcase_add_test(tc, closing_ends_what_waits_without_an_answer);
