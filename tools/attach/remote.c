@@ -48,6 +48,9 @@
 #define LEARNED_NS (100 * MS_NS) /* R7 */
 #define LINES_MAX (REMOTE_SITES_MAX + ENDPOINT_SITES_MAX)
 
+/* NBD has one code for a secondary's refusal and for that of an allow list, which starts with this. */
+#define DENIED "access denied: "
+
 enum { WAIT_TIMER = 1, WAIT_LOOK = 2, WAIT_LOOK_TIMER = 4 };
 enum heard { HEARD_NOT_YET, HEARD_NOTHING, HEARD_NO_TRUST, HEARD_SOMETHING };
 
@@ -66,6 +69,7 @@ struct remote {
 	bool known;
 	char reason[2 * TALK_MESSAGE_BYTES];
 	uint32_t refusal;
+	bool denied;
 	const struct line *refuser;
 	uint64_t pauses;
 	struct mono_ns lost;   /* when the pause began */
@@ -368,6 +372,7 @@ static void serve(struct remote *r, struct line *l)
 	r->state = REMOTE_SERVED;
 	r->reason[0] = '\0';
 	r->refusal = 0;
+	r->denied = false;
 	r->fenced.v = 0;
 	r->unknown.sites = 0;
 	r->witnesses |= 1u << (l - r->lines);
@@ -467,21 +472,25 @@ static bool has_paused_too_long(const struct remote *r)
 }
 
 /* What somebody has to do something about is told before what may pass by itself. */
-static uint32_t weight(uint32_t refusal)
+static uint32_t weight(uint32_t refusal, bool denied)
 {
-	return refusal == NBD_REP_ERR_UNKNOWN ? 2 : refusal == NBD_REP_ERR_TLS_REQD ? 1 : 0;
+	return refusal == NBD_REP_ERR_UNKNOWN ? 2 : refusal == NBD_REP_ERR_TLS_REQD || denied ? 1 : 0;
 }
 
 static void note_refusal(struct remote *r, const struct line *l)
 {
+	bool denied = strncmp(l->fault, DENIED, strlen(DENIED)) == 0;
+	uint32_t now = weight(l->refusal, denied), before = weight(r->refusal, r->denied);
+
 	if (r->state != REMOTE_SEEKING || l->fault[0] == '\0' ||
 	    (is_learned(r, l) && (l->refusal == NBD_REP_ERR_UNKNOWN || l->refusal == 0)) ||
-	    (weight(l->refusal) < weight(r->refusal) && l != r->refuser))
+	    (now < before && l != r->refuser))
 		return;
-	if (weight(l->refusal) > weight(r->refusal))
+	if (now > before)
 		op_wake(r->owner);
 	r->refuser = l;
 	r->refusal = l->refusal;
+	r->denied = denied;
 	snprintf(r->reason, sizeof(r->reason), "%s: %s", l->address, l->fault);
 }
 

@@ -165,6 +165,19 @@ static int read_pair(struct reader *r, const yaml_node_t *name, const yaml_node_
 	return 0;
 }
 
+/* For a file that is not valid YAML. */
+static bool has_nbd_line(struct reader *r)
+{
+	struct ts_error ignored;
+	size_t bytes;
+	char *rest = file_load(&r->memory, r->path, &bytes, &ignored);
+
+	for (const char *line; (line = strsep(&rest, "\n")) != NULL;)
+		if (strncmp(line + strspn(line, " \t"), "nbd", 3) == 0)
+			return true;
+	return false;
+}
+
 static int read_file(struct reader *r)
 {
 	char *real = region_own(&r->memory, realpath(r->path, NULL), free);
@@ -174,8 +187,10 @@ static int read_file(struct reader *r)
 
 	r->directory = real != NULL ? dirname(real) : ".";
 	r->document = yaml_file_load(&r->memory, r->path, &r->config.error);
-	if (r->document == NULL)
+	if (r->document == NULL) {
+		r->config.has_nbd_keys = has_nbd_line(r);
 		return -1;
+	}
 	root = yaml_document_get_root_node(r->document);
 	if (root == NULL || is_null(root))
 		return 0;

@@ -44,3 +44,24 @@ def test_a_mistake_is_named(tmp_path, text, options, message):
     done = subprocess.run([find_bin(BUILD, "twinshore"), "--client-config", tmp_path / "client.yaml", "attach", "pg/db",
                            "--state", tmp_path / "state", *options], capture_output=True, text=True, check=False)
     assert done.returncode != 0 and message in done.stderr
+
+
+@pytest.mark.parametrize("text, message", [("nbd_sites: [localhost", "not closed"),
+                                           ("# nbd_sites\naddresses: [localhost", "missing/")])
+def test_a_syntax_error_matters_only_in_a_file_with_these_keys(tmp_path, text, message):
+    (tmp_path / "client.yaml").write_text(text)
+    done = subprocess.run([find_bin(BUILD, "twinshore"), "--client-config", tmp_path / "client.yaml", "attach", "pg/db",
+                           "--state", tmp_path / "state", "--socket", tmp_path / "socket", "--tls-certs", "missing"],
+                          capture_output=True, text=True, check=False)
+    assert done.returncode != 0 and message in done.stderr
+
+
+def test_a_client_that_is_not_admitted_is_told_so_and_not_sent_to_the_primary(cluster):
+    c = cluster()
+    c.create("8MiB")
+    c.ctl("east", "group", "set", "pg", "--allow", "other")
+    certs = client_certs(c)
+    for first, second in (("east", "west"), ("west", "east")) * 3:
+        text = f"nbd_sites: ['{nbd(c, first)}', '{nbd(c, second)}']\nnbd_certs: {certs}\n"
+        with configured(c, text, "--timeout", "2s") as a:
+            assert "access denied" in a.attach()[1]["error"]["message"]
