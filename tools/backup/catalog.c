@@ -5,16 +5,23 @@
  * There is no index object that could be lost or updated concurrently.  We list and download all
  * points and layers, and link the layers into chains.  A damaged object is left out and remembered,
  * so that it affects only the operations that depend on it.
+ *
+ * A reader without a lease can run beside a prune, whose deletions then look like damage.  So a
+ * catalog with gaps is loaded again until the listing no longer changes.
  */
 #include "tools/backup/catalog.h"
 
+#include "engine/base/crc.h"
 #include "engine/base/size.h"
 #include "tools/backup/history.h"
+
+#define LOADS_MAX 10u
 
 struct loader {
 	struct catalog *catalog;
 	struct pipeline pipeline;
 	char last_key[KEY_BYTES];
+	uint64_t listing; /* a checksum of the keys */
 };
 
 static int load_fetch(void *arg, struct transfer *t)
@@ -60,6 +67,7 @@ static int load_entry(void *arg, const struct bucket_entry *entry, struct ts_err
 	if (entry->is_debris || strlen(name) != bytes || strcmp(entry->key, l->last_key) == 0)
 		return 0;
 	COPY(l->last_key, entry->key);
+	l->listing += crc32c(entry->key, strlen(entry->key));
 	return pipeline_submit(&l->pipeline, entry, error);
 }
 
@@ -158,7 +166,7 @@ void catalog_mark(const struct catalog *c, const struct layer *l, bool damaged)
 		b->remove(b, key, "", &ignored);
 }
 
-int catalog_load(struct catalog *c, struct ts_error *error)
+static int load_once(struct catalog *c, uint64_t *ret_listing, struct ts_error *error)
 {
 	/* A backup writes its point last, so in this order no point lacks its layer or its record. */
 	static const char *const kinds[] = {"points", "layers", "owners"};
@@ -173,6 +181,7 @@ int catalog_load(struct catalog *c, struct ts_error *error)
 	}
 	if (pipeline_finish(&l.pipeline, rc, error) < 0)
 		return -1;
+	*ret_listing = l.listing;
 	history_sort_points(c, wall_s());
 	if (c->record_count > 0)
 		qsort(c->records, c->record_count, sizeof(*c->records), compare_records);
@@ -186,6 +195,28 @@ int catalog_load(struct catalog *c, struct ts_error *error)
 	rc = c->repo->bucket->list(c->repo->bucket, prefix, false, note_marker, c, error);
 	link_chains(c);
 	return rc;
+}
+
+static bool has_gaps(const struct catalog *c)
+{
+	for (size_t i = 0; i < c->point_count; i++)
+		if (c->points[i].layer == NULL)
+			return true;
+	return c->damaged;
+}
+
+int catalog_load(struct catalog *c, struct ts_error *error)
+{
+	uint64_t listing = 0;
+
+	for (uint32_t loads = 1;; loads++) {
+		uint64_t previous = listing;
+
+		if (load_once(c, &listing, error) < 0)
+			return -1;
+		if (!has_gaps(c) || listing == previous || loads == LOADS_MAX)
+			return 0;
+	}
 }
 
 void catalog_free(struct catalog *c)

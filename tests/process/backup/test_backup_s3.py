@@ -3,6 +3,7 @@
 """Backups to a real MinIO server.  East makes them, and west has only the bucket and the key."""
 import os
 from unittest import mock
+from urllib.parse import unquote
 
 import pytest
 
@@ -28,6 +29,35 @@ def test_transient_faults_are_retried(minio):
         expect("each kind of request met each fault",
                all(proxy.injected[kind] >= len(proxy.FAULTS) for kind in ("GET", "PUT", "LIST", "DELETE")))
         expect("two configs, a point, a layer, its index and five packs remain", len(minio.versions("faulty")) == 10)
+
+
+class InterruptingProxy(FaultProxy):
+    """Calls `action` before it passes on the first request whose URL contains `trigger`."""
+    trigger = action = None
+
+    def choose(self, method, url):
+        with self.lock:
+            if self.trigger is not None and self.trigger in unquote(url):
+                self.trigger = None
+                self.action()
+
+
+@pytest.mark.parametrize("moment", ["/points/pg/", "=layers/pg/", "/layers/pg/"])
+def test_a_prune_during_a_listing_is_not_damage(minio, request, moment):
+    bucket = f"pruned-{request.node.callspec.indices['moment']}"
+    minio.create_bucket(bucket)
+    with Protected(alone=True) as c, InterruptingProxy(minio) as proxy:
+        c.create_local()
+        c.add_target("east", *minio.target(bucket))
+        c.add_target("west", *minio.target(bucket, proxy.endpoint))
+        for name in "abc":
+            c.write("east", volume_data(MIB))
+            c.back_up(name)
+        proxy.action = lambda: c.ctl("east", "backup", "prune", "pg", "--keep", "1", "--compact")
+        proxy.trigger = moment
+        listed = c.ctl("west", "backup", "list", "pg")["backups"]
+        assert proxy.trigger is None
+        assert [(b["name"], b.get("damaged", False)) for b in listed] == [("c", False)]
 
 
 def test_locked_backups_survive_deletion_and_overwriting(minio):
