@@ -1,7 +1,8 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# sh install.sh [PACKAGE...]: makes this directory a package source of the machine, and installs or upgrades the
-# packages, by default twinshore.  Their dependencies come from Debian.  No service is started or restarted.
+# sh install.sh [PACKAGE...]: makes this directory a package source of the machine, upgrades the packages that it has,
+# and installs the named ones.  The default is twinshore, if the machine has none of them.  Their dependencies come from
+# Debian.  No service is started or restarted.
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd -P)
@@ -29,6 +30,12 @@ trust="Trusted: yes"
 [ ! -e $copy/key.asc ] || trust="Signed-By: $copy/key.asc"
 printf 'Types: deb\nURIs: file:%s\nSuites: ./\n%s\n' $copy "$trust" >/etc/apt/sources.list.d/twinshore.sources
 
+offered=$(sed -n 's/^Package: //p' $copy/Packages)
+for package in $offered; do
+	case $(dpkg-query -W -f '${db:Status-Want}' "$package" 2>/dev/null) in
+	install*) set -- "$@" "$package" ;;
+	esac
+done
 [ $# != 0 ] || set -- twinshore
 export DEBIAN_FRONTEND=noninteractive
 apt-get -q update
