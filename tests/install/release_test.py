@@ -36,11 +36,11 @@ def make_release(directory, gpg):
     subprocess.run(command, env=gpg, check=True)
 
 
-def blank_system(build, to):
-    base = build / "bookworm"
+def blank_system(build, to, name="bookworm", *options):
+    base = build / name
     if not (base / "ready").exists():
         shutil.rmtree(base, ignore_errors=True)
-        sh(["unshare", "--mount", "debootstrap", "--variant=minbase", "bookworm", str(base), mirror()])
+        sh(["unshare", "--mount", "debootstrap", "--variant=minbase", *options, "bookworm", str(base), mirror()])
         (base / "ready").touch()
     sh(["cp", "-a", str(base), str(to)])
     (to / "etc/dpkg/dpkg.cfg.d/fast").write_text("force-unsafe-io\n")

@@ -3,6 +3,7 @@
 
 Each is built once, in $TS_RELEASE_CACHE (default: ~/.cache/twinshore/releases), and shared by all checkouts.
 """
+import contextlib
 import fcntl
 import os
 import shutil
@@ -22,22 +23,45 @@ def _succeeds(*args):
         return False
 
 
-def release_build(commit, *more_programs):
-    """The build directory of a commit. The test is skipped if the source tree has no history."""
+@contextlib.contextmanager
+def _cached(commit, name):
+    """A path in the cache, locked. The test is skipped if the source tree has no history."""
     if not _succeeds("git", "-C", ROOT, "cat-file", "-e", f"{commit}^{{commit}}"):
         raise unittest.SkipTest(f"release {commit} is not in the git history")
     user_cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     cache = Path(os.environ.get("TS_RELEASE_CACHE") or user_cache / "twinshore/releases")
-    source, build = cache / commit, cache / commit / "build"
     cache.mkdir(parents=True, exist_ok=True)
-    with open(cache / f"{commit}.lock", "wb") as lock:
+    with open(cache / f"{name}.lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
+        yield cache / name
+
+
+def _export(commit, source):
+    shutil.rmtree(source, ignore_errors=True)
+    source.mkdir(parents=True)
+    archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
+    subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+
+
+def release_packages(commit):
+    """The Debian packages of a commit, built for this machine's system and without optimization."""
+    with _cached(commit, f"{commit}-packages") as folder:
+        if not (folder / "complete").exists():
+            _export(commit, folder / "source")
+            subprocess.run(["dpkg-buildpackage", "--no-sign", "--build=binary"], cwd=folder / "source", check=True,
+                           env={**os.environ, "DEB_BUILD_OPTIONS": "noopt noautodbgsym"}, stdout=subprocess.DEVNULL)
+            shutil.rmtree(folder / "source")
+            (folder / "complete").touch()
+        return sorted(folder.glob("*.deb"))
+
+
+def release_build(commit, *more_programs):
+    """The build directory of a commit."""
+    with _cached(commit, commit) as source:
+        build = source / "build"
         # An upgrade of the system's libraries can invalidate a complete build.
         if not (source / "complete").exists() or not _succeeds(build / PROGRAMS[0], "--version"):
-            shutil.rmtree(source, ignore_errors=True)
-            source.mkdir()
-            archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
-            subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+            _export(commit, source)
             agent = ["tools/protect/twinshore-protect"] if (source / "tools/protect").exists() else []
             subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false", "-Dc_args=-w"],
                            stdout=subprocess.DEVNULL, check=True)

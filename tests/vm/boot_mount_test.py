@@ -20,7 +20,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/distro"))
 import trixie  # noqa: E402
-from machine import Machine, Skipped, initramfs, kernel, outcome, sh  # noqa: E402
+from machine import Machine, Skipped, initramfs, install_nbd_driver, kernel, outcome, sh  # noqa: E402
 from cluster import die_with_parent, find_bin  # noqa: E402
 from scenes import expect, play  # noqa: E402
 from systemd_test import CONSOLE  # noqa: E402
@@ -101,9 +101,7 @@ class Lab(contextlib.ExitStack):
         install_client(self.build, root)
         for name in "admin", "client":
             shutil.copytree(self.work / "cluster" / name, root / "root" / name)
-        driver, = Path(self.linux).glob("lib/modules/*/kernel/drivers/block/nbd.ko*")
-        sh(["install", "-D", str(driver), str(root / driver.relative_to(self.linux))])
-        sh(["depmod", "-b", str(root), driver.parents[3].name])
+        install_nbd_driver(self.linux, root)
         shutil.copy(ROOT / "tests/distro/boot", root / "usr/local/bin")
         (root / "etc/systemd/system/console.service").write_text(CONSOLE)
         (root / "etc/systemd/system/writer.service").write_text(WRITER)

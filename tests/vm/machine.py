@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../process"))
 import crash_log  # noqa: E402
@@ -84,6 +85,13 @@ def put(root, path, name=None):
     for library in re.findall(r"(/\S+) \(0x", libraries):
         os.makedirs(root + os.path.dirname(library), exist_ok=True)
         shutil.copy(library, root + library)
+
+
+def install_nbd_driver(packages, root):
+    """For a system on a disk, which loads it on demand."""
+    driver, = Path(packages).glob("lib/modules/*/kernel/drivers/block/nbd.ko*")
+    sh(["install", "-D", str(driver), str(root / driver.relative_to(packages))])
+    sh(["depmod", "-b", str(root), driver.parents[3].name])
 
 
 def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE, "guest"), without=()):

@@ -1,0 +1,231 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""With a release directory, the manual's commands set up three blank machines, and upgrade those of the last release.
+
+usage: acceptance_test.py TEST_BUILD [DIR] [--only install|upgrade|packages] [--verbose]
+
+DIR is by default TEST_BUILD/release, which release_test.py makes. The commands are read from the manual and run as
+printed, on the witness. machines.py describes the machines, and what stands in for their Debian mirror.
+"""
+import argparse
+import functools
+import os
+import platform
+import re
+import shutil
+import sys
+import tempfile
+import textwrap
+import unittest
+from pathlib import Path
+
+from machines import ROOT, SERVERS, Machines, inside, isolate, offline_system
+from boot_mount_test import SECONDS, printed, until
+from cluster import unwind_on_sigterm
+from machine import Skipped, kernel, outcome, sh
+from releases import RELEASES, release_packages
+from scenes import expect, play
+
+MOST_COMMANDS = 15
+OLD = RELEASES[-1]
+OPTIONAL = "twinshore-client twinshore-csi libtwinshore-dev"
+SITES = ("east", "west")
+UNITS = {"east": "twinshored", "west": "twinshored", "witness": "twinshore-witness"}
+HELPER = "twinshore-attach@db"
+# Each file is written once, so that no later write from the page cache can repair a lost one.
+WRITER = """n=0
+until [ -e /run/stop ]; do
+    n=$((n + 1))
+    seq -f "$n %g" 300 | dd of=/srv/db/$n conv=fsync status=none
+    echo $n >> /run/acknowledged
+    sleep 0.05
+done
+touch /run/stopped
+"""
+IN_SYNC = "twinshore wait pg --for primary --for in-sync --timeout 5m"
+
+
+def blocks(page, heading):
+    """The fenced and the indented commands of a section."""
+    section = page.split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return [textwrap.dedent(fenced or indented).strip()
+            for fenced, indented in re.findall(r"```sh\n(.*?) *```|\n\n((?: {4}[^\n]*\n)+)", section, re.S)]
+
+
+def manual(page, heading):
+    return blocks((ROOT / "docs" / page).read_text(), heading)
+
+
+def way_to_a_filesystem():
+    remote, local = manual("start/install.md", "Install the Debian packages")
+    commands = [local, *(line for site in SITES for line in remote.replace("10.0.0.1", SERVERS[site]).splitlines())]
+    init, _, on_the_witness, create = manual("start/metro-pair.md", "Set up the cluster")
+    return [*commands, init, on_the_witness, *create.splitlines(), *printed("Mount a filesystem")]
+
+
+def version_of(package):
+    return package.name.split("_")[1]
+
+
+class Acceptance:
+    def __init__(self, args, work):
+        self.build, self.work, self.verbose = args.build.resolve(), work, args.verbose
+        self.apt = (args.directory or self.build / "release") / "apt"
+        expect("release_test.py has made a release", self.apt.exists(), self.apt)
+        self.version = version_of(next(self.apt.glob("twinshore_*.deb")))
+        try:
+            self.old = release_packages(OLD)
+        except unittest.SkipTest as e:
+            raise Skipped(e) from e
+        self.old_version = version_of(self.old[0])
+        sh(["apt-get", "download", "libraft0"], cwd=work)  # from the backports, as for the build
+        libraft, = work.glob("libraft0_*.deb")
+        self.old.append(libraft)
+        kernel(self.build)
+        self.system = offline_system(self.build, work, [*self.apt.glob("*.deb"), libraft])
+
+    def machines(self, client):
+        machines = Machines(self.build, self.system, self.work / "machines", client, self.verbose)
+        shutil.copytree(self.apt, machines.work / "witness/root/release/apt")
+        return machines
+
+    def install_old(self, root, names):
+        (root / "old").mkdir()
+        for package in self.old:
+            if package.name.split("_")[0] in names.split():
+                shutil.copy(package, root / "old")
+        inside(root, "apt-get -qy install /old/*.deb; rm -r /old")
+
+    def install(self):
+        commands = way_to_a_filesystem()
+        expect("each line is one command", not re.search(r"[;|&`\n]|\$\(", " ".join(commands)), commands)
+        expect(f"there are at most {MOST_COMMANDS} commands", len(commands) <= MOST_COMMANDS, commands)
+        with self.machines(client="witness") as m:
+            m.boot()
+            m.run(*commands, seconds=2 * SECONDS)
+            m.run("findmnt -t ext4 -O rw -S /dev/twinshore/pg/db -M /srv/db", *printed("Check the setup"))
+            for step, primary in ("Fail over", "west"), ("Fail back", "east"):
+                said = m.run(*printed(step))
+                expect(f"{primary} is the primary", re.search(rf"^pg +\w+ +[\w-]+ +{primary}", said, re.M), said)
+                notes = m.run("umount /srv/db", "mount /srv/db 2> /dev/null", *printed("Reboot"))
+                expect(f"{primary} has the file", notes == "before\nafter\n", notes)
+        return f"{len(commands)} commands"
+
+    def set_up_old_cluster(self, m):
+        """As the manual of that release says."""
+        for name in SERVERS:
+            self.install_old(m.work / name, "twinshore twinshore-client libraft0")
+        self.install_old(m.work / "client", "twinshore-client")
+        (m.work / "client/root/writer").write_text(WRITER)
+        m.boot()
+        init, install, create = blocks(sh(["git", "-C", str(ROOT), "show", f"{OLD}:docs/start/metro-pair.md"]),
+                                       "Set up the cluster")
+        m.run(init, install, until("twinshore wait --for sites-up --timeout 5s"), create, IN_SYNC,
+              "sh cluster/admin/install.sh", "scp -r cluster/client client:/etc/twinshore")
+        m.run("printf '%s\\n' VOLUME=pg/db 'OPTIONS=--device /dev/nbd0 --site 10.0.0.1 --site 10.0.1.1 "
+              "--tls-certs /etc/twinshore/client' > /etc/twinshore/attach/db.conf", f"systemctl enable --now {HELPER}",
+              "mkfs.ext4 -q /dev/nbd0", "mount --mkdir /dev/nbd0 /srv/db", on="client")
+
+    def upgrade(self):
+        def processes():
+            return [m.run(f"systemctl show -P MainPID {unit}", on=name)
+                    for name, unit in (("client", HELPER), *UNITS.items())]
+
+        def some_writes():
+            m.run("want=$(($(wc -l < /run/acknowledged) + 10))",
+                  until("systemctl -q is-active writer || exit; test $(wc -l < /run/acknowledged) -ge $want"),
+                  on="client")
+        install, check, restart_witness, show = manual("operate/upgrade.md", "Rolling upgrade")
+        restart_sites, = manual("operate/maintenance.md", "Stop a machine")
+        with self.machines(client="client") as m:
+            self.set_up_old_cluster(m)
+            m.run("touch /run/acknowledged", "systemd-run --unit writer sh -e /root/writer", on="client")
+            some_writes()
+            before = processes()
+            m.run(install.replace("east west witness", "east west witness client"))
+            expect("installing restarts nothing", processes() == before)
+            for step in check, restart_witness, restart_sites:
+                m.run(step)
+                some_writes()
+            self.expect_upgraded(m, m.run(show))
+            expect("the old helper still runs", processes()[0] == before[0])
+            m.run(f"test $(systemctl show -P NeedDaemonReload {HELPER}) = no", on="client")
+            m.run("touch /run/stop", until("! systemctl -q is-active writer"), "test -e /run/stopped", on="client")
+            return self.expect_every_write(m)
+
+    def expect_upgraded(self, m, status):
+        expect("no old version is shown", self.old_version not in status, status)
+        for name, unit in UNITS.items():
+            expect(f"{name} reports its version", re.search(rf"^{name} .* {self.version}\b", status, re.M), status)
+            said = m.run(f"/proc/$(systemctl show -P MainPID {unit})/exe --version", on=name)
+            expect(f"{name} runs the new program", self.version in said, said)
+            said = m.run(f"systemctl show -p NeedDaemonReload -p NRestarts {unit}", on=name)
+            expect(f"{name} has the new unit, and has not crashed",
+                   sorted(said.split()) == ["NRestarts=0", "NeedDaemonReload=no"], said)
+        m.run(IN_SYNC, "twinshore doctor")
+
+    def expect_every_write(self, m):
+        client = functools.partial(m.run, on="client")
+        count = int(client("if dmesg | grep -E 'I/O error|EXT4-fs (error|warning)'; then exit 1; fi", "umount /srv/db",
+                           "tail -1 /run/acknowledged"))
+        written = "".join(f"{n} {line}\n" for n in range(1, count + 1) for line in range(1, 301))
+        for site in reversed(SITES):
+            m.run(IN_SYNC, f"twinshore switchover pg --to {site}")
+            client("e2fsck -fn /dev/nbd0")
+            read = client("mount -o ro /dev/nbd0 /srv/db", f"(cd /srv/db; cat $(seq {count}))", "umount /srv/db")
+            expect(f"{site} has every acknowledged write", read == written)
+        said = client(f"systemctl restart {HELPER}", "udevadm settle", "test -b /dev/twinshore/pg/db",
+                      f"/proc/$(systemctl show -P MainPID {HELPER})/exe --version")
+        expect("a restart replaces the helper", self.version in said, said)
+        return f"{count} files"
+
+    def packages(self):
+        """On a machine that is no server, the script leaves what a new installation has, and the old library."""
+        old_library = f"libtwinshore{self.old_version}"
+        roots = upgraded, fresh = self.work / "upgraded", self.work / "fresh"
+        for root in roots:
+            sh(["cp", "-a", str(self.system), str(root)])
+            shutil.copytree(self.apt, root / "apt")
+        inside(fresh, f"sh /apt/install.sh {OPTIONAL}")
+        self.install_old(upgraded, f"{OPTIONAL} {old_library} libtwinshore-stable1")
+        inside(upgraded, "sh /apt/install.sh; apt-get check; test -z \"$(dpkg --audit)\"")
+        expect("the packages are the same", installed(upgraded) == {**installed(fresh), old_library: self.old_version},
+               installed(upgraded))
+        inside(upgraded, f"test -e /usr/lib/*/libtwinshore.so.{self.old_version}; dpkg --purge {old_library}")
+        expect("the files are the same", own_files(upgraded) == own_files(fresh),
+               own_files(upgraded) ^ own_files(fresh))
+        expect("they are intact", not inside(upgraded, f"dpkg --verify {' '.join(installed(upgraded))}"))
+        library, = upgraded.glob("usr/lib/*/libtwinshore.so")
+        expect("programs link with the new library",
+               f"[libtwinshore.so.{self.version}]" in sh(["readelf", "--dynamic", str(library)]))
+
+
+def installed(root):
+    listed = inside(root, "dpkg-query -W -f '${db:Status-Status} ${Package} ${Version}\\n' '*twinshore*'")
+    return dict(line.split()[1:] for line in listed.splitlines() if line.startswith("installed "))
+
+
+def own_files(root):
+    return set(inside(root, "find /etc /usr -path '*twinshore*'").splitlines())
+
+
+def run(args):
+    if os.geteuid() != 0 or platform.freedesktop_os_release().get("VERSION_CODENAME") != "bookworm" or \
+            not all(map(shutil.which, ("debootstrap", "apt-ftparchive", "systemd-nspawn", "ssh", "dh"))):
+        raise Skipped("needs root on Debian 12, debootstrap, apt-utils, systemd-container, ssh and debhelper")
+    unwind_on_sigterm()
+    with tempfile.TemporaryDirectory(prefix="ts-acceptance-", dir="/var/tmp") as work:
+        a = Acceptance(args, Path(work))
+        isolate()
+        scenes = [scene for scene in (a.packages, a.install, a.upgrade) if args.only in (None, scene.__name__)]
+        play([(scene.__name__, scene) for scene in scenes])
+    return len(scenes)
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("build", type=Path)
+    parser.add_argument("directory", type=Path, nargs="?")
+    parser.add_argument("--only", choices=("install", "upgrade", "packages"))
+    parser.add_argument("--verbose", action="store_true")
+    sys.exit(outcome(run, parser.parse_args()))
