@@ -155,8 +155,9 @@ class Acceptance:
 
     def expect_upgraded(self, m, status):
         expect("no old version is shown", self.old_version not in status, status)
-        for name, unit in UNITS.items():
+        for name in SITES:
             expect(f"{name} reports its version", re.search(rf"^{name} .* {self.version}\b", status, re.M), status)
+        for name, unit in UNITS.items():
             said = m.run(f"/proc/$(systemctl show -P MainPID {unit})/exe --version", on=name)
             expect(f"{name} runs the new program", self.version in said, said)
             said = m.run(f"systemctl show -p NeedDaemonReload -p NRestarts {unit}", on=name)
