@@ -45,7 +45,9 @@ PROGRAMS = [
     ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),
     ("package", "package", "tests/install/install_test.py BUILD package"),
     ("release", "package", "tests/install/release_test.py BUILD"),
-    ("acceptance", "package", "tests/install/acceptance_test.py BUILD"),  # uses the directory that "release" makes
+    # These use the directory that "release" has made.
+    *((f"release-{scene}", "package", f"tests/install/acceptance_test.py BUILD --only {scene}")
+      for scene in ("packages", "install", "upgrade")),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
