@@ -75,7 +75,8 @@ def install_client(build, root):
     for library in re.findall(r"(/\S+) \(0x", sh(["ldd", program])):
         if not os.path.lexists(f"{root}{library}"):
             shutil.copy(library, f"{root}{library}")
-    for name, folder in ("twinshore-attach@.service", "systemd/system"), ("60-twinshore.rules", "udev/rules.d"):
+    for name, folder in (("twinshore-attach@.service", "systemd/system"), ("60-twinshore.rules", "udev/rules.d"),
+                         ("twinshore-attach-shutdown.service", "systemd/system")):
         text = (build / "tools/systemd" / name).read_text()
         (root / "usr/lib" / folder / name).write_text(text.replace("/usr/local/bin/", "/usr/bin/"))
 
@@ -190,12 +191,30 @@ def it_is_mounted_when_the_sites_start_late(lab):
             f"test ! -e {LINK}; test ! -e /srv/db/starts; systemctl is-active systemd-user-sessions")
     for name in SERVERS:
         lab.start(name)
-    lab.run(until("test \"$(xargs < /srv/db/starts)\" = 'start stop start stop start'"))
+    lab.run(until("test \"$(xargs < /srv/db/starts)\" = 'start stop start stop start'"),
+            "systemctl is-active twinshore-attach-shutdown")
     lab.expect_clean_shutdown()
     lab.reboot()
     lab.boot()
     lab.run(until("systemctl -q is-active writer"))
     lab.expect_clean_shutdown()
+
+
+def a_shutdown_without_sites_has_a_deadline(lab):
+    """systemd would wait for the writer longer than the test does."""
+    lab.run("systemctl restart twinshore-attach-shutdown",
+            f"if journalctl -b -u {UNIT} | grep 'shutting down'; then exit 1; fi",
+            "echo synced > /srv/db/last; sync /srv/db/last",
+            "echo DefaultTimeoutStopSec=1h >> /etc/systemd/system.conf; systemctl daemon-reload")
+    for name in SERVERS:
+        lab.stop(name)
+    lab.run("echo unsynced > /srv/db/lost")
+    lab.reboot()
+    for name in SERVERS:
+        lab.start(name)
+    lab.boot()
+    lab.run(until("systemctl -q is-active writer"), "grep synced /srv/db/last",
+            f"journalctl -b -1 -u {UNIT} | grep 'deadline of the shutdown'")
 
 
 def a_link_follows_its_volume(lab):
@@ -225,6 +244,20 @@ def a_mistake_leaves_no_unit(lab):
             refused("twinshore attach pg/my-data --at-boot", "own.conf is already"))
 
 
+def a_restart_recovers_from_a_rollback(lab):
+    lab.run("systemctl stop writer; sync; twinshore snapshot create pg --name old; echo new > /srv/db/new; sync",
+            "twinshore rollback pg@old --force", until("twinshore attached | grep 'pg/db *failed'"),
+            f"umount /srv/db; systemctl restart {UNIT}; mount /srv/db; test -e /srv/db/last; test ! -e /srv/db/new")
+
+
+def options_that_were_not_tried_do_not_reach_a_unit(lab):
+    lab.run(refused("twinshore attach pg/db --at-boot --socket /run/db.sock", "other options"),
+            refused("twinshore attach pg/db --at-boot --tls-certs /typo", "other options"),
+            "grep -x 'OPTIONS=--device auto' /etc/twinshore/attach/pg:db.conf; twinshore attach pg/logs",
+            refused("twinshore attach pg/logs --at-boot --site 10.0.0.1", "tls-certs /etc/twinshore/client"),
+            "twinshore attached | grep 'pg/logs *served'")
+
+
 def another_configuration_is_recorded(lab):
     lab.run("rm /etc/twinshore/client.yaml; twinshore snapshot create pg --name monday",
             "cd /root; twinshore --client-config client/client.yaml attach pg/db@monday --at-boot --timeout 1m",
@@ -232,8 +265,9 @@ def another_configuration_is_recorded(lab):
 
 
 SCENES = (the_tutorial_mounts_a_filesystem, it_stays_mounted_through_a_failover_and_back, it_returns_after_a_reboot,
-          it_is_mounted_when_the_sites_start_late, a_link_follows_its_volume, a_mounted_volume_is_handed_to_its_unit,
-          a_mistake_leaves_no_unit, another_configuration_is_recorded)
+          it_is_mounted_when_the_sites_start_late, a_shutdown_without_sites_has_a_deadline, a_link_follows_its_volume,
+          a_mounted_volume_is_handed_to_its_unit, a_mistake_leaves_no_unit, a_restart_recovers_from_a_rollback,
+          options_that_were_not_tried_do_not_reach_a_unit, another_configuration_is_recorded)
 
 
 def run(build):
