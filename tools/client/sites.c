@@ -178,7 +178,7 @@ static bool is_listed(const Adm__Hello *hello, const char *name)
 	return false;
 }
 
-/* An address that the sender does not know leaves the remembered one in place. */
+/* An address or version that the sender does not know leaves the remembered one in place. */
 static void learn_site(struct tsi_sites *t, const Adm__SiteAddress *site, const char *version)
 {
 	struct tsi_site *s = site->name[0] != '\0' ? list_site(t, site->name) : NULL;
@@ -191,9 +191,9 @@ static void learn_site(struct tsi_sites *t, const Adm__SiteAddress *site, const 
 		s->retry_ms = 0;
 		tsi_prefetch(s->listed.admin);
 	}
-	if (endpoint_text_is_valid(site->nbd))
+	if (site->nbd[0] != '\0' && endpoint_text_is_valid(site->nbd))
 		snprintf(s->listed.nbd, sizeof(s->listed.nbd), "%s", site->nbd);
-	if (endpoint_text_is_valid(version))
+	if (version[0] != '\0' && endpoint_text_is_valid(version))
 		snprintf(s->listed.version, sizeof(s->listed.version), "%s", version);
 	for (struct tsi_site *given = t->sites; given < t->sites + t->given; given++)
 		if (strcmp(given->listed.name, site->name) == 0 ||

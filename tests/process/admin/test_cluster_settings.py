@@ -213,7 +213,9 @@ def test_an_older_site_is_named_and_catches_up_after_its_upgrade(cluster):
     w = Workstation.of(c)
     c.create("1MiB", primary="west")
     w.ok("snapshot", "create", "pg@routed")
-    assert [s["version"] for s in w.ok("status")["sites"]] == [c.status(site)["version"] for site in c.sites]
+    for entry in c.sites:
+        sites = w.ok("--admin", c.admin_address(entry), "status", "--cluster")["sites"]
+        assert [s["version"] for s in sites] == [c.status(site)["version"] for site in c.sites], entry
     w.refuses("west (older-version)", "pki", "publish", revoke(c, "bob"))
     c.upgrade("west")
     converge(c)
