@@ -30,6 +30,8 @@
 
 #define WAIT_CHECKPOINT 1u
 #define WAIT_CLEARED 2u
+#define WAIT_POLL 4u
+#define POLL_NS (10 * MS_NS)
 
 enum make_phase { MAKE_CLEAR, MAKE_BUILD, MAKE_DURABLE, MAKE_FOLD, MAKE_SHARE };
 
@@ -72,6 +74,12 @@ static void destroy_step(struct op *op)
 
 	if (op->waits != 0 || r->holds > 0 || !replica_is_idle(r, op))
 		return; /* wait: holds, I/O in flight, the checkpoint */
+	if (!d->given && replica_snaps_batch_is_pending(r)) {
+		d->poll.deadline.v = clock_now(r->env->clock).v + POLL_NS;
+		completion_arm(&d->poll.done, op, WAIT_POLL);
+		clock_timer_arm(r->env->clock, &d->poll);
+		return; /* wait: the worker frees the last batch */
+	}
 	if (!d->given && replica_snaps_give_some(r)) {
 		completion_arm(&d->waited, op, WAIT_CHECKPOINT);
 		store_checkpoint(r->s, &d->waited);
@@ -116,8 +124,11 @@ static void destroy(struct replica *r, struct completion *done)
 
 void replica_destroy_unqueue(struct replica *r)
 {
-	if (r->destroy != NULL)
-		op_unqueue(&r->destroy->op);
+	if (r->destroy == NULL)
+		return;
+	if (timer_armed(&r->destroy->poll))
+		clock_timer_disarm(r->env->clock, &r->destroy->poll);
+	op_unqueue(&r->destroy->op);
 }
 
 void replica_deletions_abandon(struct store *s)

@@ -774,14 +774,32 @@ bool replica_snaps_needed(struct replica *r)
 	return origin_is_claimed(r, NULL);
 }
 
+static bool gives_in_batches(const struct replica *r)
+{
+	return r->snaps.roots > GIVE_ROOTS && !r->s->failed && !r->s->closing;
+}
+
+static uint32_t ghosts_waiting(const struct store *s)
+{
+	uint32_t count = 0;
+
+	LIST_FOR_EACH(link, &s->ghosts)
+		count += !container_of(link, struct ghost, link)->stuck;
+	return count;
+}
+
+bool replica_snaps_batch_is_pending(const struct replica *r)
+{
+	return gives_in_batches(r) && ghosts_waiting(r->s) > GIVE_ROOTS / 2;
+}
+
 bool replica_snaps_give_some(struct replica *r)
 {
-	uint32_t waiting = 0, given = 0;
+	uint32_t waiting, given = 0;
 
-	if (r->snaps.roots <= GIVE_ROOTS || r->s->failed || r->s->closing)
+	if (!gives_in_batches(r))
 		return false;
-	LIST_FOR_EACH(link, &r->s->ghosts)
-		waiting += !container_of(link, struct ghost, link)->stuck;
+	waiting = ghosts_waiting(r->s);
 	LIST_FOR_EACH_SAFE(link, &r->snaps.list) {
 		struct snapshot *snap = container_of(link, struct snapshot, link);
 

@@ -78,6 +78,8 @@ void snapshot_changed(struct snapshot *snap);
 void replica_snaps_changed(struct replica *r);
 /* Of a deleted replica with very many snapshots: free some.  False when the rest can go at once. */
 bool replica_snaps_give_some(struct replica *r);
+/* Most of the last batch is not freed yet, so the next would be too small to be worth a checkpoint. */
+bool replica_snaps_batch_is_pending(const struct replica *r);
 void replica_snaps_init(struct replica *r);
 void replica_snaps_free(struct replica *r); /* memory only */
 struct replica_snaps *replica_snaps(struct replica *r);

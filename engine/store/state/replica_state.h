@@ -6,6 +6,7 @@
 #define TS_STORE_REPLICA_STATE_H
 
 #include "engine/port/disk.h"
+#include "engine/port/clock.h"
 #include "engine/store/checksum.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/journal/journal.h"
@@ -135,6 +136,7 @@ struct replica_destroy {
 	struct replica *r;
 	bool given;
 	struct list_link link; /* store.forgotten: from then until the checkpoint */
+	struct timer poll;
 	struct completion waited;
 	struct completion *done;
 };

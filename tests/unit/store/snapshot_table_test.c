@@ -33,20 +33,30 @@ static void for_ids(struct rb *b, int (*append)(struct rb *, uint32_t), uint32_t
 	}
 }
 
-static struct rb *with_many_snapshots(uint64_t memory_bytes)
+static struct rb *open_with_snapshots(uint64_t memory_bytes, bool written)
 {
 	struct rb *b = rb_open(1, 0);
 
 	b->memory_bytes = memory_bytes;
 	ck_assert_int_eq(rb_start(b), 0);
 	for (uint32_t slot = RB_VOLUMES; slot < VOLUMES; slot++) {
+		struct record_extent block = {.volume = slot, .kind = EXTENT_DATA, .count = 1};
+
 		ck_assert_int_eq(rb_volume(b, RECORD_VOLUME_CREATE, slot, 1 << 20), 0);
+		rb_settle(b);
+		if (written)
+			ck_assert_int_eq(rb_append_extents(b, &block, 1), 0);
 		rb_settle(b);
 	}
 	rb_work(b, 10);
 	for_ids(b, sb_create, 1, SNAPSHOTS);
 	ck_assert_uint_eq(store_snapshot_volumes(b->store), SNAPSHOTS * VOLUMES);
 	return b;
+}
+
+static struct rb *with_many_snapshots(uint64_t memory_bytes)
+{
+	return open_with_snapshots(memory_bytes, false);
 }
 
 static void restart_clean(struct rb *b)
@@ -142,11 +152,13 @@ END_TEST
 
 START_TEST(deleting_a_group_frees_its_snapshots_in_batches)
 {
-	struct rb *b = with_many_snapshots(0);
+	struct rb *b = open_with_snapshots(0, true);
+	uint64_t before = checkpoint_seq(&b->store->progress);
 	struct fake_wait wait;
 
 	replica_delete(b->store, &b->group, fake_arm(b->f, &wait));
 	ck_assert_int_eq(fake_wait(b->f, &wait), 0);
+	ck_assert_uint_lt(checkpoint_seq(&b->store->progress) - before, SNAPSHOTS / 2);
 	ck_assert_uint_eq(store_snapshot_volumes(b->store), 0);
 	ck_assert_uint_eq(b->store->snapshots.entries.count, 0);
 	ck_assert_uint_eq(b->store->snapshots.volumes.count, 0);
