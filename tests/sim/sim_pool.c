@@ -34,7 +34,7 @@ struct tracked {
 	char name[8];
 	struct vg_view view; /* the newest that any site has */
 	struct lsn acknowledged;
-	uint32_t copies_started;
+	uint32_t copies_started, joins[POOL_NODES_MAX];
 	struct client *client;
 };
 
@@ -141,6 +141,9 @@ static void take_view(struct run *r, struct tracked *g, const struct vg_view *v)
 		pool_fail(&r->pool, "site %u can take over %s without its snapshot", now->to,
 			  g->name);
 	g->copies_started += grew;
+	for (uint32_t i = 0; grew && i < v->site_count; i++)
+		g->joins[node_of(r, v->site[i].id) - r->pool.nodes] +=
+			vg_site_index(&g->view, v->site[i].id) < 0;
 	kinds[REBUILDS].count += grew && now->kind == VG_RELOCATION_REBUILD;
 	kinds[DRAINS].count += grew && now->kind == VG_RELOCATION_DRAIN;
 	kinds[EXCHANGES].count += vg_in_isr(v, was->to) && !vg_is_sync(&g->view, was->to);
@@ -746,12 +749,16 @@ static void stranded_snapshots_return(struct run *r)
 	for (uint32_t i = 0; i < 900 && vg_site_index(&g->view, source) >= 0; i++)
 		pool_run(&r->pool, 100 * MS_NS);
 	kinds[STRANDINGS].count += vg_site_index(&g->view, source) < 0 && lacks_late_snapshot(r);
-	g->copies_started = 0;
+	memset(g->joins, 0, sizeof(g->joins));
 	if (heal(r))
 		await(r, lacks_late_snapshot,
 		      "the snapshots of the replaced primary have returned");
-	if (g->copies_started > 1)
-		pool_fail(&r->pool, "the replaced primary had to rejoin more than once");
+	/* The lost peer can have a stranded snapshot too, and then rejoins as well. */
+	for (struct pool_node *n = r->pool.nodes; n < r->pool.nodes + POOL_NODES_MAX; n++)
+		if (g->joins[n - r->pool.nodes] >
+		    (uint32_t)(n == node_of(r, source) || n == node_of(r, lost)))
+			pool_fail(&r->pool, "site %s joined too often to return its snapshots",
+				  n->name);
 }
 
 typedef void phase(struct run *r);
