@@ -17,7 +17,8 @@ static bool is_recent(const struct group *g, struct mono_ns at)
 	return at.v != 0 && clock_now(g->c->env->clock).v < at.v + RECENT_NS;
 }
 
-/* Records start a latency divided by their number in flight apart.  A shorter pause has no effect. */
+/* The interval between records is their latency divided by the number in flight.  A delay of less
+ * than half that interval is not what limits them. */
 static bool peer_delay_sets_the_pace(const struct group *g, const struct flow *f)
 {
 	return 2000ull * f->peer_delay_us * (g->io.flight_count + 1) >= f->progress.latency_ns;
