@@ -236,6 +236,19 @@ static void turns_run(struct fold *f)
 	}
 }
 
+/* A window can take a minute on a slow disk. */
+static void turns_run_between_batches(struct fold *f)
+{
+	LIST_FOR_EACH_SAFE(link, &f->queue->turns) {
+		struct fold_turn *t = container_of(link, struct fold_turn, link);
+
+		if (t->between_batches) {
+			list_remove(link);
+			t->turn(t);
+		}
+	}
+}
+
 static void fold_step(struct op *op)
 {
 	struct fold *f = container_of(op, struct fold, op);
@@ -655,6 +668,7 @@ static int batch_step(struct fold *f)
 		phase_set(f, FOLD_FORGET);
 		return 0;
 	}
+	turns_run_between_batches(f);
 	if (f->queue->checkpoint_waits.count > 0 || space_wants_checkpoint(f->s->space)) {
 		f->batch_done.rc = 0;
 		start_checkpoint(f); /* in the middle: what was folded is in the journal, too */

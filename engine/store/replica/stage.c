@@ -5,7 +5,8 @@
  *              digest on request.
  * Invariants.  SG1 One checkpoint does it: before it is durable a crash finds the old replica and drops
  *                  the staging one; after it, the new one is all there is.
- *              SG2 It happens in a turn of the worker, when the old replica is idle: nobody holds it.
+ *              SG2 It happens in a turn of the worker, when the old replica is idle: nobody holds it.  The
+ *                  window of another replica, or of the staging one, may be between two batches.
  *              SG3 The old replica's snapshots become the new one's, with their readers.
  * States.      switch: TURN -> DURABLE -> done.
  * Failure.     A failed checkpoint has failed the store: -ERR_FAILED.
@@ -129,6 +130,14 @@ static bool switch_keeps_waiting(struct stage_switch *w)
 	return true;
 }
 
+/* That snapshot can be pinned only when everything before it is destaged. */
+static bool switch_keeps_snapshot(const struct stage_switch *w)
+{
+	const struct replica *staging = replica_staging(w->s, &w->group);
+
+	return staging != NULL && staging->stage_kept.name[0] != '\0';
+}
+
 static void switch_step(struct op *op)
 {
 	struct stage_switch *w = container_of(op, struct stage_switch, op);
@@ -149,6 +158,7 @@ static void switch_step(struct op *op)
 		return; /* wait: the old replica's last reader */
 	}
 	completion_arm(&w->part, op, WAIT_PART);
+	w->turn.between_batches = !switch_keeps_snapshot(w);
 	fold_want_turn(&w->s->fold_queue, &w->turn);
 }
 

@@ -35,6 +35,7 @@ void fold_want_fold(struct fold_queue *f, struct replica_entry *e, struct comple
 struct fold_turn {
 	struct list_link link;
 	void (*turn)(struct fold_turn *t);
+	bool between_batches; /* or sooner, while a window holds its replica */
 };
 void fold_want_turn(struct fold_queue *f, struct fold_turn *t);
 /* Maps have changed.  `unshared`: blocks may have lost their last other reference. */

@@ -10,6 +10,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "engine/store/destage/fold_batch_state.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica.h"
 #include "engine/store/replica/replica_fold.h"
@@ -511,6 +512,53 @@ START_TEST(base_blocks_go_beside_what_other_trees_share)
 }
 END_TEST
 
+/* Records wait for the switch, in a connection that other groups share. */
+START_TEST(a_switch_does_not_wait_for_the_end_of_a_window)
+{
+	struct wide *w = wide_open(7, 256 << 20, 0);
+	static struct replica_volume volumes[VOLUMES_MAX];
+	struct replica_stage_spec spec = {.volumes = volumes};
+	struct fake_wait wait, folded;
+	struct replica_status st;
+
+	write_blocks(w, 100, 16);
+	fold_now(w);
+	replica_status(w->r, &st);
+	spec.begin = st.commit;
+	spec.chain = st.tail_chain;
+	spec.volume_count = replica_volumes(w->r, volumes, VOLUMES_MAX);
+	spec.from_own = true;
+	replica_stage_begin(w->s, &w->group, "wide", &spec, &w->r, fake_arm(w->f, &wait));
+	ck_assert_int_eq(fake_wait(w->f, &wait), 0);
+	replica_fold_cap(w->r, st.commit);
+	for (uint64_t leaf = 0; leaf < 4 * BATCH_LEAVES; leaf++)
+		write_blocks(w, leaf * LEAF_BLOCKS + 104, 4);
+	clear_blocks(w, EXTENT_DISCARD, 98, 4);
+	clear_blocks(w, EXTENT_DISCARD, (4 * BATCH_LEAVES - 1) * LEAF_BLOCKS + 105, 2);
+	replica_fold_cap(w->r, (struct lsn){UINT64_MAX});
+	replica_fold(w->r, fake_arm(w->f, &folded));
+	for (uint64_t before = w->s->destage_watch.progress; w->s->destage_watch.progress == before;)
+		fake_run_for(w->f, 10000);
+
+	replica_stage_switch(w->s, &w->group, fake_arm(w->f, &wait));
+	ck_assert_int_eq(fake_wait(w->f, &wait), 0);
+	ck_assert_ptr_eq(replica_find(w->s, &w->group), w->r);
+	ck_assert_uint_eq(store_entry(w->s, w->r)->folded.v, st.commit.v);
+	if (_i > 0) {
+		write_blocks(w, 3 * BATCH_LEAVES * LEAF_BLOCKS + 105, 1);
+		ck_assert_int_eq(fake_wait(w->f, &folded), 0);
+		check_all(w);
+	}
+	wide_crash(w);
+	check_bench_clean(w->f);
+	wide_reopen(w);
+	replica_status(w->r, &st);
+	ck_assert_int_eq(replica_commit(w->r, st.tail), 0);
+	check_all(w);
+	wide_close(&w);
+}
+END_TEST
+
 START_TEST(full_store_stops_folding_and_a_discard_frees_it)
 {
 	struct wide *w = wide_open(5, 64 << 20, 0);
@@ -558,6 +606,7 @@ int main(void)
 		       chunk_discarded_or_zeroed_in_pieces_is_given_back_and_zeroes_take_nothing);
 	tcase_add_test(c, large_writes_reach_the_disk_once_and_the_map_is_cheap);
 	tcase_add_test(c, base_block_never_replaces_a_streamed_one);
+	tcase_add_loop_test(c, a_switch_does_not_wait_for_the_end_of_a_window, 0, 2);
 	tcase_add_test(c, base_block_that_replaces_a_streamed_one_is_found);
 	tcase_add_test(c, base_blocks_go_beside_what_other_trees_share);
 	tcase_add_test(c, full_store_stops_folding_and_a_discard_frees_it);
