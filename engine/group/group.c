@@ -135,6 +135,8 @@ static void take_view(struct group *g, const struct vg_view *v)
 	if (g->known.view_seen && authority_awaits_recovery(g->c->site.authority, &g->uuid))
 		return;
 	tenure_view(g, v);
+	if (changed)
+		store_move_view(g, v);
 	g->view = *v;
 	if (!changed)
 		return;

@@ -629,6 +629,14 @@ struct lsn ships_delivered(struct group *g, uint32_t site)
 	return s != NULL ? s->delivered : (struct lsn){0};
 }
 
+void ships_forget_delivery(struct group *g, uint32_t site)
+{
+	struct group_ship *s = ship_of(g, site);
+
+	if (s != NULL)
+		s->delivered.v = 0;
+}
+
 bool ships_are_idle(const struct group *g)
 {
 	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)

@@ -54,6 +54,7 @@ void ships_progress(struct group *g);
 void ships_shut(struct group *g); /* this reign is over */
 /* The end of the last snapshot that this primary delivered to that site; 0: none. */
 struct lsn ships_delivered(struct group *g, uint32_t site);
+void ships_forget_delivery(struct group *g, uint32_t site);
 bool ships_are_idle(const struct group *g);
 bool ship_is_made(uint32_t flags, const char *name); /* a snapshot: by this, for a distant site */
 /* At a site that does not serve: one that is not kept any more, and why; NULL: none is. */

@@ -324,6 +324,26 @@ static void hold_facts(struct group *g, struct sync_peer *p, struct rules_facts 
 
 /* --- the group's step --- */
 
+/*
+ * The primary records the store of any asynchronous replica that it has delivered to.  What it delivered
+ * before that replica moved must not count, or it would record the old store again and undo the move.
+ */
+void store_move_view(struct group *g, const struct vg_view *next)
+{
+	for (const struct vg_site *s = next->site; s < next->site + next->site_count; s++) {
+		int was = vg_site_index(&g->view, s->id);
+		struct repl_peer_status link;
+
+		if (s->mode == VG_SITE_SYNC || was < 0 ||
+		    uuid_equal(&g->view.site[was].replica, &s->replica) ||
+		    group_link_status(g, s->id, &link) < 0 ||
+		    (link.up && uuid_equal(&link.store, &s->replica)))
+			continue;
+		group_source_end(g, s->id);
+		ships_forget_delivery(g, s->id);
+	}
+}
+
 void store_move_facts(struct group *g, struct rules_facts *f)
 {
 	struct store_move *m = &g->features->store_move;

@@ -375,12 +375,17 @@ static void step_arrived(struct move *m, uint32_t owner)
 {
 	if (m->settle_until.v == 0)
 		m->settle_until.v = now_ns(m->set) + SETTLE_NS;
-	if (owner == m->to)
+	if (owner == m->to) {
 		move_clean_up(m);
-	else if (view_names_target(m) && m->has_replica)
+	} else if (view_names_target(m) && m->has_replica) {
 		(void)move_assign(m->set, &m->group, m->to);
-	else if (views_are_current(m->set))
-		move_end_record(m); /* another store has stood in for this one since */
+	} else if (views_are_current(m->set)) {
+		move_end_record(m);
+		if (m->job_ends_move)
+			move_event(m->set, m->name, "abandoned",
+				   "cannot move it to store %s: another store has taken its place",
+				   m->set->shards[m->to].path);
+	}
 }
 
 /* A drain takes its moves along when it ends, and a store that is drained receives nothing. */

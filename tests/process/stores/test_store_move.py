@@ -171,6 +171,22 @@ def test_blocked_moves_say_why_and_can_be_cancelled() -> None:
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("mode", ["snapshot --every 1s", "stream"])
+def test_the_primary_does_not_undo_the_move_of_a_distant_replica(mode: str) -> None:
+    """Over a slow link, the primary sees the new view well before it finds the new store."""
+    with Pool(3, timers=PATIENT, stores={"north": ["a", "b"]}, link={"delay_us": 80000}) as c:
+        c.add("pg", "--async", "north", "--mode", *mode.split())
+        for pattern in range(1, 7):
+            c.do_io("east", f"write -P {pattern} 0 64k")
+            written = c.group("east")["commit_lsn"]
+            wait_for("north has the write", 60, lambda: (c.group("north") or {}).get("commit_lsn", 0) >= written)
+            before = c.group("east")["cfg"]
+            move(c, "north", "pg", "--wait")
+            after = wait_for("east has the view", 60, lambda: (cfg := c.group("east")["cfg"]) > before and cfg)
+            expect("a move changes the view once", after == before + 1, (before, after))
+
+
+@pytest.mark.full
 def test_branches_and_distant_replicas_move() -> None:
     with Pool(3, stores={site: ["a", "b"] for site in ("east", "west", "north")}) as c:
         c.add("pg", "--sync", "west", "--async", "north")
