@@ -15,14 +15,21 @@
 
 #define FIRST_TRY_MS 400U
 
+static enum ts_quorum_state reported_quorum(const struct ts_site *site)
+{
+	return site->response_count != 0 &&
+			       site->responses[0]->body_case == ADM__RESPONSE__BODY_QUORUM
+		       ? ts_quorum_state(site->responses[0]->quorum->quorum)
+		       : TS_QUORUM_UNKNOWN;
+}
+
 /* A site without a quorum may know an old state of the cluster, and cannot change it. */
 static bool is_current(struct tsi_site *s)
 {
 	enum ts_quorum_state state = TS_QUORUM_UNKNOWN;
 
-	if (tsi_site_ask(s, REQUEST_OF(QUORUM, quorum)) && s->info.response_count != 0 &&
-	    s->info.responses[0]->body_case == ADM__RESPONSE__BODY_QUORUM)
-		state = ts_quorum_state(s->info.responses[0]->quorum->quorum);
+	if (tsi_site_ask(s, REQUEST_OF(QUORUM, quorum)))
+		state = reported_quorum(&s->info);
 	s->info.response_count = 0;
 	return state == TS_QUORUM_OK || state == TS_QUORUM_ALONE;
 }
@@ -173,6 +180,25 @@ size_t ts_cluster_ask(struct ts_cluster *cluster, const Adm__Request *request)
 	for (size_t i = 0; i < cluster->count; i++)
 		failed += cluster->members[i]->info.failed;
 	return failed;
+}
+
+/* A site that was just cut off or removed still reports a quorum, so find_entry can have chosen it. */
+bool ts_cluster_replace_entry(struct ts_cluster *cluster, const char *name)
+{
+	if (!cluster->entry_is_arbitrary)
+		return false;
+	ts_cluster_ask(cluster, REQUEST_OF(QUORUM, quorum));
+	for (size_t i = 0; i < cluster->count; i++) {
+		struct tsi_site *m = cluster->members[i];
+
+		if (m->info.failed || strcmp(m->listed.name, name) == 0 ||
+		    reported_quorum(&m->info) != TS_QUORUM_OK)
+			continue;
+		cluster->members[i] = cluster->members[0];
+		cluster->members[0] = m;
+		return true;
+	}
+	return false;
 }
 
 static int compare_groups(const void *a, const void *b)

@@ -80,6 +80,11 @@ struct ts_site *ts_cluster_route(struct ts_cluster *cluster, const Adm__Request 
 /* Whether to route a query again, because the site at `address` went away.  Marks that site as failed. */
 bool ts_cluster_reroute(struct ts_cluster *cluster, const char *address,
 			const Adm__Request *request, const struct ts_error *error);
+/*
+ * The site `name` has answered without a quorum.  If the caller did not choose it, and another site has a
+ * quorum, make that one the entry and return true.
+ */
+bool ts_cluster_replace_entry(struct ts_cluster *cluster, const char *name);
 /* A new handle that starts at the site, and follows a group whose primary has changed since. */
 int ts_cluster_connect(const struct ts_cluster *cluster, const struct ts_site *site,
 		       struct ts_client **ret, struct ts_error *error);

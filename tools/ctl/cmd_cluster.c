@@ -20,11 +20,26 @@
 #include "tools/ctl/json.h"
 #include "tools/ctl/problem_show.h"
 
+static bool has_better_site(const struct ctl *ctl, const Adm__ClusterRequest *asked,
+			    const Adm__ClusterReply *r)
+{
+	struct ts_cluster *cluster;
+	struct ts_error ignored;
+
+	if (r->confirmed || asked->no_wait || asked->stop_site[0] != '\0' || !ctl->cluster ||
+	    ctl->on != NULL)
+		return false;
+	cluster = cluster_handle(ctl, &ignored);
+	return cluster != NULL && ts_cluster_replace_entry(cluster, r->site);
+}
+
 int cluster_query(const struct ctl *ctl, Adm__Request *request, const Adm__ClusterReply **ret)
 {
 	Adm__Response *response;
 	int rc = client_ask(ctl, request, ADM__RESPONSE__BODY_CLUSTER, &response);
 
+	if (rc == 0 && has_better_site(ctl, request->cluster, response->cluster))
+		rc = client_ask(ctl, request, ADM__RESPONSE__BODY_CLUSTER, &response);
 	*ret = rc == 0 ? response->cluster : NULL;
 	return rc;
 }

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster import BUILD, wait_for
+from marks import needs_root
 from workstation import Workstation
 
 GROUPS = {"ab": ("a", "b"), "bc": ("b", "c"), "cb": ("c", "b"), "solo": ("c",)}
@@ -228,3 +229,16 @@ def test_a_change_of_the_witness_goes_to_a_voter(cluster):
     w = Workstation.of(c)
     w.ok(*w.at("north"), "quorum", "remove", "witness")
     wait_for("the witness has left", 30, lambda: "witness" not in str(c.status("east")["quorum"]["members"]))
+
+
+@needs_root()
+def test_a_site_that_was_just_cut_off_does_not_describe_the_cluster(cluster):
+    """It still reports a quorum when it is chosen, as does a site that was just removed."""
+    c = cluster(size="64MiB", sites=("a", "b", "c"), memory="64MiB", netns=True)
+    c.ctl("b", "group", "create", "pg", "--sync", "c")
+    c.ctl("b", "wait", "pg", "--for", "in-sync")
+    wait_for("a has a quorum", 30, lambda: c.ctl("a", "status", "--cluster")["confirmed"])
+    c.cut("a")
+    answer = c.ctl("a", "--admin", ",".join(c.path(site, "admin") for site in c.sites), "status", "--cluster")
+    assert answer["confirmed"] and answer["site"] != "a"
+    assert not c.ctl("a", "status", "--cluster")["confirmed"], "a site that the caller names answers for itself"

@@ -111,7 +111,7 @@ def test_two_zones():
     machines = " ".join(f"10.0.{zone}.{n}" for zone in (0, 1) for n in (1, 2, 3))
     output = run(f"machines {machines} 10.0.2.1\n" + SETUP
                  + commands((HERE / "../../../docs/start/two-zones.md").read_text()))
-    last = output.rsplit("status --cluster", 1)[1]
+    last = output.rsplit("+ twinshore status --cluster", 1)[1]
     up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))
     expect("four sites remain", up == ["east2", "east3", "west2", "west3"], last)
 
