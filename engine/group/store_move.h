@@ -27,7 +27,7 @@ struct store_move {
 };
 
 void store_move_open(struct group *g, struct rules_opts *opts);
-void store_move_view(struct group *g, const struct vg_view *next); /* before it becomes g->view */
+void store_move_view(struct group *g, const struct vg_view *next);  /* before it becomes g->view */
 void store_move_facts(struct group *g, struct rules_facts *f);	    /* after the peer's facts */
 void store_move_step(struct group *g, const struct rules_facts *f); /* before the effects */
 bool store_move_is_idle(const struct group *g);
