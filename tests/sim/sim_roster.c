@@ -645,24 +645,36 @@ static void stage_cut_links(struct sim *s, uint32_t follower)
 		cut(s, node, UINT32_MAX, false);
 }
 
+static bool has_applied(const struct sim *s, uint32_t node, uint64_t index)
+{
+	const struct member *m = s->c.n[node].member;
+
+	return m != NULL && m->consensus != NULL && consensus_applied(m->consensus) >= index;
+}
+
 /* Only the leader knows that a follower's disk has gone back, and it is the one without a link. */
 static void stage_stale_relay(struct sim *s, uint32_t follower)
 {
 	uint32_t leader = (uint32_t)cluster_leader(&s->c);
 	const struct member *m = s->c.n[leader].member;
+	uint64_t term = cluster_status(&s->c, leader).term, lost;
 	uint8_t **image;
+	bool refilled;
 
 	cut(s, follower, ~(1U << leader), true);
 	run_for(s, STAGE_MS);
 	image = sim_disk_save(s->c.n[follower].disk);
 	expect_decision(s, (uint32_t)find_site(s, true));
 	run_for(s, STAGE_MS);
+	lost = s->c.highest;
 	cluster_crash(&s->c, follower, WORLD_CRASH_POWER);
 	sim_disk_load_take(s->c.n[follower].disk, &image);
 	recover(s, follower);
 	cut(s, follower, 1U << leader, true);
 	run_for(s, 2 * STAGE_MS);
-	if (member_is_connected(m, member_seat_named(m, s->c.names[follower])))
+	/* A later leader does not know of the loss, and sends the entries again. */
+	refilled = cluster_status(&s->c, leader).term != term && has_applied(s, follower, lost);
+	if (!refilled && member_is_connected(m, member_seat_named(m, s->c.names[follower])))
 		fail(s, "R24: %s has lost entries, and is heard through a relay",
 		     s->c.names[follower]);
 	wipe(s, follower);
