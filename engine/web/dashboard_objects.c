@@ -98,9 +98,10 @@ static void add_snapshots(struct listing *l, const struct group_catalog *g)
 	int count = is_full(l->snapshots) ? 0 : catalog_snapshots(g, "", &all);
 
 	l->failed |= count < 0;
+	if (all == NULL)
+		return;
 	count = without_deleted_volumes(g, all, count);
-	if (count > 0)
-		qsort(all, (size_t)count, sizeof(*all), newest_first);
+	qsort(all, (size_t)count, sizeof(*all), newest_first);
 	if (count > SNAPSHOTS_PER_GROUP && l->filter[0] != '=')
 		count = SNAPSHOTS_PER_GROUP;
 	for (int i = 0; i < count && !is_full(l->snapshots); i++)

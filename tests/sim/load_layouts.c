@@ -174,7 +174,7 @@ static void play_slow_flushes(struct load_pool *p)
 static void fair_shares(struct load_pool *p, uint64_t ret_bytes_s[LOAD_USERS_MAX])
 {
 	char end = (char)('a' + p->pool.site_count);
-	bool fixed[LOAD_USERS_MAX], rising = true;
+	bool fixed[LOAD_USERS_MAX] = {false}, rising = true;
 
 	for (uint32_t i = 0; i < p->user_count; i++) {
 		ret_bytes_s[i] = 0;
