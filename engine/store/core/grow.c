@@ -141,10 +141,6 @@ static void growing_step(struct op *op)
 	struct store *s = g->s;
 	int rc = 0;
 
-	if (g->phase == GROWING_TURN && s->failed && list_linked(&g->turn.link)) {
-		list_remove(&g->turn.link); /* the worker takes no turn any more */
-		completion_fire(&g->part, -ERR_FAILED);
-	}
 	if (op->waits != 0 || g->phase == GROWING_END)
 		return; /* wait: the part, or the pause */
 	if (s->failed)

@@ -216,15 +216,6 @@ void fold_stop(struct fold *f, struct completion *done)
 	op_wake(&f->op);
 }
 
-static void fail_all(struct fold *f)
-{
-	LIST_FOR_EACH(link, &f->s->entries)
-		entry_waits_fire(container_of(link, struct replica_entry, link), -ERR_FAILED);
-	waits_fire_all(&f->checkpoint_now, -ERR_FAILED);
-	waits_fire_all(&f->queue->checkpoint_waits, -ERR_FAILED);
-	twins_fail(f->s->twins);
-}
-
 static void turns_run(struct fold *f)
 {
 	struct list_link *link;
@@ -234,6 +225,16 @@ static void turns_run(struct fold *f)
 
 		t->turn(t);
 	}
+}
+
+static void fail_all(struct fold *f)
+{
+	LIST_FOR_EACH(link, &f->s->entries)
+		entry_waits_fire(container_of(link, struct replica_entry, link), -ERR_FAILED);
+	waits_fire_all(&f->checkpoint_now, -ERR_FAILED);
+	waits_fire_all(&f->queue->checkpoint_waits, -ERR_FAILED);
+	twins_fail(f->s->twins);
+	turns_run(f);
 }
 
 /* A window can take a minute on a slow disk. */

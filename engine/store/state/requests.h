@@ -31,7 +31,10 @@ bool fold_is_polling(const struct fold_queue *f); /* it will look for work soon 
 void fold_want_checkpoint(struct fold_queue *f, struct completion *done);
 void fold_want_space(struct fold_queue *f); /* a checkpoint, so that what was freed can be reused */
 void fold_want_fold(struct fold_queue *f, struct replica_entry *e, struct completion *done);
-/* Run `turn` once, when neither a window nor a checkpoint is under way (nothing is held). */
+/*
+ * Run `turn` once, when neither a window nor a checkpoint is under way (nothing is held).  It also runs
+ * in a store that has failed, and must check for that.
+ */
 struct fold_turn {
 	struct list_link link;
 	void (*turn)(struct fold_turn *t);

@@ -512,13 +512,12 @@ START_TEST(base_blocks_go_beside_what_other_trees_share)
 }
 END_TEST
 
-/* Records wait for the switch, in a connection that other groups share. */
-START_TEST(a_switch_does_not_wait_for_the_end_of_a_window)
+/* Stages a replica and destages the first of its batches.  Returns the position at which it began. */
+static struct lsn begin_staged_window(struct wide *w, struct fake_wait *folded)
 {
-	struct wide *w = wide_open(7, 256 << 20, 0);
 	static struct replica_volume volumes[VOLUMES_MAX];
 	struct replica_stage_spec spec = {.volumes = volumes};
-	struct fake_wait wait, folded;
+	struct fake_wait wait;
 	struct replica_status st;
 
 	write_blocks(w, 100, 16);
@@ -536,14 +535,24 @@ START_TEST(a_switch_does_not_wait_for_the_end_of_a_window)
 	clear_blocks(w, EXTENT_DISCARD, 98, 4);
 	clear_blocks(w, EXTENT_DISCARD, (4 * BATCH_LEAVES - 1) * LEAF_BLOCKS + 105, 2);
 	replica_fold_cap(w->r, (struct lsn){UINT64_MAX});
-	replica_fold(w->r, fake_arm(w->f, &folded));
+	replica_fold(w->r, fake_arm(w->f, folded));
 	for (uint64_t before = w->s->destage_watch.progress; w->s->destage_watch.progress == before;)
 		fake_run_for(w->f, 10000);
+	return st.commit;
+}
+
+/* Records wait for the switch, in a connection that other groups share. */
+START_TEST(a_switch_does_not_wait_for_the_end_of_a_window)
+{
+	struct wide *w = wide_open(7, 256 << 20, 0);
+	struct fake_wait wait, folded;
+	struct replica_status st;
+	struct lsn begin = begin_staged_window(w, &folded);
 
 	replica_stage_switch(w->s, &w->group, fake_arm(w->f, &wait));
 	ck_assert_int_eq(fake_wait(w->f, &wait), 0);
 	ck_assert_ptr_eq(replica_find(w->s, &w->group), w->r);
-	ck_assert_uint_eq(store_entry(w->s, w->r)->folded.v, st.commit.v);
+	ck_assert_uint_eq(store_entry(w->s, w->r)->folded.v, begin.v);
 	if (_i > 0) {
 		write_blocks(w, 3 * BATCH_LEAVES * LEAF_BLOCKS + 105, 1);
 		ck_assert_int_eq(fake_wait(w->f, &folded), 0);
@@ -555,6 +564,27 @@ START_TEST(a_switch_does_not_wait_for_the_end_of_a_window)
 	replica_status(w->r, &st);
 	ck_assert_int_eq(replica_commit(w->r, st.tail), 0);
 	check_all(w);
+	wide_close(&w);
+}
+END_TEST
+
+/* The store fails during a batch, before or after the request, or while the worker is idle. */
+START_TEST(a_switch_ends_when_the_store_fails)
+{
+	struct wide *w = wide_open(7, 256 << 20, 0);
+	struct fake_wait wait, folded;
+
+	(void)begin_staged_window(w, &folded);
+	if (_i == 2)
+		ck_assert_int_eq(fake_wait(w->f, &folded), 0);
+	if (_i > 0)
+		store_fail(w->s, -ERR_IO, "a write");
+	replica_stage_switch(w->s, &w->group, fake_arm(w->f, &wait));
+	if (_i == 0) {
+		world_settle(w->f->world);
+		store_fail(w->s, -ERR_IO, "a write");
+	}
+	ck_assert_int_eq(fake_wait(w->f, &wait), -ERR_FAILED);
 	wide_close(&w);
 }
 END_TEST
@@ -607,6 +637,7 @@ int main(void)
 	tcase_add_test(c, large_writes_reach_the_disk_once_and_the_map_is_cheap);
 	tcase_add_test(c, base_block_never_replaces_a_streamed_one);
 	tcase_add_loop_test(c, a_switch_does_not_wait_for_the_end_of_a_window, 0, 2);
+	tcase_add_loop_test(c, a_switch_ends_when_the_store_fails, 0, 3);
 	tcase_add_test(c, base_block_that_replaces_a_streamed_one_is_found);
 	tcase_add_test(c, base_blocks_go_beside_what_other_trees_share);
 	tcase_add_test(c, full_store_stops_folding_and_a_discard_frees_it);
