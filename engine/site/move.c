@@ -373,6 +373,9 @@ static void step_before_switch(struct move *m, uint32_t owner)
 
 static void step_arrived(struct move *m, uint32_t owner)
 {
+	const struct vg_view *v = authority_view(m->set->authority, &m->group);
+	bool member = v != NULL && vg_site_index(v, m->set->opts->id) >= 0;
+
 	if (m->settle_until.v == 0)
 		m->settle_until.v = now_ns(m->set) + SETTLE_NS;
 	if (owner == m->to) {
@@ -381,7 +384,7 @@ static void step_arrived(struct move *m, uint32_t owner)
 		(void)move_assign(m->set, &m->group, m->to);
 	} else if (views_are_current(m->set)) {
 		move_end_record(m);
-		if (m->job_ends_move)
+		if (m->job_ends_move && member)
 			move_event(m->set, m->name, "abandoned",
 				   "cannot move it to store %s: another store has taken its place",
 				   m->set->shards[m->to].path);

@@ -187,6 +187,28 @@ def test_the_primary_does_not_undo_the_move_of_a_distant_replica(mode: str) -> N
 
 
 @pytest.mark.full
+def test_deleting_a_group_that_has_moved_does_not_abandon_the_move() -> None:
+    with Pool(3, timers=PATIENT, stores={"west": ["a", "b"]}) as c:
+        c.add("pg", "--sync", "west")
+        data = c.path("east", "data")
+        with open(data, "wb") as file:
+            file.write(os.urandom(8 * MIB))
+        c.do_io("east", f"write -s {data} 0 8M")
+        c.snapshot("east", "early")
+        wait_for("west serves the snapshot", 60, lambda: c.try_io("west", "read 0 4k", volume="pg/db@early"))
+        command = [c.bin("twinshore"), "--admin", c.path("west", "admin"), "snapshot", "export", "pg@early", "-"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as export:
+            assert export.stdout and export.stdout.read(1)  # it stalls when the pipe is full
+            move(c, "west", "pg")
+            wait_for("the reader holds the old copy", 60,
+                     lambda: any("still reading" in (m["note"] or "") for m in c.status("west")["store_moves"]))
+            c.ctl("east", "group", "delete", "pg", "--force")
+            moves_are_over(c, "west")
+        assert not [e for e in c.events("west", "pg") if e["to"] == "abandoned"]
+        wait_for("neither copy is left", 60, lambda: not any(s["groups"] for s in c.status("west")["stores"]))
+
+
+@pytest.mark.full
 def test_branches_and_distant_replicas_move() -> None:
     with Pool(3, stores={site: ["a", "b"] for site in ("east", "west", "north")}) as c:
         c.add("pg", "--sync", "west", "--async", "north")
