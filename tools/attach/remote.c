@@ -336,7 +336,9 @@ static bool judge(struct remote *r, const struct line *l)
 		return true;
 	}
 	if (!is_same_volume(x, &r->export)) {
-		snprintf(text, sizeof(text), "%s was replaced by another volume with the same name",
+		snprintf(text, sizeof(text),
+			 "the volume at %s was replaced by another volume with the same name; "
+			 "detach it and attach it again",
 			 l->address);
 	} else if (x->content != r->export.content) {
 		snprintf(text, sizeof(text),
