@@ -261,6 +261,9 @@ class AttachTls(SyncTls):
 
     def database_uri(self):
         self.attach("pg/db")
+        with contextlib.suppress(Failed):  # a stopped helper remembers the volume of the previous turn
+            c = self.cluster
+            c.sh([c.bin("twinshore"), "detach", "pg/fs", "--state", c.path("client", "state")])
         super().database_uri()
         return self.attach("pg/fs")
 
