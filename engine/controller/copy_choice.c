@@ -72,11 +72,32 @@ static bool needs_promotion(struct group *g)
 	return primary == NULL || !primary->up || primary->gone || g->primary.heard_epoch == 0;
 }
 
+/* The search may have ended seconds ago, and a site that has gone since cannot be promoted. */
+static void keep_reachable(const struct conductor *c, const struct copy_reports *reports,
+			   struct copy_reports *ret)
+{
+	ret->asked = reports->asked;
+	ret->count = 0;
+	for (const struct copy_report *r = reports->of; r < reports->of + reports->count; r++) {
+		FOR_EACH_LINK(p, c) {
+			if (p->site == r->site && p->up && !p->gone) {
+				ret->of[ret->count++] = *r;
+				break;
+			}
+		}
+	}
+}
+
 uint32_t copy_choice_site(struct group *g)
 {
 	const struct copy_reports *reports =
 		needs_promotion(g) ? copy_search(g->c, &g->uuid, g->name, g->c->boot) : NULL;
-	const struct copy_report *better = reports != NULL ? copy_choice_better(g, reports) : NULL;
+	const struct copy_report *better;
+	struct copy_reports reachable;
 
+	if (reports == NULL)
+		return 0;
+	keep_reachable(g->c, reports, &reachable);
+	better = copy_choice_better(g, &reachable);
 	return better != NULL ? better->site : 0;
 }

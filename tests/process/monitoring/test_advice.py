@@ -117,6 +117,21 @@ class Operator(Checks):
         self.follow("south", "failover")
         self.serves("south")
 
+    def best_copy_goes_down(self):
+        c = self.c
+        self.add_south()
+        self.ctl("east", "pause", "pg", "south")
+        c.do_io("east", "write 2M 4k")
+        c.kill("witness")
+        c.kill("east")
+        wait_for("south recommends west", 30, lambda: "--to west" in self.advice("south"))
+        c.kill("west")
+        wait_for("south has lost its peers", 30, lambda: {p["state"] for p in c.group("south")["peers"]} == {"down"})
+        advice = self.advice("south")
+        self.check("it no longer recommends west", "--to west" not in advice, advice)
+        self.follow("south", "failover")
+        self.serves("south")
+
     def only_a_store_is_left(self, site="west"):
         for member in self.c.all:
             self.c.kill(member)
@@ -153,7 +168,7 @@ class Operator(Checks):
 
 CASES = {"policy_then_blocked": None, "quorum_state_then_quorum_lost": None, "memory_lost": None, "stale_store": None,
          "distant_replica": "distant", "pair_primary_lost": "pair", "pair_demoted_then_registry_lost": "pair",
-         "only_a_store_is_left": None, "store_full": "pair"}
+         "only_a_store_is_left": None, "store_full": "pair", "best_copy_goes_down": "distant"}
 
 
 def run(case):
