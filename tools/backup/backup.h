@@ -115,6 +115,10 @@ enum backup_standing {
 	BACKUP_OTHER,	  /* it is of another group with this name */
 };
 
+/* Takes a group, a backup and a target. */
+#define BACKUP_DEPOSED_FORMAT \
+	"backup %s@%s is of a discarded history: %s has backups from after a failover that has deposed this primary"
+
 /* Takes a group and a cluster. */
 #define BACKUP_UNPAIRED_FORMAT                                                                       \
 	"no standby follows these backups: the name %s is paired for another group, of cluster %s; " \
@@ -209,6 +213,9 @@ struct backup_retention {
 	backup_visit *removed, *locked; /* called for each expired point; may be NULL */
 	backup_visit *in_use;		/* likewise, for one that a reader has open */
 	void *arg;
+	/* If set, the ID of the backup that the caller has just made.  If a failover has deposed its
+	 * primary, only earlier discarded points of the same history are removed. */
+	const char *uploaded;
 };
 /* Remove expired points and the objects that no other point needs, and renew the others' locks.
  * What replaces them is read first; if it is damaged, they stay and the call fails.

@@ -239,15 +239,23 @@ struct point *catalog_point(const struct catalog *c, const char *id)
 
 struct point *catalog_find(const struct catalog *c, const char *name, struct ts_error *error)
 {
-	for (size_t i = c->point_count; i-- > 0;) {
+	struct point *discarded = NULL;
+
+	/* A damaged point might be the newest. */
+	if (name[0] == '\0' && c->point_count > 0 && !c->damaged_point)
+		return &c->points[c->point_count - 1];
+	for (size_t i = c->point_count; name[0] != '\0' && i-- > 0;) {
 		struct point *p = &c->points[i];
 
-		/* A damaged point might be the newest. */
-		if (name[0] == '\0'
-			    ? !c->damaged_point
-			    : strcmp(p->info.name, name) == 0 || strcmp(p->info.id, name) == 0)
+		if (strcmp(p->info.name, name) != 0 && strcmp(p->info.id, name) != 0)
+			continue;
+		if (p->info.standing != BACKUP_DISCARDED)
 			return p;
+		if (discarded == NULL)
+			discarded = p;
 	}
+	if (discarded != NULL)
+		return discarded;
 	if (c->damaged_point)
 		error_set(error, c->damage.code,
 			  "Run 'twinshore backup list' and name an intact backup.", "%s",
@@ -271,7 +279,9 @@ struct point *catalog_select(const struct catalog *c, const char *name, struct t
 		if (name[0] != '\0' && strcmp(p->info.name, name) != 0)
 			continue;
 		if (c->own_id != NULL && strcmp(p->info.group_id, c->own_id) == 0)
-			return p;
+			return name[0] != '\0' && strcmp(newest->info.group_id, c->own_id) == 0
+				       ? newest
+				       : p;
 		if (rival == NULL && strcmp(p->info.group_id, newest->info.group_id) != 0)
 			rival = p;
 	}

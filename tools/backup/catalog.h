@@ -11,6 +11,7 @@
 
 #include "proto/archive.h"
 #include "proto/labels.h"
+#include "tools/backup/ancestry.h"
 #include "tools/backup/ownership.h"
 #include "tools/backup/repo.h"
 #include "tools/backup/unreadable.h"
@@ -56,11 +57,11 @@ struct point {
 	int64_t modified_s;  /* by the storage's clock */
 	struct layer *layer; /* the last of its chain; NULL: the chain is broken */
 	/* What lineage.c decides on: */
-	bool of_branch;	       /* its site knew that a forced failover had discarded the snapshot */
-	uint64_t forced_epoch; /* of the last forced failover before it; 0: none, or unknown */
-	int64_t generation;    /* of the last ownership record that its group had read, or 0 */
-	bool left_pairing;     /* its group's pairing was disabled, or not confirmed */
-	int64_t uploads;       /* the group's STANDBY_UPLOADS */
+	bool of_branch; /* its site knew that a forced failover had discarded the snapshot */
+	struct ancestry ancestry;
+	int64_t generation; /* of the last ownership record that its group had read, or 0 */
+	bool left_pairing;  /* its group's pairing was disabled, or not confirmed */
+	int64_t uploads;    /* the group's STANDBY_UPLOADS */
 	char restored_from
 		[UUID_TEXT_BYTES]; /* the group from whose backup its group was made, or "" */
 	int64_t takeover; /* the result: the generation since which its group was the owner, or 0 */
@@ -103,7 +104,8 @@ void catalog_free(struct catalog *c);
 MUST_CHECK int catalog_each(struct backup_repo *repo, const char *group,
 			    int (*visit)(void *arg, struct catalog *c, struct ts_error *error),
 			    void *arg, struct ts_error *error);
-/* The newest point with this name or ID, or the newest of all for "".  NULL on failure. */
+/* The newest point with this name or ID, preferably not a discarded one, or the newest of all for "".
+ * NULL on failure. */
 struct point *catalog_find(const struct catalog *c, const char *name, struct ts_error *error);
 /* The point to restore: for "", the newest current one.  It never guesses among groups that share the name. */
 struct point *catalog_select(const struct catalog *c, const char *name, struct ts_error *error);
@@ -126,6 +128,8 @@ MUST_CHECK int catalog_check_damage(const struct catalog *c, struct ts_error *er
 /* Set the standing and the takeover of the sorted points, and order those of successive owners. */
 void lineage_trace(struct catalog *c);
 struct point *lineage_newest(const struct catalog *c); /* current point, or NULL */
+/* Whether a failover has deposed the primary that took this point's snapshot. */
+bool lineage_is_deposed(const struct catalog *c, const struct point *p);
 /* The name of the last point if it is not current, or "". */
 const char *lineage_rival(const struct catalog *c);
 const struct ownership *lineage_owner(const struct catalog *c); /* the last takeover, or NULL */

@@ -8,7 +8,9 @@
  * one line that nothing continues; otherwise no backup is current.
  *
  * Within a line, a backup is discarded if it holds writes that a failover has given up: those of a
- * branch, and those of an owner after the recovery point from which the next one started.
+ * branch, those of an owner after the recovery point from which the next one started, and those of a
+ * primary after the LSN from which a forced failover continued (ancestry.c).  This is never stored,
+ * because another forced failover can return to the discarded history.
  */
 #include "tools/backup/catalog.h"
 
@@ -176,14 +178,75 @@ static void discard_branches(struct catalog *c)
 
 	for (struct point *p = c->points; p < c->points + c->point_count; p++) {
 		bool predates = forced != NULL && same(forced->info.group_id, p->info.group_id) &&
-				p->forced_epoch < forced->forced_epoch &&
+				p->ancestry.forced_epoch < forced->ancestry.forced_epoch &&
 				p->info.time_s < forced->info.time_s;
 
 		if (p->of_branch || (predates && p->info.policy[0] == '\0'))
 			discard(p);
-		else if (p->forced_epoch != 0)
+		else if (p->ancestry.forced_epoch != 0)
 			forced = p;
 	}
+}
+
+static bool is_same_ownership(const struct point *a, const struct point *b)
+{
+	return a->takeover == b->takeover && same(a->info.group_id, b->info.group_id);
+}
+
+static bool is_takeover_base(const struct catalog *c, const struct point *p)
+{
+	for (size_t i = 0; i < c->record_count; i++)
+		if (is_takeover(&c->records[i]) && c->records[i].generation > p->takeover &&
+		    same(c->records[i].base, p->info.id))
+			return true;
+	return false;
+}
+
+/* The end of the surviving history among the current points of one group and takeover, from `first` on. */
+static struct ancestry find_head(const struct catalog *c, const struct point *first)
+{
+	struct ancestry head = first->ancestry;
+
+	for (const struct point *p = first; p < c->points + c->point_count; p++) {
+		uint64_t inherited;
+
+		if (p->info.standing != BACKUP_CURRENT || !is_same_ownership(p, first))
+			continue;
+		if (is_takeover_base(c, p))
+			return p->ancestry;
+		if (ancestry_contains(&head, &p->ancestry) ||
+		    ancestry_discards(&head, &p->ancestry))
+			continue;
+		/* A point may not know of a forced failover that its predecessor records. */
+		inherited = ancestry_contains(&p->ancestry, &head) ? head.forced_epoch : 0;
+		head = p->ancestry;
+		if (head.forced_epoch < inherited)
+			head.forced_epoch = inherited;
+	}
+	return head;
+}
+
+static void discard_deposed_of(struct catalog *c, struct point *first, bool *visited)
+{
+	const struct ancestry head = find_head(c, first);
+
+	for (struct point *p = first; p < c->points + c->point_count; p++) {
+		if (!is_same_ownership(p, first))
+			continue;
+		visited[p - c->points] = true;
+		if (ancestry_discards(&head, &p->ancestry))
+			discard(p);
+	}
+}
+
+static void discard_deposed(struct catalog *c)
+{
+	bool *visited = allocate(c->point_count * sizeof(*visited));
+
+	for (size_t i = 0; i < c->point_count; i++)
+		if (!visited[i] && c->points[i].info.standing == BACKUP_CURRENT)
+			discard_deposed_of(c, &c->points[i], visited);
+	free(visited);
 }
 
 void lineage_trace(struct catalog *c)
@@ -197,6 +260,7 @@ void lineage_trace(struct catalog *c)
 	for (size_t i = 0; i < c->record_count; i++)
 		discard_after_record(c, &c->records[i]);
 	discard_branches(c);
+	discard_deposed(c);
 }
 
 struct point *lineage_newest(const struct catalog *c)
@@ -205,6 +269,16 @@ struct point *lineage_newest(const struct catalog *c)
 		if (c->points[i].info.standing == BACKUP_CURRENT)
 			return &c->points[i];
 	return NULL;
+}
+
+bool lineage_is_deposed(const struct catalog *c, const struct point *p)
+{
+	for (const struct point *q = c->points; q < c->points + c->point_count; q++)
+		if (q->info.standing == BACKUP_CURRENT && is_same_ownership(p, q) &&
+		    q->ancestry.forced_epoch > ancestry_epoch(&p->ancestry) &&
+		    ancestry_contains(&q->ancestry, &p->ancestry))
+			return true;
+	return p->info.standing == BACKUP_DISCARDED;
 }
 
 const char *lineage_rival(const struct catalog *c)

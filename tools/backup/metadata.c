@@ -184,7 +184,7 @@ void point_describe(struct point *p, const struct archive_begin *begin,
 	uuid_format(&begin->group, p->info.group_id);
 	p->info.time_s = (int64_t)(begin->time.v / SEC_NS);
 	p->info.lsn = begin->lsn.v;
-	p->forced_epoch = begin->last_forced_epoch;
+	ancestry_of_archive(begin, &p->ancestry);
 	p->of_branch |= (begin->snapshot_flags & RECORD_SNAP_BRANCH) != 0;
 	describe_pairing(p, labels);
 	p->info.data_bytes = 0;

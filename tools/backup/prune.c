@@ -11,6 +11,8 @@
  * 3. Delete the layers that are in no chain.
  * 4. Delete the packs that belong to no layer, including those of interrupted backups.
  *
+ * Step 1 never counts discarded points against the others, and a deposed primary removes only its own.
+ *
  * Steps 1 and 3 first read what takes the place of the deleted objects (recheck.c).  A point that a
  * reader has pinned stays, with every layer that leads to it.  If a directory has no room for step 2,
  * steps 3 and 4 come first, and the layers are then trimmed in place (full_target.c).
@@ -23,6 +25,7 @@ struct prune {
 	const struct backup_retention *rule;
 	struct catalog catalog;
 	struct lease *lease;
+	const struct point *deposed; /* in step 1: the caller's backup, if it has been deposed */
 	struct pipeline deletions;
 	uint64_t deleted_bytes;
 	bool changed;		     /* since the catalog was read */
@@ -107,6 +110,17 @@ static int expire_one(struct prune *p, struct ts_error *error)
 	const struct point *point = catalog_select(&p->catalog, p->rule->point, error);
 	char until[UTC_BYTES];
 
+	/* After a forced failover, both primaries give the runs of a policy the same names. */
+	for (size_t i = 0; point != NULL && i < p->catalog.point_count; i++) {
+		const struct backup_point *twin = &p->catalog.points[i].info;
+
+		if (twin->standing == BACKUP_DISCARDED && point->info.standing == BACKUP_CURRENT &&
+		    strcmp(twin->name, p->rule->point) == 0)
+			return FAIL_HINT(
+				error, "ambiguous", "Choose one as GROUP@ID.",
+				"a current backup (ID %s) and a discarded one (ID %s) are named %s",
+				point->info.id, twin->id, twin->name);
+	}
 	if (point != NULL && point->info.locked_until_s >= wall_s())
 		return FAIL(error, "locked", "backup %s is locked until %s", point->info.name,
 			    utc_format(point->info.locked_until_s, false, until));
@@ -116,14 +130,30 @@ static int expire_one(struct prune *p, struct ts_error *error)
 	return point != NULL ? expire(p, point, error) : -1;
 }
 
-static bool rule_applies(const struct prune *p, const struct point *point, const char *group_id)
+/* One application of the rule, which decides on either the discarded points of a group or its others. */
+struct pass {
+	const char *group_id;
+	bool discarded;
+};
+
+/* A discarded point expires as its successors accumulate, in whichever history they are. */
+static bool is_counted(const struct prune *p, const struct point *point, struct pass pass)
 {
-	return (p->rule->policy == NULL || strcmp(p->rule->policy, point->info.policy) == 0) &&
-	       strcmp(group_id, point->info.group_id) == 0;
+	if ((p->rule->policy != NULL && strcmp(p->rule->policy, point->info.policy) != 0) ||
+	    strcmp(pass.group_id, point->info.group_id) != 0)
+		return false;
+	if (p->deposed != NULL)
+		return pass.discarded && ancestry_contains(&p->deposed->ancestry, &point->ancestry);
+	return pass.discarded || point->info.standing != BACKUP_DISCARDED;
+}
+
+static bool is_decided(const struct point *point, struct pass pass)
+{
+	return pass.discarded == (point->info.standing == BACKUP_DISCARDED);
 }
 
 /* Apply the rule to the `count` points that it covers. */
-static int select_kept(struct prune *p, const char *group_id, struct retention_item *items,
+static int select_kept(struct prune *p, struct pass pass, struct retention_item *items,
 		       size_t count, struct ts_error *error)
 {
 	struct retention_rule rule = {p->rule->keep, p->rule->keep_within_s,
@@ -137,17 +167,17 @@ static int select_kept(struct prune *p, const char *group_id, struct retention_i
 	for (size_t i = c->point_count, k = count; i-- > 0;) {
 		const struct point *point = &c->points[i];
 
-		if (rule_applies(p, point, group_id))
+		if (is_counted(p, point, pass))
 			items[--k] = (struct retention_item){
 				point->info.time_s, !point_is_complete(point),
 				.lacks_blocks = point->info.unreadable_bytes != 0,
 				.last_copy = point_is_last_copy(seen, point),
 				.deleted_at_s = point->info.deleted_at_s};
-		if (current_end == 0 && rule_applies(p, point, group_id) &&
+		if (current_end == 0 && p->deposed == NULL && is_counted(p, point, pass) &&
 		    point->info.standing != BACKUP_DISCARDED)
 			current_end = k + 1;
 	}
-	/* A discarded history must not displace the newest backups of the current one. */
+	/* Discarded points that no current one follows yet do not count. */
 	for (size_t k = current_end; k != 0 && k < count; k++)
 		items[k].broken = true;
 	json_decref(seen);
@@ -155,16 +185,19 @@ static int select_kept(struct prune *p, const char *group_id, struct retention_i
 	for (size_t i = 0, k = 0; i < c->point_count; i++) {
 		struct backup_point *info = &c->points[i].info;
 
-		if (!rule_applies(p, &c->points[i], group_id))
+		if (!is_counted(p, &c->points[i], pass))
 			continue;
-		changed |= info->last_copy_until_s != items[k].until_s;
-		info->deleted_at_s = items[k].deleted_at_s;
-		info->last_copy_until_s = items[k++].until_s;
+		if (is_decided(&c->points[i], pass)) {
+			changed |= info->last_copy_until_s != items[k].until_s;
+			info->deleted_at_s = items[k].deleted_at_s;
+			info->last_copy_until_s = items[k].until_s;
+		}
+		k++;
 	}
 	return changed && !p->rule->dry_run ? last_copies_store(c, error) : 0;
 }
 
-static int expire_of_group(struct prune *p, const char *group_id, struct ts_error *error)
+static int expire_in_pass(struct prune *p, struct pass pass, struct ts_error *error)
 {
 	struct catalog *c = &p->catalog;
 	struct retention_item *items = allocate(c->point_count * sizeof(*items));
@@ -174,18 +207,19 @@ static int expire_of_group(struct prune *p, const char *group_id, struct ts_erro
 	int rc;
 
 	for (size_t i = 0; i < c->point_count; i++)
-		count += rule_applies(p, &c->points[i], group_id);
-	rc = select_kept(p, group_id, items, count, error);
+		count += is_counted(p, &c->points[i], pass);
+	rc = select_kept(p, pass, items, count, error);
 	for (size_t i = c->point_count; rc == 0 && i-- > 0;) {
 		struct point *point = &c->points[i];
 
-		if (!rule_applies(p, point, group_id))
+		if (!is_counted(p, point, pass))
 			continue;
 		if (items[--count].keep) {
 			if (!items[count].broken)
 				oldest_kept = point->layer;
-			rc = lock_point(c, point, until_s, error);
-		} else {
+			if (is_decided(point, pass))
+				rc = lock_point(c, point, until_s, error);
+		} else if (is_decided(point, pass)) {
 			if (point->info.locked_until_s < wall_s())
 				rc = check_replacement(p, oldest_kept, point->layer, error);
 			if (rc == 0)
@@ -201,14 +235,19 @@ static int expire_by_rule(struct prune *p, struct ts_error *error)
 {
 	const struct catalog *c = &p->catalog;
 	int rc = catalog_find(c, "", error) != NULL ? 0 : -1;
+	const struct point *own =
+		p->rule->uploaded != NULL ? catalog_point(c, p->rule->uploaded) : NULL;
 	json_t *done = json_object();
 
+	p->deposed = own != NULL && lineage_is_deposed(c, own) ? own : NULL;
 	for (size_t i = 0; rc == 0 && i < c->point_count; i++) {
 		const char *id =
 			p->rule->group_id != NULL ? p->rule->group_id : c->points[i].info.group_id;
 
-		if (json_object_get(done, id) == NULL)
-			rc = expire_of_group(p, id, error);
+		if (json_object_get(done, id) == NULL &&
+		    (expire_in_pass(p, (struct pass){id, false}, error) < 0 ||
+		     expire_in_pass(p, (struct pass){id, true}, error) < 0))
+			rc = -1;
 		json_object_set_new(done, id, json_true());
 	}
 	json_decref(done);

@@ -39,10 +39,12 @@ static bool is_whole(const struct point *p)
 	return !p->info.damaged && p->info.unreadable_bytes == 0;
 }
 
-/* The owner's newest backup after the recovery point, or NULL. */
+/* The owner's newest backup after the recovery point, or NULL.  Any is better than a discarded one. */
 static struct point *newest_point(const struct apply *a, bool whole)
 {
 	const struct standby *s = a->standby;
+	const struct point *present = catalog_point(&a->catalog, s->state.point);
+	bool is_discarded = present != NULL && present->info.standing == BACKUP_DISCARDED;
 
 	for (size_t i = a->catalog.point_count; i-- > 0;) {
 		struct point *p = &a->catalog.points[i];
@@ -50,7 +52,8 @@ static struct point *newest_point(const struct apply *a, bool whole)
 		if (!is_of_owner(&s->record, p))
 			continue;
 		if (strcmp(p->info.id, s->state.point) == 0 ||
-		    (p->order_ns < s->state.order_ns && s->state.point_s <= wall_s()))
+		    (!is_discarded && p->order_ns < s->state.order_ns &&
+		     s->state.point_s <= wall_s()))
 			break;
 		if (!whole || is_whole(p))
 			return p;

@@ -282,6 +282,9 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 		context_event(h->context, source.group, "completeness check", true,
 			      BACKUP_UNFINISHED_FORMAT, source.group, s->name);
 	o.success_s = wall_s();
+	rule.uploaded = result.point.id;
+	if (result.point.standing == BACKUP_DISCARDED)
+		FORMAT(o.error, BACKUP_DEPOSED_FORMAT, source.group, s->name, p->backup);
 	outcome_note_backup(&o, &result);
 	COPY(o.snapshot, s->name);
 	COPY(o.target, p->backup);

@@ -4,7 +4,7 @@
 
 #include "tools/backup/catalog.h"
 
-#define COUNT_MAX 4
+#define COUNT_MAX 5
 #define POINT(id_, group, ...)                                          \
 	{                                                               \
 		.info.id = {id_}, .info.group_id = {group}, __VA_ARGS__ \
@@ -12,6 +12,28 @@
 #define RECORD(number, group, ...)                                       \
 	{                                                                \
 		.generation = (number), .group_id = {group}, __VA_ARGS__ \
+	}
+
+/* A snapshot at an LSN, after the last forced epoch (-1: unknown) and these epochs. */
+#define AT(lsn_, forced, ...)                                                                      \
+	.ancestry = {lsn_,                                                                         \
+		     (forced) < 0 ? 0 : (forced),                                                  \
+		     (forced) >= 0,                                                                \
+		     sizeof((struct archive_epoch[]){__VA_ARGS__}) / sizeof(struct archive_epoch), \
+		     {__VA_ARGS__}}
+#define EAST(number, first)     \
+	{                       \
+		{number, 1, 1}, \
+		{               \
+			first   \
+		}               \
+	}
+#define SOUTH(number, first)    \
+	{                       \
+		{number, 1, 2}, \
+		{               \
+			first   \
+		}               \
 	}
 
 static const struct history {
@@ -42,7 +64,42 @@ static const struct history {
 	{"so is a late upload from before a forced failover",
 	 "",
 	 "a+b-",
-	 {POINT("a", "A", .forced_epoch = 2, .info.time_s = 9), POINT("b", "A")}},
+	 {POINT("a", "A", .ancestry.forced_epoch = 2, .info.time_s = 9), POINT("b", "A")}},
+	{"a deposed primary goes on, in a higher epoch",
+	 "",
+	 "a+b-c+d-",
+	 {POINT("a", "A", AT(10, 0, EAST(1, 0))), POINT("b", "A", AT(11, 0, EAST(1, 0))),
+	  POINT("c", "A", AT(20, 2, EAST(1, 0), SOUTH(2, 10))),
+	  POINT("d", "A", .info.policy = "p", AT(40, 0, EAST(1, 0), EAST(3, 30)))}},
+	{"a restart has lost the forced epoch of a snapshot",
+	 "",
+	 "a+b-",
+	 {POINT("a", "A", AT(20, -1, EAST(1, 0), SOUTH(2, 10))),
+	  POINT("b", "A", AT(40, -1, EAST(1, 0), EAST(3, 30)))}},
+	{"an earlier backup remembers it",
+	 "",
+	 "a+b+c-",
+	 {POINT("a", "A", AT(20, 2, EAST(1, 0), EAST(2, 10))),
+	  POINT("b", "A", .info.policy = "p", AT(25, -1, EAST(1, 0), EAST(2, 10))),
+	  POINT("c", "A", .info.policy = "p", AT(40, 0, EAST(1, 0)))}},
+	{"a later forced failover returns to the discarded history",
+	 "",
+	 "a-b+c+d-",
+	 {POINT("a", "A", AT(20, 2, EAST(1, 0), SOUTH(2, 10))),
+	  POINT("b", "A", .info.policy = "p", AT(30, 0, EAST(1, 0))),
+	  POINT("c", "A", AT(50, 3, EAST(1, 0), EAST(3, 40))),
+	  POINT("d", "A", .info.policy = "p", AT(60, 2, EAST(1, 0), SOUTH(2, 10)))}},
+	{"an old image that nobody has forced discards nothing",
+	 "",
+	 "a+b+",
+	 {POINT("a", "A", AT(50, 0, EAST(1, 0), EAST(5, 40))),
+	  POINT("b", "A", AT(20, 0, EAST(1, 0), EAST(2, 10)))}},
+	{"a standby has taken over from the deposed primary's backup",
+	 "",
+	 "a+b+c+",
+	 {POINT("a", "A", AT(20, 2, EAST(1, 0), SOUTH(2, 10))),
+	  POINT("b", "A", .info.policy = "p", AT(30, 0, EAST(1, 0))), POINT("c", "B")},
+	 {RECORD(1, "A"), RECORD(2, "B", .base = "b")}},
 	{"the next owner's clock is behind",
 	 "A",
 	 "a+b+",
