@@ -125,6 +125,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_ENDPOINTS (1ull << 45) /* link message ENDPOINTS */
 #define REPL_FEATURE_DORMANT (1ull << 47) /* slows its keepalives on an unused link */
 #define REPL_FEATURE_SUMMARY (1ull << 48) /* answers and relays questions about its groups */
+#define REPL_FEATURE_LINKS (1ull << 49) /* answers a question about its links */
 #define REPL_FEATURE_XXH3 (1ull << 50) /* reads blocks with XXH3 checksums */
 #define REPL_FEATURE_XXH3_START (1ull << 51) /* lets groups start to use them */
 #define REPL_FEATURE_BLOCK_VERSION (1ull << 52) /* REPAIR_TOLD with the block's version */

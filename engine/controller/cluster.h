@@ -21,6 +21,8 @@ enum cluster_message {
 	CLUSTER_OTHERS = 16,
 	CLUSTER_SUMMARY_ASK,
 	CLUSTER_SUMMARY_ANSWER,
+	CLUSTER_LINKS_ASK,
+	CLUSTER_LINKS_ANSWER,
 	CLUSTER_COPY_ASK = 32,
 	CLUSTER_COPY_ANSWER,
 	CLUSTER_UNIQUE_ASK,
@@ -64,6 +66,7 @@ struct cluster_state {
 	struct summary_table *summaries; /* cluster_summary.c; NULL while unused */
 	struct copy_searches *searches;	 /* copy_search.c; the same */
 	struct unique_list *unique;	 /* unique_data.c; the same */
+	struct site_links_table *links;	 /* site_links.c; the same */
 	/* cluster_control.c */
 	bool attention; /* some group may need a step */
 	struct mono_ns pass_at, stepped_at, reports_until;

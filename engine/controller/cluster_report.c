@@ -17,6 +17,7 @@
 #include "engine/controller/cluster.h"
 #include "engine/controller/cluster_summary.h"
 #include "engine/controller/copy_search.h"
+#include "engine/controller/site_links.h"
 #include "engine/controller/unreliable.h"
 #include "engine/state/move_record.h"
 #include "engine/store/admission.h"
@@ -277,6 +278,10 @@ void cluster_receive(struct conductor *c, const struct link_msg *m)
 		summary_asked(c, m, &in);
 	else if (type == CLUSTER_SUMMARY_ANSWER)
 		summary_answered(c, m, &in);
+	else if (type == CLUSTER_LINKS_ASK)
+		site_links_asked(c, m, &in);
+	else if (type == CLUSTER_LINKS_ANSWER)
+		site_links_answered(c, m, &in);
 	else if (type == CLUSTER_COPY_ASK)
 		copy_search_asked(c, m, &in);
 	else if (type == CLUSTER_COPY_ANSWER)

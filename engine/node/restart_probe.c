@@ -21,6 +21,7 @@
 #include "engine/base/log.h"
 #include "engine/config/certs.h"
 #include "engine/config/site_files.h"
+#include "engine/node/store_watch.h"
 #include "engine/uring/ticker.h"
 
 #define INTERVAL_S 5U
@@ -53,6 +54,7 @@ struct restart_probe {
 	unsigned checked_reloads;
 	ino_t quorum_inode;		     /* 0: not seen yet */
 	uint64_t working_stores[SHARDS_MAX]; /* hashes of the paths, by index in `stores` */
+	struct store_watch stores;
 };
 
 /* These checks return false after filling in p->found. */
@@ -79,6 +81,7 @@ static bool check_stores(struct restart_probe *p)
 	const struct config *c = &p->file;
 	char registry[PATH_BYTES];
 
+	store_watch_add(&p->stores, c);
 	if (c->store_count == 0 && !check_file(p, RESTART_FAULT_STORE, c->store))
 		return false;
 	for (uint32_t i = 0; i < c->store_count && i < SHARDS_MAX; i++) {
@@ -131,8 +134,13 @@ static void check(struct restart_probe *p)
 {
 	struct config_error error;
 	struct stat file;
+	const char *deleted = store_watch_find_deleted(&p->stores);
 
 	p->found.fault = RESTART_FAULT_NONE;
+	if (deleted != NULL) { /* it comes first, because no other fault loses data */
+		(void)report(p, RESTART_FAULT_STORE_DELETED, deleted);
+		return;
+	}
 	if (stat(p->path, &file) == 0 && !S_ISREG(file.st_mode))
 		return; /* a pipe cannot be read again */
 	if (config_load(p->path, p->kind, &p->file, &error) < 0)
@@ -188,6 +196,8 @@ struct restart_probe *restart_probe_start(struct uring_loop *loop, const struct 
 		p->path = reload->path;
 		p->kind = reload->running.kind;
 		p->has_member = config_has_member(&reload->running);
+		if (p->kind != CONFIG_WITNESS)
+			store_watch_add(&p->stores, &reload->running);
 	}
 	if (p != NULL && ticker_start(&p->ticker, loop, tick) == 0)
 		return p;
@@ -220,6 +230,11 @@ const char *restart_probe_warning(const struct restart_probe *p)
 	    (p->reported == RESTART_FAULT_CONFIG && reload_has_failed(p->reload)))
 		return NULL;
 	return p->warning;
+}
+
+bool restart_probe_found_deleted_store(const struct restart_probe *p)
+{
+	return p != NULL && p->reported == RESTART_FAULT_STORE_DELETED;
 }
 
 void restart_probe_close(struct restart_probe **probe)

@@ -20,6 +20,7 @@ struct restart_probe *restart_probe_start(struct uring_loop *loop, const struct 
 void restart_probe_reloaded(struct restart_probe *p);
 /* The fault with its path or error; NULL if there is none, or if a failed reload reports it. */
 const char *restart_probe_warning(const struct restart_probe *p);
+bool restart_probe_found_deleted_store(const struct restart_probe *p);
 void restart_probe_close(struct restart_probe **probe);
 
 #endif

@@ -519,7 +519,9 @@ static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 {
 	struct daemon *d = arg;
 	const struct cause_arguments faults[] = {
-		{CAUSE_RESTART_AT_RISK, .evidence = restart_probe_warning(d->restart_probe)},
+		{restart_probe_found_deleted_store(d->restart_probe) ? CAUSE_STORE_DELETED
+								     : CAUSE_RESTART_AT_RISK,
+		 .evidence = restart_probe_warning(d->restart_probe)},
 		{CAUSE_WEBHOOK_FAILING, .evidence = webhook_fault(d->webhook)},
 		{CAUSE_SETTINGS_FAILING, .evidence = site_settings_fault(d->settings)},
 		{CAUSE_ACCESS_CLOSED, .evidence = d->allow.unusable},

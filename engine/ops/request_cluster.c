@@ -18,6 +18,7 @@
 #include "engine/ops/lost_group.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_cluster.h"
+#include "engine/ops/stop_check.h"
 #include "engine/ops/unique_data.h"
 #include "proto/deleted.h"
 
@@ -40,6 +41,7 @@ struct cluster_args {
 	bool confirmed, check_health, explain;
 	bool unasked; /* the primaries were not asked for summaries */
 	struct plan_placement placement;
+	struct stop_check stop;
 };
 REQUEST_ARGUMENTS(cluster_args);
 
@@ -172,7 +174,7 @@ static int await_snapshot_lists(struct conductor_request *r, uint32_t site)
 
 static int check_stop_site(struct conductor_request *r)
 {
-	const struct cluster_args *a = cluster_args(r);
+	struct cluster_args *a = cluster_args(r);
 	uint32_t site = request_site_named(r->c, a->stop_site);
 	bool told = authority_status(r->c->site.authority)->told;
 
@@ -185,10 +187,14 @@ static int check_stop_site(struct conductor_request *r)
 			a->stop_site,
 			told ? conductor_site_name(r->c, r->c->o.site) : a->stop_site);
 	}
-	if (a->confirmed || (told && authority_is_loaded(r->c->site.authority)))
-		return await_snapshot_lists(r, site);
-	return request_fail(r, -ERR_NO_QUORUM, "cannot tell whether %s can be stopped: no quorum",
-			    a->stop_site);
+	if (!a->confirmed && !(told && authority_is_loaded(r->c->site.authority)))
+		return request_fail(r, -ERR_NO_QUORUM,
+				    "cannot tell whether %s can be stopped: no quorum",
+				    a->stop_site);
+	a->stop.site = site;
+	if (a->stop.asked.v == 0 && await_snapshot_lists(r, site) < 0)
+		return -ERR_AGAIN;
+	return stop_check_await(r, &a->stop);
 }
 
 static int request_cluster(struct conductor_request *r)
@@ -217,21 +223,6 @@ static char *name_of(const struct answer *x, uint32_t site)
 	return (char *)plan_site_name(&x->facts.plan, site);
 }
 
-/* Members that the site itself cannot reach do not count, so only that site can be sure. */
-static bool keeps_majority(const struct conductor *c, uint32_t site)
-{
-	const struct authority_status *q = authority_status(c->site.authority);
-	uint32_t voters = 0, remaining = 0;
-
-	if (q->foreign || q->alone || q->told)
-		return !q->read_only;
-	for (const struct authority_member *m = q->member; m < q->member + q->member_count; m++) {
-		voters += !m->joining;
-		remaining += m->id != site && authority_member_can_vote(q, m);
-	}
-	return remaining > voters / 2;
-}
-
 static void describe_voter_fault(const struct conductor *c, char *text, size_t bytes)
 {
 	const struct authority_status *q = authority_status(c->site.authority);
@@ -243,24 +234,14 @@ static void describe_voter_fault(const struct conductor *c, char *text, size_t b
 				 disk_fault_text(m->disk_fault));
 }
 
-static void ask_stop(struct answer *x, uint32_t site)
+static void ask_stop(struct answer *x, const struct stop_check *check)
 {
-	struct plan_stop_facts f = {.site = site, .keeps_majority = keeps_majority(x->c, site)};
-
 	for (struct group_row *row = x->rows; row < x->rows + x->row_count; row++) {
-		enum plan_stop stop;
+		enum plan_stop stop = stop_check_group(x->c, check, row->view);
 
-		f.available = cluster_available_sites(x->c, row->view);
-		f.peer_lacks_snapshots =
-			summary_is_incomplete(x->c, row->view, vg_peers(row->view, site).ids[0]);
-		stop = plan_stop(row->view, &f);
-		if (stop < PLAN_STOP_ONLY_COPY && vg_in_isr(row->view, site) &&
-		    (authority_has_lost(x->c->site.authority, &row->view->vg) ||
-		     (row->view->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN)) != 0))
-			stop = PLAN_STOP_NO_MAJORITY;
 		row->listed = row->listed && stop != PLAN_STOP_UNAFFECTED;
 		row->message.blocks = stop >= PLAN_STOP_ONLY_COPY;
-		plan_describe_stop(&x->facts.plan, row->view, site, stop, row->note,
+		plan_describe_stop(&x->facts.plan, row->view, check->site, stop, row->note,
 				   sizeof(row->note));
 	}
 }
@@ -475,7 +456,7 @@ static void fill_rows(struct answer *x, const struct cluster_args *a, uint32_t c
 			a->check_opening && summary_is_opening(x->c, x->rows[i].view);
 	}
 	if (a->stop_site[0] != '\0')
-		ask_stop(x, request_site_named(x->c, a->stop_site));
+		ask_stop(x, &a->stop);
 	else if (a->drain_site[0] != '\0')
 		ask_drain(x, request_site_named(x->c, a->drain_site));
 	else if (a->rebalance)
@@ -589,8 +570,7 @@ static void send_cluster(struct conductor *c, const struct cluster_args *a, stru
 	reply.sites = site_list;
 	reply.site = name_of(&x, c->o.site);
 	reply.confirmed = a->confirmed;
-	reply.loses_quorum =
-		a->stop_site[0] != '\0' && !keeps_majority(c, request_site_named(c, a->stop_site));
+	reply.loses_quorum = a->stop_site[0] != '\0' && !a->stop.keeps_majority;
 	describe_voter_fault(c, voter_fault, sizeof(voter_fault));
 	reply.voter_fault = voter_fault;
 	reply.primary = name_of(&x, a->placement.primary);

@@ -8,6 +8,7 @@
 #include "engine/base/err.h"
 #include "engine/controller/cluster_summary.h"
 #include "engine/controller/copy_search.h"
+#include "engine/controller/site_links.h"
 #include "engine/ops/adopt.h"
 #include "engine/ops/private.h"
 #include "engine/ops/relay.h"
@@ -28,6 +29,7 @@ static void jobs_free(struct conductor *c)
 {
 	summary_free_all(c);
 	copy_search_free_all(c);
+	site_links_free(c);
 	unique_data_free(c);
 	free(c->cluster);
 	free(c->scrubs);

@@ -37,6 +37,7 @@ enum plan_mutant {
 	PLAN_MUTANT_MOVE_DISPLACES,   /* PL15: a move silently takes the place of a queued one */
 	PLAN_MUTANT_MOVE_WAITS,	      /* PL15: the move of a lost copy waits for another lost one */
 	PLAN_MUTANT_SALVAGE_UNLISTED, /* PL16: the site is retired again before it lists its snapshots */
+	PLAN_MUTANT_STOP_OWN_LINKS,   /* PL17: the answering site judges by its own links */
 };
 
 enum site_mode { SITE_MODE_NORMAL, SITE_MODE_MAINTENANCE, SITE_MODE_DRAIN, SITE_MODES };
@@ -264,6 +265,9 @@ enum plan_stop {
 	PLAN_STOP_PEER_UNREACHABLE,
 	PLAN_STOP_NO_MAJORITY,
 	PLAN_STOP_ONLY_SNAPSHOTS,
+	PLAN_STOP_MEMBER_CUT_OFF,
+	PLAN_STOP_MEMBERS_DISCONNECTED,
+	PLAN_STOP_LOSES_COPY,
 };
 
 struct plan_stop_facts {
@@ -271,6 +275,9 @@ struct plan_stop_facts {
 	struct site_set available; /* the sites whose store of this group is connected and works */
 	bool keeps_majority;	   /* the quorum can decide without that site */
 	bool peer_lacks_snapshots; /* the other in-sync site is not known to have them all */
+	bool member_loses_quorum;  /* a remaining in-sync site reaches a majority only through it */
+	bool members_disconnected; /* two available in-sync sites have no session */
+	bool loses_store;	   /* a store of that site will be gone when its daemon ends */
 };
 enum plan_stop plan_stop(const struct vg_view *v, const struct plan_stop_facts *f);
 

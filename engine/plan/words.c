@@ -253,4 +253,16 @@ void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, u
 	else if (stop == PLAN_STOP_NO_MAJORITY)
 		append(text, bytes,
 		       "the quorum would have no majority; see 'twinshore quorum status'");
+	else if (stop == PLAN_STOP_MEMBER_CUT_OFF)
+		append(text, bytes,
+		       "%s would not reach a majority of the quorum; see 'twinshore quorum status "
+		       "--on %s'",
+		       peer, plan_site_name(c, peers.ids[0]));
+	else if (stop == PLAN_STOP_MEMBERS_DISCONNECTED)
+		append(text, bytes, "its in-sync sites are not all connected to each other");
+	else if (stop == PLAN_STOP_LOSES_COPY)
+		append(text, bytes,
+		       "a store file of %s has been deleted, and its copies will be lost when the "
+		       "daemon stops; see 'twinshore status --on %s'",
+		       plan_site_name(c, site), plan_site_name(c, site));
 }

@@ -94,6 +94,12 @@ struct authority_follower {
 	uint8_t disk_fault;
 };
 
+/* What a member of the built-in quorum needs to get a decision (member_dependence.c). */
+struct quorum_dependence {
+	bool has_majority;     /* it can talk to every voter that could lead, and there is one */
+	struct site_set needs; /* the sites without any one of which that would end */
+};
+
 #define AUTHORITY_LOST_MAX 32u
 
 struct authority_status {
@@ -122,6 +128,7 @@ struct authority_status {
 	struct uuid cluster;
 	uint32_t member_count;
 	struct authority_member member[QUORUM_MEMBERS_MAX]; /* voters, and those about to vote */
+	struct quorum_dependence dependence;
 	uint32_t follower_count;
 	struct authority_follower follower[CLUSTER_SITES_MAX];
 	uint32_t site_count; /* foreign: the sites, which apply commands themselves */

@@ -30,7 +30,8 @@ const char *restart_fault_text(uint8_t fault)
 		[RESTART_FAULT_QUORUM_FILE] =
 			"its quorum file is missing, replaced or not writable",
 		[RESTART_FAULT_FULL] = "the filesystem of its quorum directory is full",
-		[RESTART_FAULT_CERTIFICATE] = "its certificate expires within 30 days"};
+		[RESTART_FAULT_CERTIFICATE] = "its certificate expires within 30 days",
+		[RESTART_FAULT_STORE_DELETED] = "the file of one of its stores has been deleted"};
 
 	return fault < ARRAY_COUNT(texts) ? texts[fault] : "its log has the cause";
 }

@@ -17,6 +17,7 @@ enum restart_fault {
 	RESTART_FAULT_QUORUM_FILE,
 	RESTART_FAULT_FULL,
 	RESTART_FAULT_CERTIFICATE, /* of a witness, which has no status of its own to say so */
+	RESTART_FAULT_STORE_DELETED,
 };
 
 /* These return "" for no fault, and a general text for one of a later version. */

@@ -483,6 +483,7 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 		ret->has_quorum = ret->leader != 0;
 	}
 	ret->session = m->session.renewed;
+	member_find_dependence(m, &ret->dependence);
 	ret->change = m->roster.request.answer.ticket > m->change.answer.ticket
 			      ? m->roster.request.answer
 			      : m->change.answer;

@@ -205,6 +205,9 @@ uint32_t member_leader(const struct member *m); /* raft id; 0: none that is hear
 void member_propose(struct member *m, const void *data, uint32_t bytes);
 void member_drop_proposal(struct member *m); /* the oldest */
 
+/* member_dependence.c */
+void member_find_dependence(const struct member *m, struct quorum_dependence *ret);
+
 /* member_form.c */
 struct uuid member_cluster_uuid(const void *conf, uint32_t bytes, uint64_t generation);
 void member_loaded(struct member *m);

@@ -11,7 +11,7 @@ quorum_sources = files(
   'member_form.c',
   'member_heads.c', 'member_reconcile.c', 'member_roster.c',
   'member_run.c', 'member_session.c', 'member_traffic.c', 'member_votes.c',
-  'member_probe.c', 'member_relay.c', 'faults.c',
+  'member_probe.c', 'member_relay.c', 'member_dependence.c', 'faults.c',
   'memlog.c',
   'membership.c', 'move.c', 'promotion.c',
   'qlink.c', 'qlink_call.c',

@@ -46,6 +46,10 @@ sim_availability = executable('sim_availability', 'sim_availability.c', 'cluster
                               dependencies: [node_dep, testlib_dep, dep_raft], include_directories: root_inc)
 test('sim-availability', sim_availability, args: ['--seeds', '1..2'], suite: 'sim', timeout: 240)
 test('sim-availability-2', sim_availability, args: ['--seeds', '3..24', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
+sim_stop = executable('sim_stop', 'sim_stop.c', 'cluster_run.c', 'runner.c', link_with: simsite,
+                      dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-stop', sim_stop, args: ['--seeds', '1..4'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-stop-2', sim_stop, args: ['--seeds', '5..40', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
 sim_bad_blocks = executable('sim_bad_blocks', 'sim_bad_blocks.c', 'runner.c', link_with: simsite,
                             dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-bad-blocks', sim_bad_blocks, args: ['--seeds', '1..4'], suite: 'sim', timeout: 240)

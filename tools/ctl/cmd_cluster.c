@@ -491,6 +491,25 @@ static int report_stop(const struct ctl *ctl, const char *site, const Adm__Clust
 	return 0;
 }
 
+/* A site with a cut link may not know, but the one that is to be stopped does. */
+static int ask_about_stop(const struct ctl *ctl, char *site, const Adm__ClusterReply **ret)
+{
+	Adm__Request *request = REQUEST_OF(CLUSTER, cluster, .stop_site = site);
+	struct ts_error first = {0};
+	struct ctl asking = *ctl;
+
+	if (!ctl->cluster || ctl->on != NULL || strcmp(site, ".") == 0)
+		return cluster_query(ctl, request, ret);
+	asking.quiet = true;
+	asking.last_error = &first;
+	if (cluster_query(&asking, request, ret) == 0)
+		return 0;
+	first.detail = NULL; /* it belonged to the connection */
+	asking.last_error = NULL;
+	asking.on = site;
+	return cluster_query(&asking, request, ret) == 0 ? 0 : client_report(ctl, &first);
+}
+
 int cmd_site_safe_to_stop(struct ctl *ctl, int argc, char **argv)
 {
 	const Adm__ClusterReply *r;
@@ -502,8 +521,6 @@ int cmd_site_safe_to_stop(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (given == NULL && cluster_entry_is_arbitrary(ctl))
 		return ctl_usage(ctl, "name the site that you want to stop");
-	rc = cluster_query(
-		ctl, REQUEST_OF(CLUSTER, cluster, .stop_site = given != NULL ? site : (char *)"."),
-		&r);
+	rc = ask_about_stop(ctl, given != NULL ? site : (char *)".", &r);
 	return rc != 0 ? rc : report_stop(ctl, given != NULL ? site : r->site, r);
 }

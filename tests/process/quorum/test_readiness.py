@@ -86,6 +86,53 @@ def test_a_site_that_could_not_start_again_says_so_before_it_is_stopped(quorum):
         wait_for("the warning ends", 60, lambda: not problem(c, "east", "config-restart-at-risk"))
 
 
+@pytest.mark.parametrize("stores", [1, 2])
+def test_a_site_whose_store_file_was_deleted_is_not_safe_to_stop(cluster, stores):
+    c = cluster(stores=stores)
+    c.create("8MiB")
+    c.do_io("east", "write -P 7 0 64k")
+    path = c.store_of("west") if stores > 1 else c.store_paths("west")[0]
+    os.unlink(path)
+    c.format_store(path, "256MiB")  # a new file under the name does not save the open one
+    found = wait_for("west knows", 60, lambda: problem(c, "west", "config-restart-at-risk"))
+    assert "has been deleted" in found["advice"] and path in found["evidence"]
+    for site in c.sites:
+        status, verdict = c.run(site, "site", "safe-to-stop", "west")
+        assert status == 1 and not verdict["safe"] and "has been deleted" in verdict["groups"][0]["note"]
+    c.restart("west")  # as advised
+    wait_for("both sites can be stopped", 60, lambda: all(stop_verdict(c, "west", s).get("safe") for s in c.sites))
+    c.kill("east")
+    c.wait_serving("west")
+    c.do_io("west", "read -P 7 0 64k")
+
+
+@needs_root()
+@pytest.mark.parametrize("survivor", ["east", "west"])
+def test_no_site_approves_the_stop_of_the_only_way_to_the_witness(cluster, survivor):
+    c = cluster(netns=True)
+    relay = "west" if survivor == "east" else "east"
+    c.create("8MiB")
+    c.cut_link(between=(survivor, "witness"))
+    wait_for("the cut is noticed", 60, lambda: problem(c, survivor, "quorum-member-down"))
+    for site in c.sites:
+        verdict = wait_for("the quorum answers", 60, lambda at=site: "safe" in (v := stop_verdict(c, at, relay)) and v)
+        assert not verdict["safe"] and verdict["loses_quorum"], site
+        wait_for(f"{site} would let {survivor} stop", 60, lambda at=site: stop_verdict(c, at, survivor).get("safe"))
+    c.stop(survivor)
+    c.wait_state(relay, "degraded")
+    c.do_io(relay, "write -P 8 0 64k")
+
+
+@needs_root()
+def test_a_site_that_cannot_hear_a_survivor_leaves_the_answer_to_the_site_that_stops(cluster):
+    c = cluster(sites=("east", "west", "north", "south"), netns=True, size="128MiB", memory="64MiB")
+    c.create("8MiB")
+    c.cut_link(between=("north", "west"))
+    wait_for("north cannot tell", 60, lambda: "north does not reach west" in str(stop_verdict(c, "north", "east")))
+    for site in ("east", "west"):
+        wait_for(f"{site} approves", 60, lambda at=site: stop_verdict(c, at, "east").get("safe"))
+
+
 def test_a_witness_whose_state_was_deleted_is_reported_by_the_sites(cluster):
     c = cluster()
     c.create("8MiB")

@@ -475,6 +475,26 @@ START_TEST(a_site_can_stop_if_its_peer_can_continue_alone)
 }
 END_TEST
 
+START_TEST(a_stop_is_refused_for_cut_links_and_deleted_stores)
+{
+	struct plan_stop_facts f = {1, {2, {1, 2}}, true, .member_loses_quorum = true};
+
+	make_pair("---");
+	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_MEMBER_CUT_OFF);
+	f.site = 3; /* the group needs nothing from the quorum */
+	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_UNAFFECTED);
+	f.available = site_set_of(2); /* until its failover is due */
+	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_MEMBER_CUT_OFF);
+	f = (struct plan_stop_facts){1, {2, {1, 2}}, true, .members_disconnected = true};
+	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_MEMBERS_DISCONNECTED);
+	f = (struct plan_stop_facts){2, {2, {1, 2}}, true, .loses_store = true};
+	view.isr = 1;
+	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_LOSES_COPY);
+	f.site = 3;
+	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_UNAFFECTED);
+}
+END_TEST
+
 START_TEST(rebalancing_moves_only_what_narrows_a_gap)
 {
 	make_pair("abb");
@@ -541,6 +561,7 @@ int main(void)
 		an_abandoned_move_retires_only_its_target,
 		a_replica_is_released_only_if_the_primary_has_its_history,
 		a_site_can_stop_if_its_peer_can_continue_alone,
+		a_stop_is_refused_for_cut_links_and_deleted_stores,
 		rebalancing_moves_only_what_narrows_a_gap,
 		only_a_view_that_uses_placement_needs_the_new_format};
 	Suite *suite = suite_create("plan");
