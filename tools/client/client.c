@@ -33,7 +33,7 @@ enum failure_rank {
 };
 
 struct round {
-	bool visited[TSI_SITES_MAX];
+	bool visited[TSI_SITES_MAX], tried[TSI_SITES_MAX];
 	struct tsi_site *located; /* by the router; no site but that one may get the request */
 	bool searched;		  /* the router has found the group nowhere */
 	bool over, incomplete;
@@ -108,6 +108,11 @@ void ts_disconnect(struct ts_client *c)
 void ts_follow(struct ts_client *c)
 {
 	c->table.follow = true;
+}
+
+void ts_recall_sites(struct ts_client *c, const struct ts_known_site *sites, size_t count)
+{
+	tsi_sites_recall(&c->table, sites, count);
 }
 
 void tsi_client_start_routed(struct ts_client *c, const struct tsi_sites *from)
@@ -295,15 +300,26 @@ static int site_connect(struct ts_client *c, struct ts_error *error)
 {
 	uint32_t share_ms = c->call.timeout_ms / c->table.given;
 	uint64_t deadline_ms = tsi_now_ms() + (share_ms < CONNECT_MS ? share_ms : CONNECT_MS);
-	bool is_last = c->table.count == 1 || (c->call.flags & TS_RETRY) == 0;
+	bool is_last = c->table.count == 1 || (c->call.flags & TS_RETRY) == 0, has_other = false;
+	struct tsi_site *site = c->current;
+	bool *was_tried = &c->call.round.tried[site - c->table.sites];
+	int rc;
 
 	FOR_EACH_SITE(s, &c->table)
-		is_last = is_last && (c->call.round.located != NULL || preference(c, s) == 0);
-	if (tsi_site_connect(c->current, is_last ? c->call.deadline_ms + TSI_GRACE_MS : deadline_ms,
-			     error) < 0)
-		return -1;
-	tsi_sites_learn(c->current, true);
-	return 0;
+		has_other |= c->call.round.located == NULL && preference(c, s) != 0;
+	if ((is_last && !has_other) || deadline_ms > c->call.deadline_ms + TSI_GRACE_MS)
+		deadline_ms = c->call.deadline_ms + TSI_GRACE_MS;
+	/* A silent site gives way to the others, and gets its full time only if they do not help. */
+	if (has_other && !*was_tried)
+		c->table.cutoff_ms = tsi_now_ms() + TSI_BRIEF_MS;
+	rc = tsi_site_connect(site, deadline_ms, error);
+	c->table.cutoff_ms = TSI_NEVER;
+	if (rc == 0)
+		tsi_sites_learn(site, true);
+	else if (site->hurried)
+		*visited(c, site) = false;
+	*was_tried = true;
+	return rc;
 }
 
 static struct tsi_location locate(struct ts_client *c, struct tsi_site *first)

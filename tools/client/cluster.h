@@ -8,6 +8,8 @@
 struct ts_cluster {
 	struct tsi_sites table;
 	bool entry_is_arbitrary; /* the caller has given several addresses, or its site is gone */
+	bool keep_entry;
+	bool surveyed;				     /* patiently, since the last refresh */
 	struct tsi_site *members[CLUSTER_SITES_MAX]; /* each site once, beginning with the entry */
 	size_t count;
 	struct tsi_group_list {

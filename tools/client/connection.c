@@ -14,6 +14,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -22,6 +23,7 @@
 
 #include "engine/admin/frame.h"
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/config/certs.h"
 #include "engine/tls/names.h"
 #include "engine/tls/tls_words.h"
@@ -31,6 +33,7 @@
 
 #define TLS_CHUNK_BYTES 16384
 #define BACKLOG_RETRY_MS 10
+#define CUTOFF_POLL_MS 50U
 #define KEEPALIVE_S 5
 #define SEND_BUFFER_BYTES (2 << 20) /* unlike TCP, a Unix socket does not grow its buffer */
 
@@ -97,6 +100,27 @@ static bool wait_for(int fd, short events, uint64_t until_ms)
 	}
 }
 
+static uint64_t limit_ms(const struct tsi_connection *c, uint64_t until_ms)
+{
+	uint64_t cutoff_ms = *c->cutoff_ms;
+
+	return cutoff_ms == TSI_NEVER
+		       ? until_ms
+		       : min_u64(until_ms, cutoff_ms + (c->heard ? TSI_PATIENCE_MS : 0));
+}
+
+/* Like wait_for, but notices a cutoff that is set meanwhile. */
+static bool wait_for_site(const struct tsi_connection *c, short events, uint64_t until_ms)
+{
+	if (until_ms == TSI_NEVER)
+		return wait_for(c->fd, events, until_ms);
+	while (!wait_for(c->fd, events,
+			 min_u64(limit_ms(c, until_ms), tsi_now_ms() + CUTOFF_POLL_MS)))
+		if (tsi_now_ms() >= limit_ms(c, until_ms))
+			return false;
+	return true;
+}
+
 bool tsi_readable(const struct tsi_connection *c, uint64_t until_ms)
 {
 	if (c->ssl != NULL && (SSL_pending(c->ssl) > 0 || BIO_pending(SSL_get_rbio(c->ssl)) > 0))
@@ -116,7 +140,7 @@ static int socket_wait(const struct tsi_connection *c, ssize_t result, short eve
 {
 	if (result == 0 || (errno != EAGAIN && errno != EINTR))
 		return fail_closed(c, error);
-	if (wait_for(c->fd, events, c->deadline_ms))
+	if (wait_for_site(c, events, c->deadline_ms))
 		return 0;
 	return tsi_fail(
 		error, "timeout",
@@ -139,7 +163,7 @@ static int socket_write(const struct tsi_connection *c, const uint8_t *data, siz
 }
 
 /* Returns the number of bytes read, at least one, or -1. */
-static int socket_read(const struct tsi_connection *c, uint8_t *data, size_t bytes,
+static int socket_read(struct tsi_connection *c, uint8_t *data, size_t bytes,
 		       struct ts_error *error)
 {
 	ssize_t n;
@@ -147,6 +171,7 @@ static int socket_read(const struct tsi_connection *c, uint8_t *data, size_t byt
 	while ((n = recv(c->fd, data, bytes, 0)) <= 0)
 		if (socket_wait(c, n, POLLIN, error) < 0)
 			return -1;
+	c->heard = true;
 	return (int)n;
 }
 
@@ -176,7 +201,7 @@ static int tls_fail(const struct tsi_connection *c, struct ts_error *error)
 }
 
 /* Handles an OpenSSL call that did not finish.  Returns 0 if it should be repeated. */
-static int tls_wait(const struct tsi_connection *c, int result, struct ts_error *error)
+static int tls_wait(struct tsi_connection *c, int result, struct ts_error *error)
 {
 	uint8_t chunk[TLS_CHUNK_BYTES];
 	int why = SSL_get_error(c->ssl, result), n;
@@ -195,6 +220,28 @@ static int tls_verify(int good, X509_STORE_CTX *store)
 {
 	return trust_verify(good, store) == 1 &&
 	       (X509_STORE_CTX_get_error_depth(store) != 0 || trust_verify_site(store) == 1);
+}
+
+bool tsi_is_revoked_by(const struct tsi_connection *c, struct pem_text list)
+{
+	SSL_CTX *context = c->ssl != NULL ? SSL_get_SSL_CTX(c->ssl) : NULL; /* it is not shared */
+
+	return context != NULL && trust_add_lists(context, list.data, (uint32_t)list.bytes) &&
+	       trust_recheck(context, c->ssl) != X509_V_OK;
+}
+
+int tsi_fail_revoked(const struct tsi_connection *c, const struct ts_options *options,
+		     struct ts_error *error)
+{
+	char hint[sizeof(error->hint)];
+
+	snprintf(
+		hint, sizeof(hint),
+		"Use another site. The cluster's revocation lists are saved in %.160s" TSI_REVOCATIONS_SUFFIX
+		".",
+		options->tls_ca);
+	return tsi_fail(error, "permission", hint,
+			"cannot verify the certificate of %s: certificate revoked", c->text);
 }
 
 /* The last flight stays buffered and is sent with the Hello. */
@@ -217,6 +264,9 @@ static int tls_start(struct tsi_connection *c, const struct ts_options *options,
 	while ((result = SSL_connect(c->ssl)) != 1)
 		if (tls_wait(c, result, error) < 0)
 			return -1;
+	for (size_t i = 0; i < c->revocations->count; i++)
+		if (tsi_is_revoked_by(c, c->revocations->lists[i].text))
+			return tsi_fail_revoked(c, options, error);
 	if (names_serve(SSL_get0_peer_certificate(c->ssl), c->address.host))
 		return 0;
 	names_text(SSL_get0_peer_certificate(c->ssl), true, names);
@@ -300,11 +350,11 @@ static int socket_connect(struct tsi_connection *c, const struct address_socket 
 	}
 	/* A Unix socket reports a full backlog at once and cannot be polled for it. */
 	while ((result = connect(c->fd, sa, to->bytes) == 0 ? 0 : errno) == EAGAIN &&
-	       tsi_now_ms() < until_ms)
+	       tsi_now_ms() < limit_ms(c, until_ms))
 		poll(NULL, 0, BACKLOG_RETRY_MS);
 	if (result != EINPROGRESS)
 		return result;
-	if (!wait_for(c->fd, POLLOUT, until_ms))
+	if (!wait_for_site(c, POLLOUT, until_ms))
 		return ETIMEDOUT;
 	return getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &result, &bytes) < 0 ? errno : result;
 }
@@ -316,8 +366,12 @@ static void resolve(struct tsi_connection *c, struct resolver_answer *ret)
 	uint64_t began_ms = tsi_now_ms();
 
 	*ret = (struct resolver_answer){.count = -ERR_UNRESOLVED};
-	if (resolver != NULL)
-		resolver_lookup(resolver, &c->address, RESOLVER_FIRST_NS, ret);
+	while (resolver != NULL) {
+		resolver_lookup(resolver, &c->address, RESOLVER_GRACE_NS, ret);
+		if (ret->count > 0 || tsi_now_ms() >= *c->cutoff_ms ||
+		    resolver_refresh(resolver, &c->address, NULL) == 0)
+			break;
+	}
 	if (c->deadline_ms != TSI_NEVER)
 		c->deadline_ms += tsi_now_ms() - began_ms;
 }
@@ -330,7 +384,7 @@ static int socket_open(struct tsi_connection *c, struct ts_error *error)
 
 	resolve(c, &found);
 	for (int i = 0; i < found.count; i++) {
-		uint64_t now = tsi_now_ms(), left = c->deadline_ms > now ? c->deadline_ms - now : 0;
+		uint64_t now = tsi_now_ms(), left = sub_or_zero(limit_ms(c, c->deadline_ms), now);
 
 		result = socket_connect(c, &found.sockets[i],
 					now + left / (uint64_t)(found.count - i));
@@ -412,4 +466,5 @@ void tsi_disconnect(struct tsi_connection *c)
 	c->fd = -1;
 	adm__hello__free_unpacked(c->hello, NULL);
 	c->hello = NULL;
+	c->hello_is_learned = false;
 }

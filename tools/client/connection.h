@@ -3,13 +3,17 @@
 #ifndef TS_CLIENT_CONNECTION_H
 #define TS_CLIENT_CONNECTION_H
 
+#include <stdatomic.h>
+
 #include "engine/base/attr.h"
 #include "engine/tls/identity.h"
 #include "engine/uring/address.h"
 #include "proto/endpoints.h"
-#include "tools/client/twinshore.h"
+#include "tools/client/revocations.h"
 
 #define TSI_NEVER UINT64_MAX
+#define TSI_BRIEF_MS 1500U /* for the first sign of life; it outlasts one lost SYN */
+#define TSI_PATIENCE_MS 2000U
 #define TSI_GRACE_MS 1500U /* lets the daemon report a timeout itself */
 
 struct tsi_connection {
@@ -19,7 +23,12 @@ struct tsi_connection {
 	int fd;				    /* -1 when closed */
 	struct ssl_st *ssl;
 	bool wants_sites;
-	Adm__Hello *hello;    /* with wants_sites, until its owner takes it or disconnects */
+	Adm__Hello *hello; /* with wants_sites, while it is connected */
+	bool hello_is_learned;
+	const struct tsi_revocations *revocations; /* in addition to those of the options */
+	/* Another thread may end the waits early.  A site that is `heard` from gets TSI_PATIENCE_MS more. */
+	const _Atomic uint64_t *cutoff_ms;
+	bool heard;
 	uint64_t deadline_ms; /* of every wait, on the clock of tsi_now_ms */
 };
 
@@ -43,6 +52,11 @@ int tsi_connect(struct tsi_connection *c, const struct ts_options *options, stru
 int tsi_write(struct tsi_connection *c, const uint8_t *data, size_t bytes, struct ts_error *error);
 int tsi_read(struct tsi_connection *c, const ProtobufCMessageDescriptor *type,
 	     ProtobufCAllocator *allocator, ProtobufCMessage **ret, struct ts_error *error);
+
+/* Whether the list names the certificate of the site.  False if there is no TLS connection. */
+bool tsi_is_revoked_by(const struct tsi_connection *c, struct pem_text list);
+int tsi_fail_revoked(const struct tsi_connection *c, const struct ts_options *options,
+		     struct ts_error *error);
 
 /* True if input or the end of the stream arrives before `until_ms`. */
 bool tsi_readable(const struct tsi_connection *c, uint64_t until_ms);

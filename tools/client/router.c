@@ -8,7 +8,8 @@
  * A primary's own word is not enough: after a forced failover behind a broken link, it does not know
  * that it is deposed.  We therefore also ask its replicas, except those in sync, which would refuse its
  * changes themselves.  The search widens to all sites if none serves the group, or if such a replica is
- * silent and the primary has no quorum.  Any site can then show the primary to be deposed.
+ * silent and the primary has no quorum.  Any site can then show the primary to be deposed.  Once a
+ * primary has answered, a silent site costs one brief wait, because a change may be urgent.
  */
 #include "tools/client/router.h"
 
@@ -23,9 +24,9 @@ struct search {
 	struct tsi_sites *table;
 	const Adm__Request *request;
 	struct tsi_location found;
-	bool asked[TSI_SITES_MAX];
-	bool pending; /* the next round has a site to ask */
-	bool astray;  /* a site that a report names is unknown, or does not answer */
+	bool asked[TSI_SITES_MAX], due[TSI_SITES_MAX]; /* in any round; in the next one */
+	bool pending;				       /* the next round has a site to ask */
+	bool astray; /* a site that a report names is unknown, or does not answer */
 };
 
 bool tsi_is_replica(const Adm__Group *g)
@@ -85,8 +86,7 @@ static void want(struct search *s, struct tsi_site *site)
 {
 	if (s->asked[site - s->table->sites])
 		return;
-	s->asked[site - s->table->sites] = s->pending = true;
-	site->info.request = s->request;
+	s->asked[site - s->table->sites] = s->due[site - s->table->sites] = s->pending = true;
 }
 
 /* A given address that has not been contacted yet may be the way to that site. */
@@ -232,20 +232,31 @@ static bool renew_list(struct search *s)
 	return true;
 }
 
-static void run_rounds(struct search *s, uint32_t answer_ms)
+static void ask_site(struct tsi_site *site, void *search)
+{
+	const struct search *s = search;
+	struct ts_cluster_group report = {0};
+
+	tsi_site_ask(site, s->request);
+	if (tsi_reports_of(&site->info, &report, 1) != 0 && serves(report.status) &&
+	    s->found.successor.primary == NULL)
+		tsi_sites_hurry(s->table, TSI_BRIEF_MS);
+}
+
+static void run_rounds(struct search *s)
 {
 	struct tsi_sites *t = s->table;
-	uint32_t connect_ms = t->connect_ms;
 
 	while (s->pending) {
+		bool is_served = serves(s->found.best.status) && s->found.successor.primary == NULL;
+
+		tsi_sites_run(t, s->due, is_served ? TSI_BRIEF_MS : 0, ask_site, s);
+		FOR_EACH_SITE(site, t)
+			tsi_sites_learn(site, !t->whole_cluster);
+		memset(s->due, 0, sizeof(s->due));
 		s->pending = false;
-		t->answer_ms = serves(s->found.best.status) ? t->patience_ms : answer_ms;
-		t->connect_ms = serves(s->found.best.status) ? t->patience_ms : connect_ms;
-		tsi_sites_ask(t);
 		plan_round(s);
 	}
-	t->answer_ms = answer_ms;
-	t->connect_ms = connect_ms;
 }
 
 struct tsi_location tsi_locate(struct tsi_sites *t, const char *group, struct tsi_site *first)
@@ -255,10 +266,10 @@ struct tsi_location tsi_locate(struct tsi_sites *t, const char *group, struct ts
 	FOR_EACH_SITE(site, t)
 		if (first != NULL ? site == first : tsi_site_is_given(site))
 			want(&s, site);
-	run_rounds(&s, t->answer_ms);
+	run_rounds(&s);
 	if (renew_list(&s)) {
 		plan_round(&s);
-		run_rounds(&s, t->answer_ms);
+		run_rounds(&s);
 	}
 	return s.found;
 }

@@ -7,7 +7,8 @@
  * must present a certificate from the same CA, like any other.  Each entry has one connection.
  *
  * A query to several sites runs in one thread per site, so dead sites are waited for together.  A site
- * that has cost a wait is then skipped for a few times as long.
+ * that has cost a wait is then skipped for a few times as long.  Once the caller has the answer that it
+ * needs, a cutoff ends the waits for silent sites, however long its timeout is.
  */
 #include "tools/client/sites.h"
 
@@ -21,7 +22,6 @@
 #include "tools/client/host_names.h"
 
 #define TIMEOUT_DEFAULT_MS 30000U
-#define PATIENCE_MS 2000U
 #define TIMEOUT_PER_PATIENCE 15U
 #define SKIP_FACTOR 5U
 #define SKIP_MAX_MS 10000U
@@ -39,6 +39,8 @@ static struct tsi_site *add_site(struct tsi_sites *t)
 
 	s->table = t;
 	s->link.fd = -1;
+	s->link.revocations = &t->revocations;
+	s->link.cutoff_ms = &t->cutoff_ms;
 	s->info =
 		(struct ts_site){s->listed.name, s->listed.admin, s->listed.nbd, s->listed.version};
 	return s;
@@ -89,8 +91,10 @@ int tsi_sites_open(struct tsi_sites *t, const struct ts_options *options, struct
 		return tsi_fail(error, "no_memory", "", "cannot create a client: out of memory");
 	t->options.timeout_ms = options->timeout_ms != 0 ? options->timeout_ms : TIMEOUT_DEFAULT_MS;
 	t->patience_ms = t->options.timeout_ms / TIMEOUT_PER_PATIENCE;
-	if (t->patience_ms < PATIENCE_MS)
-		t->patience_ms = PATIENCE_MS;
+	if (t->patience_ms < TSI_PATIENCE_MS)
+		t->patience_ms = TSI_PATIENCE_MS;
+	t->cutoff_ms = TSI_NEVER;
+	tsi_revocations_load(&t->revocations, options->tls_ca);
 	t->connect_ms = t->patience_ms;
 	t->answer_ms = t->options.timeout_ms;
 	return parse_addresses(t, options->addresses != NULL ? options->addresses : "", error);
@@ -113,6 +117,7 @@ void tsi_sites_close(struct tsi_sites *t)
 	tsi_sites_forget(t);
 	FOR_EACH_SITE(s, t)
 		tsi_disconnect(&s->link);
+	tsi_revocations_free(&t->revocations);
 	free((void *)t->options.tls_ca);
 	free((void *)t->options.tls_cert);
 	free((void *)t->options.tls_key);
@@ -170,7 +175,7 @@ static struct tsi_site *list_site(struct tsi_sites *t, const char *name)
 	return s;
 }
 
-static bool is_listed(const Adm__Hello *hello, const char *name)
+bool tsi_hello_lists(const Adm__Hello *hello, const char *name)
 {
 	for (size_t i = 0; i < hello->n_sites; i++)
 		if (strcmp(hello->sites[i]->name, name) == 0)
@@ -186,7 +191,7 @@ static void learn_site(struct tsi_sites *t, const Adm__SiteAddress *site, const 
 	if (s == NULL)
 		return;
 	if (endpoint_text_is_valid(site->admin) && strchr(site->admin, ':') != NULL &&
-	    strcmp(site->admin, s->listed.admin) != 0) {
+	    strcmp(site->admin, s->listed.admin) != 0 && !(t->whole_cluster && s->link.fd >= 0)) {
 		snprintf(s->listed.admin, sizeof(s->listed.admin), "%s", site->admin);
 		s->retry_ms = 0;
 		tsi_prefetch(s->listed.admin);
@@ -204,30 +209,42 @@ static void learn_site(struct tsi_sites *t, const Adm__SiteAddress *site, const 
 void tsi_sites_learn(struct tsi_site *s, bool prune)
 {
 	struct tsi_sites *t = s->table;
-	Adm__Hello *hello = s->link.hello;
+	const Adm__Hello *hello = s->link.hello_is_learned ? NULL : s->link.hello;
 
-	s->link.hello = NULL;
+	s->link.hello_is_learned = s->link.hello != NULL;
 	if (hello != NULL && hello->n_sites != 0) {
 		const char *own = strchr(hello->program, ' '); /* an older one lists no versions */
 
 		for (struct tsi_site *o = t->sites + t->given; prune && o < t->sites + t->count;
 		     o++) {
-			if (o == s || is_listed(hello, o->listed.name))
+			if (o == s || tsi_hello_lists(hello, o->listed.name))
 				continue;
 			tsi_disconnect(&o->link);
 			o->listed = (struct site_endpoints){0};
-			o->info.failed = false;
+			o->info.failed = o->surveyed = false;
 		}
 		for (size_t i = 0; i < hello->n_sites; i++)
 			learn_site(t, hello->sites[i],
 				   i == 0 && own != NULL ? own + 1 : hello->sites[i]->version);
 		t->learned_ms = tsi_now_ms();
 	}
-	adm__hello__free_unpacked(hello, NULL);
+}
+
+void tsi_sites_recall(struct tsi_sites *t, const struct ts_known_site *sites, size_t count)
+{
+	for (size_t i = 0; i < count && i < CLUSTER_SITES_MAX; i++) {
+		Adm__SiteAddress site = ADM__SITE_ADDRESS__INIT;
+
+		site.name = (char *)sites[i].name;
+		site.admin = (char *)sites[i].admin;
+		site.nbd = (char *)sites[i].nbd;
+		learn_site(t, &site, "");
+	}
 }
 
 void tsi_sites_inherit(struct tsi_sites *t, const struct tsi_sites *from)
 {
+	tsi_revocations_copy(&t->revocations, &from->revocations);
 	for (const struct tsi_site *old = from->sites; old < from->sites + from->count; old++) {
 		struct tsi_site *s =
 			old->listed.admin[0] != '\0' ? list_site(t, old->listed.name) : NULL;
@@ -235,8 +252,10 @@ void tsi_sites_inherit(struct tsi_sites *t, const struct tsi_sites *from)
 		if (s == NULL)
 			continue;
 		s->listed = old->listed;
-		if (old->info.failed)
-			tsi_site_fail(s, &old->info.error, tsi_now_ms() - t->patience_ms);
+		if (!old->info.failed)
+			continue;
+		tsi_site_fail(s, &old->info.error, tsi_now_ms() - t->patience_ms);
+		s->hurried = old->hurried;
 	}
 }
 
@@ -252,6 +271,8 @@ void tsi_site_fail(struct tsi_site *s, const struct ts_error *error, uint64_t be
 	uint64_t now_ms = tsi_now_ms(), skip_ms = SKIP_FACTOR * (now_ms - began_ms);
 
 	tsi_disconnect(&s->link);
+	s->hurried = s->table->cutoff_ms <= now_ms && now_ms < s->link.deadline_ms;
+	s->surveyed = false;
 	s->info.failed = true;
 	s->info.error = *error;
 	s->info.error.detail = NULL;
@@ -289,6 +310,7 @@ int tsi_site_connect(struct tsi_site *s, uint64_t deadline_ms, struct ts_error *
 {
 	uint64_t began_ms = tsi_now_ms();
 
+	s->link.heard = false;
 	/* An idle connection is readable only if the daemon has closed it. */
 	if (s->link.fd >= 0 && !tsi_readable(&s->link, 0))
 		return 0;
@@ -303,7 +325,7 @@ bool tsi_site_reach(struct tsi_site *s)
 {
 	struct ts_error error;
 
-	if (tsi_site_is_skipped(s))
+	if (tsi_site_is_skipped(s) && (!s->hurried || s->table->cutoff_ms != TSI_NEVER))
 		return false;
 	if (tsi_site_connect(s, tsi_now_ms() + s->table->connect_ms, &error) == 0)
 		return true;
@@ -412,30 +434,78 @@ bool tsi_site_ask(struct tsi_site *s, const Adm__Request *request)
 	return !s->info.failed;
 }
 
-static void *ask_in_thread(void *site)
+const Adm__Response *tsi_site_try(struct tsi_site *s, const Adm__Request *request)
+{
+	size_t first = s->count;
+	uint64_t began_ms = tsi_now_ms();
+	struct ts_error error;
+	int rc;
+
+	s->info.response_count = 0;
+	s->refusal = NULL;
+	if (!tsi_site_reach(s))
+		return NULL;
+	rc = collect(s, request, &error);
+	if (rc < 0 && s->refusal == NULL)
+		tsi_site_fail(s, &error, began_ms);
+	s->refusal = NULL;
+	return rc == 0 ? s->all[first] : NULL;
+}
+
+static void *run_in_thread(void *site)
 {
 	struct tsi_site *s = site;
 
-	tsi_site_ask(s, s->info.request);
+	s->table->run.work(s, s->table->run.arg);
 	return NULL;
 }
 
-void tsi_sites_ask(struct tsi_sites *t)
+void tsi_sites_hurry(struct tsi_sites *t, uint32_t silence_ms)
 {
-	bool first = true; /* the calling thread asks that one */
+	uint64_t known_ms = t->cutoff_ms, cutoff_ms = t->run.began_ms + silence_ms;
 
+	while (cutoff_ms < known_ms &&
+	       !atomic_compare_exchange_weak(&t->cutoff_ms, &known_ms, cutoff_ms))
+		continue;
+}
+
+void tsi_sites_run(struct tsi_sites *t, const bool chosen[TSI_SITES_MAX], uint32_t silence_ms,
+		   void (*work)(struct tsi_site *s, void *arg), void *arg)
+{
+	bool first = true; /* the calling thread takes that one */
+
+	t->run.work = work;
+	t->run.arg = arg;
+	t->run.began_ms = tsi_now_ms();
+	if (silence_ms != 0)
+		tsi_sites_hurry(t, silence_ms);
 	FOR_EACH_SITE(s, t) {
-		s->has_thread = s->info.request != NULL && !first &&
-				pthread_create(&s->thread, NULL, ask_in_thread, s) == 0;
-		first = first && s->info.request == NULL;
+		s->has_thread = chosen[s - t->sites] && !first &&
+				pthread_create(&s->thread, NULL, run_in_thread, s) == 0;
+		first = first && !chosen[s - t->sites];
 	}
 	FOR_EACH_SITE(s, t) {
 		if (s->has_thread)
 			pthread_join(s->thread, NULL);
-		else if (s->info.request != NULL)
-			ask_in_thread(s);
-		s->info.request = NULL;
+		else if (chosen[s - t->sites])
+			work(s, arg);
 	}
+	t->cutoff_ms = TSI_NEVER;
+}
+
+static void ask_own_request(struct tsi_site *s, void *arg)
+{
+	tsi_site_ask(s, s->info.request);
+	s->info.request = NULL;
+}
+
+void tsi_sites_ask(struct tsi_sites *t)
+{
+	bool chosen[TSI_SITES_MAX] = {false};
+
+	FOR_EACH_SITE(s, t)
+		chosen[s - t->sites] = s->info.request != NULL;
+	tsi_sites_run(t, chosen, 0, ask_own_request, NULL);
 	FOR_EACH_SITE(s, t)
 		tsi_sites_learn(s, !t->whole_cluster);
 }

@@ -15,7 +15,9 @@ struct tsi_site {
 	struct tsi_sites *table;
 	struct site_endpoints listed; /* the name is "" until it is known */
 	struct tsi_connection link;
-	uint64_t retry_ms;	   /* until then, a failed site is skipped */
+	uint64_t retry_ms; /* until then, a failed site is skipped */
+	bool hurried;	   /* it has failed at a cutoff, so a caller that needs it waits again */
+	bool surveyed, has_quorum; /* see survey.c */
 	const Adm__Error *refusal; /* of the last query, or NULL */
 	Adm__Response **all;	   /* since tsi_sites_forget */
 	size_t count;
@@ -25,10 +27,18 @@ struct tsi_site {
 
 struct tsi_sites {
 	struct ts_options options; /* owns its strings; no addresses */
-	bool follow;	      /* it learns of further sites from those that it reaches over TCP */
-	bool from_sockets;    /* and from those on a Unix socket */
-	bool whole_cluster;   /* every listed site counts, and a failed one is not tried again */
-	uint32_t patience_ms; /* for a site that the caller can do without */
+	bool follow;	    /* it learns of further sites from those that it reaches over TCP */
+	bool from_sockets;  /* and from those on a Unix socket */
+	bool whole_cluster; /* every listed site counts, and a failed one is not tried again */
+	bool given_only;    /* a survey leaves out the listed sites */
+	struct tsi_revocations revocations;
+	struct {
+		void (*work)(struct tsi_site *s, void *arg);
+		void *arg;
+		uint64_t began_ms;
+	} run;
+	_Atomic uint64_t cutoff_ms;	/* of the current waits, or TSI_NEVER */
+	uint32_t patience_ms;		/* for a site that the caller can do without */
 	uint32_t connect_ms, answer_ms; /* the limits of tsi_site_ask */
 	uint64_t learned_ms;		/* on the clock of tsi_now_ms; 0: never */
 	uint32_t given, count; /* the caller's addresses come first; an entry keeps its place */
@@ -43,10 +53,13 @@ MUST_CHECK int tsi_sites_open(struct tsi_sites *t, const struct ts_options *opti
 			      struct ts_error *error);
 void tsi_sites_close(struct tsi_sites *t);
 void tsi_sites_forget(struct tsi_sites *t); /* frees the responses */
-/* Copies the listed sites, and which of them do not answer. */
+/* Copies the revocation lists, the listed sites, and which of those do not answer. */
 void tsi_sites_inherit(struct tsi_sites *t, const struct tsi_sites *from);
 /* Takes in the list that `s` sent when it connected.  With `prune`, sites that it lacks are dropped. */
 void tsi_sites_learn(struct tsi_site *s, bool prune);
+/* Adds sites that the caller remembers.  Call it before the first connection. */
+void tsi_sites_recall(struct tsi_sites *t, const struct ts_known_site *sites, size_t count);
+bool tsi_hello_lists(const Adm__Hello *hello, const char *name);
 
 bool tsi_site_is_given(const struct tsi_site *s);
 /* The best way to the site of that name, or NULL. */
@@ -62,8 +75,15 @@ MUST_CHECK int tsi_site_connect(struct tsi_site *s, uint64_t deadline_ms, struct
 /* These return false, with the cause in `info`, if the site is skipped or does not answer. */
 bool tsi_site_reach(struct tsi_site *s);
 bool tsi_site_ask(struct tsi_site *s, const Adm__Request *request);
+/* The first response to a query that the site may refuse without being marked as failed; or NULL. */
+const Adm__Response *tsi_site_try(struct tsi_site *s, const Adm__Request *request);
 /* Sends each site its info.request, if it has one, all at once. */
 void tsi_sites_ask(struct tsi_sites *t);
+/* Calls `work` for the chosen sites, all at once.  A `silence_ms` other than 0 is as in tsi_sites_hurry. */
+void tsi_sites_run(struct tsi_sites *t, const bool chosen[TSI_SITES_MAX], uint32_t silence_ms,
+		   void (*work)(struct tsi_site *s, void *arg), void *arg);
+/* For `work`: give up on the sites that have been silent for this long since the run began. */
+void tsi_sites_hurry(struct tsi_sites *t, uint32_t silence_ms);
 
 /* client.c */
 struct tsi_sites *tsi_client_sites(struct ts_client *client);

@@ -68,6 +68,13 @@ bool ts_listed_site(const struct ts_client *client, uint32_t index, const char *
 		    const char **ret_admin);
 const char *ts_listed_nbd(struct ts_client *client, const char *site); /* its NBD address, or "" */
 
+struct ts_known_site {
+	const char *name, *admin, *nbd; /* an address is "" if it is not known */
+};
+
+/* With ts_follow, before the first request: sites that the caller remembers from an earlier run. */
+void ts_recall_sites(struct ts_client *client, const struct ts_known_site *sites, size_t count);
+
 /* The code of a site's state, which the reply gives only as a word. */
 enum ts_verify_state ts_verify_state(const Adm__VerifySite *site);
 

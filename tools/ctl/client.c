@@ -117,8 +117,10 @@ static int client_route(struct client *c, const Adm__Request *request, struct ts
 		return -1;
 	if (cluster_failed_site(0) != NULL)
 		cluster_report_failures(c->ctl);
-	if (c->handle != NULL && strcmp(ts_site_address(c->handle), site->admin) == 0)
+	if (c->handle != NULL && strcmp(ts_site_address(c->handle), site->admin) == 0) {
+		ts_cluster_rebind(cluster, c->handle);
 		return 0;
+	}
 	client_close(c);
 	if (ts_cluster_connect(cluster, site, &c->handle, error) < 0)
 		return -1;
@@ -138,8 +140,11 @@ int client_open(struct client *c, const struct ctl *ctl)
 	if (client_check_config(ctl, &error) == 0 && ts_open(&options, &c->handle, &error) == 0) {
 		if (!ctl->no_follow)
 			ts_follow(c->handle);
-		if (ts_connect(c->handle, &error) == 0)
+		cluster_recall_sites(ctl, c->handle);
+		if (ts_connect(c->handle, &error) == 0) {
+			cluster_remember_sites(ctl, c->handle);
 			return 0;
+		}
 	}
 	rc = client_fail(c, &error);
 	client_close(c);

@@ -20,7 +20,8 @@
 
 static struct {
 	struct ts_cluster *handle;
-	bool stale, remembered; /* it needs a refresh; its entry is from the site cache */
+	bool stale; /* it needs a refresh */
+	struct site_cache cache;
 	uint64_t opened_ms;
 	struct ts_cluster_groups listed;
 	char warned[CLUSTER_SITES_MAX][SITE_NAME_BYTES_MAX + 1];
@@ -68,26 +69,109 @@ bool cluster_entry_is_arbitrary(const struct ctl *ctl)
 {
 	struct ts_error ignored;
 
-	return ctl->cluster && (strchr(ctl->admin, ',') != NULL ||
-				(cluster_handle(ctl, &ignored) != NULL && shared.remembered));
+	return ctl->cluster &&
+	       (strchr(ctl->admin, ',') != NULL || (cluster_handle(ctl, &ignored) != NULL &&
+						    ts_cluster_entry_is_arbitrary(shared.handle)));
+}
+
+/* With --admin, the addresses may be those of another cluster, which must not take over the cache. */
+static bool uses_configuration(const struct ctl *ctl)
+{
+	return ctl->config != NULL &&
+	       (ctl->admin == ctl->config->addresses || strcmp(ctl->admin, ADMIN_DEFAULT) == 0);
+}
+
+static size_t recall(const struct ctl *ctl, struct ts_known_site ret[CLUSTER_SITES_MAX])
+{
+	const struct ts_options options = client_options(ctl);
+
+	if (ctl->config == NULL || ctl->no_follow)
+		return 0;
+	if (uses_configuration(ctl))
+		site_cache_upgrade(ctl->config->path, &options);
+	site_cache_load(ctl->config->path, ctl->admin, false, &shared.cache);
+	return site_cache_list(&shared.cache, ret);
+}
+
+static bool remembers(const struct ctl *ctl)
+{
+	return uses_configuration(ctl) && !ctl->no_follow;
+}
+
+static void remember_members(const struct ctl *ctl)
+{
+	if (!remembers(ctl))
+		return;
+	site_cache_load(ctl->config->path, ctl->admin, false, &shared.cache);
+	site_cache_add_cluster(&shared.cache, shared.handle);
+	site_cache_save(&shared.cache, ctl->config->path, ctl->admin);
+}
+
+void cluster_recall_sites(const struct ctl *ctl, struct ts_client *client)
+{
+	struct ts_known_site sites[CLUSTER_SITES_MAX];
+
+	if (strchr(ctl->admin, ':') != NULL) /* a request on a socket stays at that site */
+		ts_recall_sites(client, sites, recall(ctl, sites));
+}
+
+void cluster_remember_sites(const struct ctl *ctl, struct ts_client *client)
+{
+	struct ts_known_site site;
+
+	if (!remembers(ctl) || strchr(ctl->admin, ':') == NULL)
+		return;
+	for (uint32_t i = 0; ts_listed_site(client, i, &site.name, &site.admin); i++) {
+		site.nbd = ts_listed_nbd(client, site.name);
+		site_cache_add(&shared.cache, &site);
+	}
+	site_cache_save(&shared.cache, ctl->config->path, ctl->admin);
+}
+
+static int open_handle(const struct ctl *ctl, struct ts_error *error)
+{
+	const struct ts_options options = client_options(ctl);
+	struct ts_known_site sites[CLUSTER_SITES_MAX];
+	const struct ts_cluster_hints hints = {.sites = sites,
+					       .count = recall(ctl, sites),
+					       .keep_entry = ctl->config == NULL ||
+							     ctl->admin != ctl->config->addresses,
+					       .given_only = ctl->no_follow && ctl->on == NULL};
+
+	return ts_cluster_open_with(&options, &hints, &shared.handle, error);
 }
 
 struct ts_cluster *cluster_handle(const struct ctl *ctl, struct ts_error *error)
 {
-	struct ts_options options = client_options(ctl);
-	const char *config_path = ctl->config != NULL && ctl->admin == ctl->config->addresses
-					  ? ctl->config->path
-					  : NULL;
-
 	if ((shared.handle != NULL && !shared.stale) || client_check_config(ctl, error) < 0)
 		return shared.stale ? NULL : shared.handle;
 	shared.opened_ms = ctl_now_ms();
-	if (shared.handle == NULL)
-		shared.remembered =
-			site_cache_open_cluster(config_path, &options, &shared.handle, error) == 1;
-	else
+	if (shared.handle != NULL)
 		shared.stale = ts_cluster_refresh(shared.handle, error) < 0;
-	return shared.stale ? NULL : shared.handle;
+	else if (open_handle(ctl, error) < 0)
+		return NULL;
+	if (shared.stale)
+		return NULL;
+	remember_members(ctl);
+	return shared.handle;
+}
+
+int cluster_confirm(const struct ctl *ctl, const char *crl, const char **ret_site,
+		    struct ts_error *error)
+{
+	struct ts_cluster *cluster;
+	const struct ts_site *site;
+
+	*ret_site = NULL;
+	if (ctl->on == NULL && strpbrk(ctl->admin, ",:") == NULL)
+		return 0;
+	cluster = cluster_handle(ctl, error);
+	site = cluster != NULL ? ts_cluster_confirm(cluster, ctl->on, crl, error) : NULL;
+	if (site == NULL)
+		return -1;
+	remember_members(ctl);
+	*ret_site = site->name;
+	return 0;
 }
 
 void cluster_forget(void)

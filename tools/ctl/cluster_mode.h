@@ -18,6 +18,15 @@ bool cluster_entry_is_arbitrary(const struct ctl *ctl);
 struct ts_cluster *cluster_handle(const struct ctl *ctl, struct ts_error *error);
 void cluster_forget(void);
 void cluster_expire(void); /* the next use finds the sites again */
+/*
+ * The name of a site that is neither revoked nor removed, as by ts_cluster_confirm, or NULL if the command
+ * has only the socket of this machine.  It lasts as long as the handle.  0, or -1 and an error.
+ */
+int cluster_confirm(const struct ctl *ctl, const char *crl, const char **ret_site,
+		    struct ts_error *error);
+/* The site cache, for a handle that follows groups: before its first connection, and after it. */
+void cluster_recall_sites(const struct ctl *ctl, struct ts_client *client);
+void cluster_remember_sites(const struct ctl *ctl, struct ts_client *client);
 
 /* These return 0 or an exit code, and report the sites and groups that they leave out. */
 int cluster_ask(const struct ctl *ctl, const Adm__Request *request, struct ts_cluster **ret);

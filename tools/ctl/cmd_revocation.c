@@ -11,7 +11,10 @@
 #include <sys/stat.h>
 
 #include "engine/config/certs.h"
+#include "engine/tls/revocation.h"
+#include "tools/client/twinshore_cluster.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/confirm.h"
 #include "tools/ctl/name_list.h"
 #include "tools/ctl/setting_change.h"
 
@@ -70,7 +73,16 @@ static void add_readmitted(const Adm__Setting *before, const Adm__Setting *after
 	free(visitor.certs.data);
 }
 
-/* Stores the change, and names who is readmitted even if some site lacks it. */
+static void apply_here(const struct ctl *ctl, const Adm__Settings *lists)
+{
+	struct ts_error error;
+
+	if (ts_revocations_learn(client_options(ctl).tls_ca, lists, &error) < 0)
+		ctl_note("%s; name the list as 'crl' in the client configuration instead",
+			 error.message);
+}
+
+/* Stores the change.  It applies here, and who is readmitted is named, even if some site lacks it. */
 static int store(const struct ctl *ctl, const struct setting_draft *d, const Adm__Settings *before,
 		 const char *directory)
 {
@@ -80,8 +92,9 @@ static int store(const struct ctl *ctl, const struct setting_draft *d, const Adm
 	int rc = setting_store(ctl, d);
 
 	quiet.quiet = true;
-	if (d->force && setting_list(&quiet, SETTING_CRL, false, &after) == 0) {
-		for (size_t i = 0; i < before->n_settings; i++) {
+	if (setting_list(&quiet, SETTING_CRL, false, &after) == 0) {
+		apply_here(ctl, after);
+		for (size_t i = 0; d->force && i < before->n_settings; i++) {
 			const Adm__Setting *now = setting_find(after, before->settings[i]->name);
 
 			if (now != NULL)
@@ -95,12 +108,38 @@ static int store(const struct ctl *ctl, const struct setting_draft *d, const Adm
 	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
 }
 
+/* The caller frees the result, which is NULL if the file cannot be read. */
+static char *read_text(const char *path)
+{
+	struct pem_text file = certs_read_text(path != NULL ? path : "");
+	char *text = file.bytes != 0 ? strndup(file.data, file.bytes) : NULL;
+
+	free(file.data);
+	return text;
+}
+
+static int confirm_own_revocation(const struct ctl *ctl, const char *crl, bool yes)
+{
+	const char *path = client_options(ctl).tls_cert;
+	char *cert = read_text(path);
+	bool revoked = crl != NULL && cert != NULL && revocation_lists(crl, cert);
+
+	free(cert);
+	return revoked ? ctl_confirm(
+				 ctl, yes,
+				 "the list revokes your own certificate %s, so the sites will "
+				 "refuse your commands; issue another one first with 'twinshore pki admin'",
+				 path)
+		       : 0;
+}
+
 int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
 {
 	struct setting_draft d = {SETTING_CRL};
-	const struct opt opts[] = {{"--force", NULL, &d.force}, {NULL}};
+	bool yes = false;
+	const struct opt opts[] = {{"--force", NULL, &d.force}, {"--yes", NULL, &yes}, {NULL}};
 	Adm__Settings *before;
-	char path[PATH_MAX];
+	char path[PATH_MAX], *crl;
 	const char *given;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &given);
 
@@ -108,7 +147,12 @@ int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	path_in(given, "/ca-crl.pem", path);
 	setting_add_file(&d, "crl", path);
-	return store(ctl, &d, before, given);
+	d.crl = crl = read_text(path);
+	rc = confirm_own_revocation(ctl, crl, yes);
+	if (rc == 0)
+		rc = store(ctl, &d, before, given);
+	free(crl);
+	return rc;
 }
 
 /* The list of that name, or the only one that the CA in this directory or file has signed; or NULL. */

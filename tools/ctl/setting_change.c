@@ -3,7 +3,8 @@
  * Changing a setting of the cluster.
  *
  * One site stores the change and passes it on, so this also works on a Unix socket without a
- * certificate.  We then poll that site until every connected site has applied the change.
+ * certificate.  A site that was revoked or removed would keep the change and its secrets to itself,
+ * so the other sites confirm the choice first.  We then poll that site until every connected site has applied the change.
  */
 #include "tools/ctl/setting_change.h"
 
@@ -12,6 +13,7 @@
 
 #include "engine/base/err.h"
 #include "engine/uring/file.h"
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/name_list.h"
 
 #define POLL_MS 50
@@ -156,9 +158,15 @@ int setting_store(const struct ctl *ctl, const struct setting_draft *d)
 
 int setting_store_all(const struct ctl *ctl, const struct setting_draft *drafts, size_t count)
 {
+	struct ctl pinned = *ctl;
+	struct ts_error error;
 	struct client c;
-	int rc = client_open(&c, ctl);
+	int rc;
 
+	if (cluster_confirm(ctl, drafts->crl, &pinned.on, &error) < 0)
+		return client_report(ctl, &error);
+	pinned.cluster &= pinned.on == NULL;
+	rc = client_open(&c, &pinned);
 	for (size_t i = 0; rc == 0 && i < count; i++)
 		rc = send_change(&c, &drafts[i]);
 	if (rc == 0)

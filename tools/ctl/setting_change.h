@@ -10,6 +10,8 @@
 struct setting_draft {
 	const char *kind, *name; /* the two parts of its name; `name` may be NULL */
 	bool force;
+	const char *
+		crl; /* the text of a list that it publishes, which the receiving site must not be on */
 	size_t count;
 	struct {
 		const char *name;

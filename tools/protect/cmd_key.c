@@ -11,6 +11,7 @@
 #include "tools/ctl/confirm.h"
 #include "tools/protect/repository.h"
 #include "tools/protect/shared_target.h"
+#include "tools/protect/sites.h"
 #include "tools/protect/target_check.h"
 
 static bool confirm_key(struct invocation *v, const struct backup_target *t, const char *path,
@@ -41,7 +42,8 @@ int run_backup_key_change(struct invocation *v)
 	if (new_key == NULL)
 		return FAIL(&v->error, "usage",
 			    "--new-key-file is required; add --generate-key to create the file");
-	if (!command_path(v, new_key, path) || !repository_select(v, &o) ||
+	if (!command_path(v, new_key, path) || (o.location == NULL && !sites_confirm(v)) ||
+	    !repository_select(v, &o) ||
 	    (generate && access(path, F_OK) < 0 &&
 	     target_generate_key(&v->context, path, &v->error) < 0) ||
 	    !confirm_key(v, &o.target, path, yes) ||

@@ -254,7 +254,8 @@ static int add_to_cluster(struct invocation *v, struct backup_target *t, bool ge
 			  bool replace)
 {
 	t->shared = true;
-	if (shared_target_check(t, &v->error) < 0 || !command_connect(v, NULL, NULL) ||
+	if (shared_target_check(t, &v->error) < 0 || !sites_confirm(v) ||
+	    !command_connect(v, NULL, NULL) ||
 	    ADMIN_CALL(v->context.client, &v->error, SETTING_READ, setting_read) < 0)
 		return -1; /* nothing is created for a caller who could not store it */
 	if (!replace && shared_target_differs(&v->context, t))

@@ -12,7 +12,9 @@
 
 #include "engine/base/crc.h"
 #include "engine/uring/address_input.h"
+#include "tools/common/site_cache.h"
 #include "tools/ctl/client.h"
+#include "tools/ctl/client_config.h"
 #include "tools/ctl/cluster_mode.h"
 #include "tools/protect/mount.h"
 #include "tools/protect/sites.h"
@@ -26,7 +28,8 @@
 struct snapshot_source {
 	struct invocation *v;
 	const char *export, *certs;
-	bool direct; /* --site */
+	bool direct;		/* --site */
+	const char *configs[2]; /* whose site caches it uses then; each may be NULL */
 	struct nbd_link link;
 	uint64_t bytes;
 	char uuid[UUID_TEXT_BYTES];
@@ -39,10 +42,27 @@ struct snapshot_source {
 	pthread_mutex_t mutex;	  /* of `v` */
 };
 
+/* The failure at the caller's sites says more than one at these. */
+static int open_at_cached_site(struct snapshot_source *s, const char *given)
+{
+	struct site_cache cache;
+	struct ts_error ignored;
+
+	for (size_t i = 0; i < ARRAY_COUNT(s->configs); i++) {
+		site_cache_load(s->configs[i] != NULL ? s->configs[i] : "", given, false, &cache);
+		for (const struct site_endpoints *site = cache.sites;
+		     site < cache.sites + cache.count; site++)
+			if (site->nbd[0] != '\0' && strstr(given, site->nbd) == NULL &&
+			    nbd_link_open(&s->link, site->nbd, s->export, s->certs, &ignored) == 0)
+				return 0;
+	}
+	return -1;
+}
+
 static int open_at_given_site(struct snapshot_source *s)
 {
 	struct invocation *v = s->v;
-	char address[2 * PATH_BYTES];
+	char address[2 * PATH_BYTES], given[4 * PATH_BYTES] = "";
 	const char *site;
 	int at = 0;
 
@@ -54,8 +74,9 @@ static int open_at_given_site(struct snapshot_source *s)
 				site);
 		if (nbd_link_open(&s->link, address, s->export, s->certs, &v->error) == 0)
 			return 0;
+		format_into(given + strlen(given), sizeof(given) - strlen(given), "%s,", address);
 	}
-	return -1;
+	return open_at_cached_site(s, given);
 }
 
 static bool find_site(struct invocation *v)
@@ -180,7 +201,7 @@ static void *refresh_sites(void *arg)
 /* The helper leaves the working directory before it needs these files again. */
 static void make_absolute(const char **to, const char *path)
 {
-	static char paths[6][PATH_MAX];
+	static char paths[7][PATH_MAX];
 	static size_t count;
 
 	if (path != NULL && count < ARRAY_COUNT(paths) && realpath(path, paths[count]) != NULL)
@@ -201,6 +222,12 @@ int snapshot_source_open(struct invocation *v, const char *export, const char *c
 	s->export = export;
 	s->certs = certs;
 	s->direct = ctl_next(&v->ctl, "--site", &(int){0}) != NULL;
+	if (!v->ctl.no_follow) {
+		make_absolute(&s->configs[0], v->ctl.config->path);
+		if (!v->ctl.config->is_named &&
+		    strcmp(v->ctl.config->path, CLIENT_CONFIG_SYSTEM) != 0)
+			s->configs[1] = CLIENT_CONFIG_SYSTEM;
+	}
 	make_absolute(&s->certs, certs);
 	make_absolute(&v->ctl.admin, v->ctl.admin);
 	make_absolute(&v->ctl.admin_ca, options.tls_ca);

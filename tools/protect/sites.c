@@ -49,6 +49,13 @@ bool sites_connect(struct invocation *v, const char *group)
 	return connect_to(v, site);
 }
 
+bool sites_confirm(struct invocation *v)
+{
+	const char *site;
+
+	return !sites_are_routed(v) || cluster_confirm(&v->ctl, NULL, &site, &v->error) == 0;
+}
+
 bool sites_prefer_group(struct invocation *v, const char *group)
 {
 	return !v->ctl.cluster || sites_connect(v, group) || sites_connect(v, NULL);

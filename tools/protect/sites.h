@@ -7,6 +7,8 @@
 #include "tools/protect/command.h"
 
 bool sites_are_routed(const struct invocation *v);
+/* Makes sure that the site for commands without a group is neither revoked nor removed. */
+bool sites_confirm(struct invocation *v);
 /* Points the context at the site of --on, else that of the group, else the entry.  `group` may be NULL. */
 bool sites_connect(struct invocation *v, const char *group);
 /* With --cluster: the same, but the context stays where it is if the group is out of reach. */

@@ -63,7 +63,8 @@ def test_a_revocation_closes_open_links_until_it_is_withdrawn(cluster):
         pki(c, "revoke", name)
     error = w.run("pki", "publish", directory, "--on", "east").doc["error"]
     assert "west (down)" in error["message"] and "witness" in error["hint"]
-    w.refuses("of west itself", "pki", "publish", directory, "--on", "west")
+    w.refuses("certificate revoked", "pki", "publish", directory, "--on", "west")
+    c.refuses("west", "of west itself", "pki", "publish", directory)
     with pytest.raises(nbd.Error):
         bob.pread(4096, 0)
     c.write_config("witness", {"tls.crl": c.path("pki", "ca-crl.pem")})

@@ -1,0 +1,191 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A client distrusts former sites, remembers the present ones, and does not keep waiting for a silent one."""
+import contextlib
+import json
+import os
+import pty
+import select
+import shutil
+import socket
+import socketserver
+import subprocess
+import threading
+import time
+from pathlib import Path
+
+import pytest
+
+from admin.test_router import depose_east, knowing_only
+from cluster import wait_for
+from scenes import expect_timing
+from workstation import Workstation
+
+THREE = {"size": "64MiB", "sites": ("east", "west", "north"), "admin_tcp": True, "memory": "64MiB"}
+
+
+@contextlib.contextmanager
+def relay(c, site, delay_s):
+    """Yields another address of the site's admin port."""
+
+    class Session(socketserver.BaseRequestHandler):
+        def handle(self):
+            time.sleep(delay_s)  # the latency of the path
+            with contextlib.suppress(OSError), socket.create_connection(c.admin_address(site).split(":")) as upstream:
+                other = {self.request: upstream, upstream: self.request}
+                while data := (source := select.select(other, [], [])[0][0]).recv(65536):
+                    other[source].sendall(data)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Session) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield f"127.0.0.1:{server.server_address[1]}"
+        finally:
+            server.shutdown()
+
+
+def another_machine(w, name, addresses):
+    """A workstation with the same certificate, which has learned nothing."""
+    config = json.loads(Path(w.config).read_text())
+    path = Path(w.cluster.path(name, "client.yaml"))
+    path.write_text(json.dumps({**config, "ca": shutil.copy(config["ca"], path.parent), "addresses": addresses}))
+    return Workstation(w.cluster.build, path, w.cluster)
+
+
+def remove(c, w, site):
+    c.kill(site)
+    wait_for(f"{site} is removed", 60, lambda: w.run("site", "remove", site).code == 0)
+
+
+def settings_of(c, site):
+    return Path(c.path(site, "store.settings")).read_bytes()
+
+
+@pytest.mark.parametrize("published", [True, pytest.param(False, marks=pytest.mark.full)],
+                         ids=["published", "only-removed"])
+def test_a_former_site_gets_no_secret_although_it_answers_first(cluster, tmp_path, published):
+    c = cluster(**THREE)
+    w = Workstation.of(c)
+    w.ok("backup", "target", "add", "nas", tmp_path / "nas", "--key-file", tmp_path / "key", "--generate-key")
+    remove(c, w, "east")
+    w.ok("pki", "revoke", c.path("pki", ""), "east")
+    if published:
+        w.ok("pki", "publish", c.path("pki", ""))
+    else:  # east must not get to hear of its removal
+        for site in "west", "north":
+            c.write_config(site, {"tls.crl": c.path("pki", "ca-crl.pem")})
+            c.restart(site)
+    c.start("east")
+    c.wait_admin("east")
+    before = settings_of(c, "east")
+    with relay(c, "west", delay_s=0.6) as slow:
+        for name, options in ("first", ()), ("second", ("--no-cluster",)):
+            far = another_machine(w, name, [c.admin_address("east"), slow])
+            far.ok(*options, "webhook", "set", f"http://127.0.0.1:{c.port}/{name}")
+            assert name.encode() in settings_of(c, "north")
+        far = another_machine(w, "third", [c.admin_address("east"), slow])
+        far.ok("backup", "key", "change", "--new-key-file", tmp_path / "new", "--generate-key")
+        assert (tmp_path / "new").read_bytes() in settings_of(c, "north")
+        status = another_machine(w, "fourth", [c.admin_address("east"), slow]).ok("status")
+        assert status["site"] != "east" and "omitted_sites" not in status
+        assert far.run("--on", "east", "webhook", "set", f"http://127.0.0.1:{c.port}/named").code != 0
+    if published:
+        for site in "west", "north":
+            c.kill(site)
+        for machine in w, far:  # the first has published the list, and the second has learned it
+            machine.refuses("revoked", "webhook", "set", f"http://127.0.0.1:{c.port}/alone")
+            machine.refuses("revoked", "--no-cluster", "--admin", c.admin_address("east"), "status")
+    assert settings_of(c, "east") == before
+
+
+@pytest.mark.full
+def test_a_client_follows_a_withdrawal_and_ignores_a_foreign_list(cluster):
+    c = cluster(**THREE)
+    w = Workstation.of(c)
+    other = another_machine(w, "other", [c.admin_address("east"), c.admin_address("west")])
+    w.ok("pki", "revoke", c.path("pki", ""), "east")
+    w.refuses("east (down)", "pki", "publish", c.path("pki", ""))  # east is its first address
+    assert [site["site"] for site in other.ok("df")["omitted_sites"]] == ["east"]
+    other.refuses("revoked", "--on", "east", "ping")
+    w.run("pki", "withdraw", c.path("pki", ""), "--force")
+    w.ok("--on", "east", "ping")
+    wait_for("the other machine learns of the withdrawal", 60, lambda: other.run("--on", "east", "ping").code == 0)
+
+    w.ok("pki", "init", c.path("foreign", ""))
+    w.ok("pki", "client", c.path("foreign", ""), "east")
+    w.ok("pki", "revoke", c.path("foreign", ""), "east")
+    for content in Path(c.path("foreign", "ca-crl.pem")).read_text(), "damaged":
+        Path(c.path("other", "ca.pem.crl")).write_text(content)
+        other.ok("--on", "east", "ping")
+
+
+def test_settings_work_without_a_quorum(cluster):
+    c = cluster(**THREE)
+    w = Workstation.of(c)
+    for site in "east", "north":
+        c.kill(site)
+    wait_for("west misses the quorum", 60, lambda: c.status("west")["quorum"]["state"] != "ok")
+    w.refuses("the change is stored", "webhook", "set", f"http://127.0.0.1:{c.port}/alone")
+    assert b"alone" in settings_of(c, "west")
+
+
+def test_publish_asks_before_it_revokes_the_callers_certificate(cluster):
+    c = cluster(size="64MiB", sites=("east",), admin_tcp=True)
+    w = Workstation.configured(c)
+    w.ok("pki", "revoke", c.path("pki", ""), "alice")
+    for answer in "n", "y":
+        w.ok("ping")
+        terminal, device = pty.openpty()
+        os.write(terminal, f"{answer}\n".encode())
+        code = subprocess.run([w.program, "--client-config", w.config, "pki", "publish", c.path("pki", "")],
+                              stdin=device, stderr=device, timeout=120, check=False).returncode
+        os.close(device)
+        shown = b""
+        with contextlib.suppress(OSError), open(terminal, "rb", 0) as output:
+            while data := output.read(4096):
+                shown += data
+        assert b"revokes your own certificate" in shown and (code == 3) == (answer == "n")
+    assert w.run("ping").code != 0
+
+
+def test_changes_reach_the_new_primary_that_the_restarted_old_one_has_not_met(cluster):
+    c = cluster(size="64MiB", sites=("east", "west", "south"), distant=("south",), admin_tcp=True, link={})
+    w = knowing_only(Workstation.of(c), "east", "west")
+    w.ok("group", "create", "pg", "--primary", "east", "--async", "south")
+    w.ok("volume", "create", "pg/db", "--size", "1MiB")
+    wait_for("south has the volume", 60, lambda: (c.group("south") or {}).get("volumes"))
+    depose_east(c, "pg")
+    for site in "east", "west":
+        c.restart(site)
+    c.wait_serving("east")
+    cache = Path(f"{w.config}.sites")
+    addresses = [c.admin_address(site) for site in c.sites]
+    for name, options in ("cluster", ()), ("plain", ("--no-cluster",)), ("upgraded", ()):
+        if name == "upgraded":
+            cache.write_text(",".join(addresses[:2]) + "\n" + ",".join(addresses))
+        w.ok(*options, "snapshot", "create", f"pg@{name}")
+        w.ok(*options, "volume", "create", f"pg/{name}", "--size", "1MiB")
+        assert name in c.snapshots("south") and name in str(c.group("south")["volumes"])
+    assert not c.snapshots("east")
+    w.ok("--no-follow", "snapshot", "create", "pg@stay")
+    assert set(c.snapshots("east")) == {"stay"}
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("order", [("east", "west"), pytest.param(("west", "east"), marks=pytest.mark.full),
+                                   pytest.param(("east",), marks=pytest.mark.full)], ids="-".join)
+def test_a_change_waits_once_for_a_silent_replica_whatever_the_timeout(cluster, order):
+    """With this timeout, any wait that grows with it outlasts the test."""
+    c = cluster(size="64MiB", admin_tcp=True)
+    w = knowing_only(Workstation.of(c), *order)
+    c.create("1MiB")
+    c.freeze("west")
+    c.wait_state("east", "degraded")
+    for number, scope in enumerate(("--cluster", "--no-cluster")):
+        for command in (("holder", "set", "pg/db", "db1"), ("snapshot", "create", f"pg@s{number}"),
+                        ("deny", "add", "pg", f"10.0.0.{number}"),
+                        ("volume", "create", f"pg/v{number}", "--size", "1MiB"),
+                        ("volume", "delete", f"pg/v{number}")):
+            began = time.monotonic()
+            subprocess.run(w.command(scope, *command, "--timeout", "24h"), check=True, timeout=60)
+            expect_timing(f"{command} waits once", time.monotonic() - began < 2.9, time.monotonic() - began)
