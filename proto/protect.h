@@ -57,4 +57,12 @@ static inline bool group_state_serves(const char *state)
 	return false;
 }
 
+/* The copy that a drill makes is a group with this prefix.  No kept data is purged for it. */
+#define PROTECT_DRILL_PREFIX "drill-"
+
+static inline bool protect_is_drill_name(const char *group)
+{
+	return strncmp(group, PROTECT_DRILL_PREFIX, strlen(PROTECT_DRILL_PREFIX)) == 0;
+}
+
 #endif

@@ -66,7 +66,7 @@ enum frame_kind {
 	FRAME_SHIP = 39, /* source, before FULL: which LSN of the follower it can begin from */
 	FRAME_PACK = 40, /* source: some of what differs, compressed */
 
-	FRAME_LABELS = 41, /* source, before FULL: some of the group's labels (proto/labels.h) */
+	FRAME_LABELS = 41,  /* source, before FULL: some of the group's labels (proto/labels.h) */
 	FRAME_RESERVE = 42, /* source: blocks of a base that are zero and have space reserved */
 };
 
@@ -112,34 +112,35 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_TENURE 8192ull    /* the cfg of a PONG may become `joined` before it streams */
 #define REPL_FEATURE_OPTIONS 1024ull   /* FULL with options of volumes */
 #define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/move.h */
-#define REPL_FEATURE_TOMBSTONES 4096ull /* SNAPS_DELETED; a follower lists and sends snapshots */
+#define REPL_FEATURE_TOMBSTONES 4096ull	  /* SNAPS_DELETED; a follower lists and sends snapshots */
 #define REPL_FEATURE_RESERVE (1ull << 19) /* RESERVE, and reserved blocks in COMPARE_TOLD */
-#define REPL_FEATURE_PROBE (1ull << 22)	 /* this HELLO only asks whether its sender is a duplicate */
-#define REPL_FEATURE_ROUTES (1ull << 24) /* link message ROUTES; connects to every shard */
+#define REPL_FEATURE_PROBE (1ull << 22) /* this HELLO only asks whether its sender is a duplicate */
+#define REPL_FEATURE_ROUTES (1ull << 24)  /* link message ROUTES; connects to every shard */
 #define REPL_FEATURE_SHARDED (1ull << 25) /* the sender has only some groups of its site */
-#define REPL_FEATURE_RECALL (1ull << 26) /* TAIL_TOLD has the stored view; honors recalled marks */
+#define REPL_FEATURE_RECALL (1ull << 26)  /* TAIL_TOLD has the stored view; honors recalled marks */
 #define REPL_FEATURE_RENAME (1ull << 29) /* honors LABEL_NAME, and stores the new name of a group */
 #define REPL_FEATURE_RELAY (1ull << 30)	 /* link message RELAY */
-#define REPL_FEATURE_CLUSTER (1ull << 36) /* link message CLUSTER; reads views of placed groups */
-#define REPL_FEATURE_SETTINGS (1ull << 61) /* link message SETTINGS */
+#define REPL_FEATURE_CLUSTER (1ull << 36)   /* link message CLUSTER; reads views of placed groups */
+#define REPL_FEATURE_SETTINGS (1ull << 61)  /* link message SETTINGS */
 #define REPL_FEATURE_ENDPOINTS (1ull << 45) /* link message ENDPOINTS */
-#define REPL_FEATURE_DORMANT (1ull << 47) /* slows its keepalives on an unused link */
-#define REPL_FEATURE_SUMMARY (1ull << 48) /* answers and relays questions about its groups */
-#define REPL_FEATURE_LINKS (1ull << 49) /* answers a question about its links */
-#define REPL_FEATURE_XXH3 (1ull << 50) /* reads blocks with XXH3 checksums */
-#define REPL_FEATURE_XXH3_START (1ull << 51) /* lets groups start to use them */
+#define REPL_FEATURE_DORMANT (1ull << 47)   /* slows its keepalives on an unused link */
+#define REPL_FEATURE_SUMMARY (1ull << 48)   /* answers and relays questions about its groups */
+#define REPL_FEATURE_LINKS (1ull << 49)	    /* answers a question about its links */
+#define REPL_FEATURE_XXH3 (1ull << 50)	    /* reads blocks with XXH3 checksums */
+#define REPL_FEATURE_XXH3_START (1ull << 51)	/* lets groups start to use them */
 #define REPL_FEATURE_BLOCK_VERSION (1ull << 52) /* REPAIR_TOLD with the block's version */
-#define REPL_FEATURE_COPIES (1ull << 53) /* answers a search for the copies of a group */
-#define REPL_FEATURE_STAMP_FLOOR (1ull << 56) /* COMPARE_TOLD omits no change since an LSN */
-#define REPL_FEATURE_UNREADABLE (1ull << 57) /* accepts placeholders for unreadable blocks */
-#define REPL_FEATURE_VERIFY_DEEP (1ull << 58) /* VERIFY_ASK for hashes of the data */
-#define REPL_FEATURE_INHERIT (1ull << 54) /* link message TOMBSTONES; flags in a summary */
-#define REPL_FEATURE_UNIQUE (1ull << 55) /* lists the data that only its store has */
-#define REPL_FEATURE_RECEIPTS (1ull << 59) /* sends and takes RECEIPT */
-#define REPL_FEATURE_HEALTH (1ull << 60) /* sends and takes HEALTH */
-#define REPL_FEATURE_THREE_COPIES (1ull << 62) /* views of FSM version 8, and rules T1 to T7 */
-#define REPL_FEATURE_UNDELETE (1ull << 44) /* honors --keep-deleted (proto/deleted.h) */
-#define REPL_FEATURE_HOLDERS (1ull << 40) /* honors several holders of a volume */
+#define REPL_FEATURE_COPIES (1ull << 53)	/* answers a search for the copies of a group */
+#define REPL_FEATURE_STAMP_FLOOR (1ull << 56)	/* COMPARE_TOLD omits no change since an LSN */
+#define REPL_FEATURE_UNREADABLE (1ull << 57)	/* accepts placeholders for unreadable blocks */
+#define REPL_FEATURE_VERIFY_DEEP (1ull << 58)	/* VERIFY_ASK for hashes of the data */
+#define REPL_FEATURE_INHERIT (1ull << 54)	/* link message TOMBSTONES; flags in a summary */
+#define REPL_FEATURE_UNIQUE (1ull << 55)	/* lists the data that only its store has */
+#define REPL_FEATURE_RECEIPTS (1ull << 59)	/* sends and takes RECEIPT */
+#define REPL_FEATURE_HEALTH (1ull << 60)	/* sends and takes HEALTH */
+#define REPL_FEATURE_THREE_COPIES (1ull << 62)	/* views of FSM version 8, and rules T1 to T7 */
+#define REPL_FEATURE_UNDELETE (1ull << 44)	/* honors --keep-deleted (proto/deleted.h) */
+#define REPL_FEATURE_PURGE (1ull << 43)		/* purges kept data when asked, and asks */
+#define REPL_FEATURE_HOLDERS (1ull << 40)	/* honors several holders of a volume */
 #define REPL_FEATURE_WRITER (1ull << 41) /* records and honors the writer of an exclusive volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 

@@ -40,6 +40,7 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	m->uuid = uuid;
 	m->usage = u;
 	m->free = u->writable;
+	m->reclaimable = r->failed ? 0 : r->reclaimable_bytes;
 	m->size = r->bytes;
 	m->used = r->used_bytes;
 	m->journal_size = r->journal_bytes;

@@ -27,9 +27,11 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/pack.h"
+#include "engine/base/saturate.h"
 #include "engine/base/vformat.h"
 #include "engine/ops/command.h"
 #include "engine/port/random.h"
+#include "engine/store/admission.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/stage_progress.h"
@@ -79,7 +81,7 @@ struct archive_read {
 
 	char new_name[NAME_BYTES_MAX + 1];
 	struct stage_progress progress; /* of the parts taken; token 0: not resumable */
-	uint64_t fed_position; /* counts when the part has been taken */
+	uint64_t fed_position;		/* counts when the part has been taken */
 	bool resumed;
 	struct archive_begin begin;
 	struct archive_end end, counted;
@@ -105,6 +107,24 @@ _Static_assert(ARCHIVE_EPOCHS_MAX == EPOCHS_MAX, "all epochs of a group fit");
 
 static void read_step(struct op *op);
 
+/* A full archive tells how much is still to come, so nothing is purged for one that cannot fit. */
+static bool claim_space(struct op *op)
+{
+	struct archive_read *a = container_of(op, struct archive_read, op);
+	struct replica_usage staged;
+	uint64_t bytes = 0;
+
+	if (a->phase == READ_DISCARD || a->phase == READ_BROKEN ||
+	    protect_is_drill_name(a->new_name))
+		return false;
+	for (uint32_t i = 0; !a->begin.is_delta && i < a->begin.volume_count; i++)
+		bytes = add_or_max(bytes, a->begin.volumes[i].used_bytes);
+	replica_usage(a->staging, &staged);
+	bytes = sub_or_zero(bytes,
+			    staged.live_bytes + store_import_bytes(a->store, &a->begin.group));
+	return conductor_claim_space(a->c, max_u64(bytes, 1));
+}
+
 int archive_read_open(struct env *env, struct conductor *c, struct store *store,
 		      struct archive_read **ret)
 {
@@ -118,7 +138,7 @@ int archive_read_open(struct env *env, struct conductor *c, struct store *store,
 	op_init(&a->op, env->ready, read_step);
 	a->frame = a->pieces = malloc(ARCHIVE_FRAME_BYTES_MAX);
 	if (a->frame == NULL || pack_open(&a->pack) < 0 ||
-	    archive_slots_open(env, &a->op, &a->slots) < 0) {
+	    archive_slots_open(env, &a->op, claim_space, &a->slots) < 0) {
 		archive_read_abandon(&a);
 		return -ERR_NOMEM;
 	}
@@ -725,10 +745,11 @@ static bool let_go(struct archive_read *a)
 			replica_stage_discard(a->store, &a->begin.group, &a->stored);
 			return false; /* wait: the staging replica */
 		}
-		log_warn(a->env->log, "backup",
-			 "group %s: the restore was interrupted; its data stays for up to %u hours, "
-			 "so that 'backup restore' can resume; add --abandon to free the space",
-			 a->new_name, IMPORT_RESUME_HOURS);
+		log_warn(
+			a->env->log, "backup",
+			"group %s: the restore was interrupted; its data stays for up to %u hours, "
+			"so that 'backup restore' can resume; add --abandon to free the space",
+			a->new_name, IMPORT_RESUME_HOURS);
 		replica_stage_progress_save(a->staging, &a->stored);
 		return false; /* wait: the progress is durable */
 	}

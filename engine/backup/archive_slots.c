@@ -14,10 +14,14 @@
 #include "engine/base/err.h"
 
 #define SLOTS 32u
+#define RETRY_NS (100 * MS_NS)
+#define STALL_NS (20 * SEC_NS)
 #define PIECE_BLOCKS_MAX (IO_BYTES_MAX / BLOCK_BYTES)
 
 struct archive_slots {
+	struct clock *clock;
 	struct op *wake;
+	archive_space_claim *claim;
 	int rc;
 	uint8_t *data;
 	struct archive_slot slots[SLOTS];
@@ -25,13 +29,16 @@ struct archive_slots {
 
 static void slot_step(struct op *op);
 
-int archive_slots_open(struct env *env, struct op *wake, struct archive_slots **ret)
+int archive_slots_open(struct env *env, struct op *wake, archive_space_claim *claim,
+		       struct archive_slots **ret)
 {
 	struct archive_slots *s = calloc(1, sizeof(*s));
 
 	if (s == NULL)
 		return -ERR_NOMEM;
+	s->clock = env->clock;
 	s->wake = wake;
+	s->claim = claim;
 	s->data = aligned_alloc(BLOCK_BYTES, SLOTS * ARCHIVE_PAYLOAD_BYTES_MAX);
 	for (uint32_t i = 0; i < SLOTS; i++) {
 		s->slots[i].all = s;
@@ -129,16 +136,38 @@ static bool slot_next(struct archive_slot *s)
 	return true;
 }
 
+static bool slot_awaits_space(struct archive_slot *s)
+{
+	struct mono_ns now = clock_now(s->all->clock);
+
+	if (s->stalled_since.v == 0)
+		s->stalled_since = now;
+	if (now.v >= s->stalled_since.v + STALL_NS || !s->all->claim(s->all->wake))
+		return false;
+	s->retry.deadline.v = now.v + RETRY_NS;
+	completion_arm(&s->retry.done, &s->op, 1);
+	clock_timer_arm(s->all->clock, &s->retry);
+	return true;
+}
+
 static void slot_step(struct op *op)
 {
 	struct archive_slot *s = container_of(op, struct archive_slot, op);
+	bool repeats;
 
 	if (op->waits != 0 || !s->busy)
 		return; /* wait: a piece; a frame */
-	if (s->import.done.rc < 0 && s->all->rc == 0)
+	if (s->import.done.rc == -ERR_FULL && s->all->rc == 0 && slot_awaits_space(s)) {
+		s->import.done.rc = -ERR_AGAIN;
+		return; /* wait: space */
+	}
+	repeats = s->import.done.rc == -ERR_AGAIN && s->stalled_since.v != 0;
+	if (!repeats)
+		s->stalled_since.v = 0;
+	if (s->import.done.rc < 0 && !repeats && s->all->rc == 0)
 		s->all->rc = s->import.done.rc;
 	s->import.done.rc = 0;
-	if (s->all->rc == 0 && slot_next(s)) {
+	if (s->all->rc == 0 && (repeats || slot_next(s))) {
 		completion_arm(&s->import.done, op, 1);
 		replica_stage_import(s->staging, &s->import);
 		return; /* wait: the piece */

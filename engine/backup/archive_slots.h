@@ -3,6 +3,7 @@
 #ifndef TS_BACKUP_ARCHIVE_SLOTS_H
 #define TS_BACKUP_ARCHIVE_SLOTS_H
 
+#include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/replica.h"
 #include "proto/archive.h"
@@ -19,12 +20,18 @@ struct archive_slot {
 	struct replica *staging;
 	struct replica_import import;
 	struct archive_hole hole; /* count 0: it is data */
+	struct timer retry;
+	struct mono_ns stalled_since; /* its piece waits for space; 0: it does not */
 	uint32_t next;
 	bool over, busy;
 };
 
+/* The store is full.  True if space is being freed, so that the piece is tried again. */
+typedef bool archive_space_claim(struct op *wake);
+
 /* `wake` is woken whenever a slot becomes free.  -ERR_NOMEM. */
-MUST_CHECK int archive_slots_open(struct env *env, struct op *wake, struct archive_slots **ret);
+MUST_CHECK int archive_slots_open(struct env *env, struct op *wake, archive_space_claim *claim,
+				  struct archive_slots **ret);
 void archive_slots_free(struct archive_slots **slots); /* idle, or the world is dead */
 
 /* A free one, which stays free until data or a hole is given to it; NULL: none is. */

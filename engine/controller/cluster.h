@@ -27,6 +27,9 @@ enum cluster_message {
 	CLUSTER_COPY_ANSWER,
 	CLUSTER_UNIQUE_ASK,
 	CLUSTER_UNIQUE_ANSWER,
+	CLUSTER_SPACE_CLAIM = 48,
+	CLUSTER_PURGE_ASK,
+	CLUSTER_PURGE_ANSWER,
 };
 
 enum admission {
@@ -45,7 +48,7 @@ struct store_offer {
 	enum site_mode mode;
 	bool accepts;
 	uint8_t restart_fault; /* engine/quorum/faults.h */
-	uint64_t writable_bytes;
+	uint64_t writable_bytes, reclaimable_bytes;
 	char zone[SITE_NAME_BYTES_MAX + 1];
 };
 
@@ -148,19 +151,23 @@ void cluster_set_mode(struct conductor *c, enum site_mode mode, uint32_t seconds
 uint8_t cluster_restart_fault(const struct conductor *c, uint32_t site); /* 0: none is known */
 uint32_t cluster_claim_rank(const struct group *g);
 void cluster_mode_changed(struct conductor *c);
-/* The link to the store of `site` with the most space for a new replica; NULL: none. */
-const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site);
+/* The link to the store of `site` with the most space for a replica of `bytes`; NULL: none. */
+const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site,
+						uint64_t bytes);
 uint64_t cluster_site_writable_bytes(const struct conductor *c,
 				     uint32_t site); /* of all its stores */
 /* The sites whose store that the view counts on is connected and works. */
 struct site_set cluster_available_sites(struct conductor *c, const struct vg_view *v);
 bool cluster_has_in_sync_copy(struct conductor *c, const struct vg_view *v); /* among those */
 uint64_t cluster_writable_bytes(const struct conductor *c);		     /* for new replicas */
+uint64_t cluster_reclaimable_bytes(const struct conductor *c); /* what purges could add to that */
+/* The writable space that this store lacks for a replica of `bytes`. */
+uint64_t cluster_missing_bytes(const struct conductor *c, uint64_t bytes);
 bool cluster_accepts(const struct conductor *c);
 void cluster_reports_progress(struct conductor *c);
 void cluster_message_begin(struct conductor *c, enum cluster_message type, struct cursor *ret);
 void cluster_message_send(struct conductor *c, const struct cursor *out, uint32_t link);
-/* Ignores CLUSTER_UNIQUE_*, which engine/ops answers. */
+/* Ignores CLUSTER_UNIQUE_* and the messages about purges, which engine/ops answers. */
 void cluster_receive(struct conductor *c, const struct link_msg *m);
 
 /* cluster_admit.c */
@@ -173,7 +180,7 @@ void cluster_admit_answered(struct conductor *c, const struct link_msg *m, struc
 /* cluster_control.c */
 void cluster_note(struct group *g); /* in each step of a group */
 void cluster_progress(struct conductor *c);
-uint64_t cluster_group_bytes(const struct group *g); /* that another copy needs; an estimate */
+uint64_t cluster_group_bytes(const struct group *g); /* for a copy without kept data; estimated */
 bool cluster_replica_streams(const struct group *g, uint32_t site);
 /* Propose the sites and the configuration of `next` in place of `now`. */
 struct vg_cmd cluster_change(const struct vg_view *now, const struct vg_view *next);

@@ -5,8 +5,9 @@
  * When a site is lost, all primaries that had a peer there decide at the same moment, so the views alone
  * cannot limit the copies to one target.  A primary therefore asks the target's store before it proposes
  * a copy.  The store counts the copies that the views show and those that it has just admitted, and
- * checks its space.  An admission outlasts the time in which the primary may use it.
+ * checks its space, for which it purges kept data.  An admission outlasts the time in which the primary may use it.
  */
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/controller/capacity.h"
 #include "engine/controller/cluster.h"
@@ -34,11 +35,11 @@ bool cluster_is_asking(const struct group *g)
 }
 
 /* A site with several stores may still have an earlier replica of the group on one of them. */
-static const struct conductor_peer *store_for(const struct group *g, uint32_t site)
+static const struct conductor_peer *store_for(const struct group *g, uint32_t site, uint64_t bytes)
 {
 	const struct conductor_peer *routed = group_peer(g, site);
 
-	return routed != NULL && routed->up ? routed : cluster_best_store(g->c, site);
+	return routed != NULL && routed->up ? routed : cluster_best_store(g->c, site, bytes);
 }
 
 static bool has_other_target(const struct group *g, uint32_t site, uint64_t bytes)
@@ -55,7 +56,7 @@ static bool has_other_target(const struct group *g, uint32_t site, uint64_t byte
 bool cluster_is_admitted(struct group *g, uint32_t site, uint64_t bytes, struct uuid *ret_store)
 {
 	struct group_cluster *own = g->cluster;
-	const struct conductor_peer *store = store_for(g, site);
+	const struct conductor_peer *store = store_for(g, site, bytes);
 	uint64_t now = now_ns(g->c);
 	struct cursor out;
 
@@ -151,7 +152,7 @@ static enum admission admit(struct conductor *c, const struct admitted_copy *ask
 	uint32_t count = 0, seconds;
 
 	if (!cluster_accepts(c) || cluster_mode(c, c->o.site, &seconds) != SITE_MODE_NORMAL ||
-	    cluster_writable_bytes(c) < asked->bytes || c->health.disk.sick)
+	    capacity_for_replicas(c) < asked->bytes || c->health.disk.sick)
 		return ADMISSION_DECLINED;
 	if (!shard_may_act(c, &asked->group))
 		return ADMISSION_ELSEWHERE;
@@ -175,9 +176,13 @@ static enum admission admit(struct conductor *c, const struct admitted_copy *ask
 
 		count += g != own && is_receiving(g) && plan_is_urgent(&g->view) >= asked->urgent;
 	}
-	if (place == NULL || count >= PLAN_COPIES_AT_ONCE ||
-	    cluster_writable_bytes(c) - asked->bytes < promised)
+	if (place == NULL || count >= PLAN_COPIES_AT_ONCE)
 		return ADMISSION_BUSY;
+	if (cluster_writable_bytes(c) < add_or_max(asked->bytes, promised)) {
+		if (promised == 0) /* otherwise, what is missing shows when those have arrived */
+			(void)room_claim(c, cluster_missing_bytes(c, asked->bytes));
+		return ADMISSION_BUSY;
+	}
 	*place = *asked;
 	return ADMISSION_GRANTED;
 }
@@ -212,7 +217,7 @@ uint64_t capacity_of_group(struct conductor *c, const struct uuid *group)
 
 uint64_t capacity_for_replicas(const struct conductor *c)
 {
-	return cluster_accepts(c) ? cluster_writable_bytes(c) : 0;
+	return cluster_accepts(c) ? cluster_writable_bytes(c) + cluster_reclaimable_bytes(c) : 0;
 }
 
 uint64_t capacity_for_rebuild(struct conductor *c, const struct vg_view *v)

@@ -17,6 +17,7 @@
 #include "engine/controller/unreliable.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot_catalog.h"
+#include "proto/deleted.h"
 
 #define BUSY_PASS_NS (100 * MS_NS)
 #define IDLE_PASS_NS SEC_NS /* while every group waits for something slow */
@@ -136,8 +137,15 @@ void cluster_note(struct group *g)
 uint64_t cluster_group_bytes(const struct group *g)
 {
 	const struct replica *r = g != NULL ? group_replica(g) : NULL;
+	struct replica_usage own;
+	uint64_t bytes;
 
-	return r != NULL ? replica_copy_bytes(r) : 0;
+	if (r == NULL)
+		return 0;
+	replica_usage(r, &own);
+	bytes = replica_copy_bytes(r);
+	return max_u64(sub_or_zero(bytes, g->c->o.ops->kept_bytes(g)),
+		       min_u64(bytes, add_or_max(own.live_bytes, own.reserved_bytes)));
 }
 
 static void gather_replicas(struct group *g, struct plan_group *ret)
@@ -333,6 +341,8 @@ static void step_group(struct group *g, struct pass *pass)
 		own->bytes = cluster_group_bytes(g);
 	}
 	facts.bytes = own->bytes;
+	facts.kept_bytes = g->c->o.ops->kept_bytes(g);
+	facts.is_deleted = is_deleted_group_name(g->name, &g->uuid);
 	facts.declined = own->target.declined;
 	unreliable_sites(g->c, &facts.declined);
 	pass->outgoing[urgent] -= own->has_slot;

@@ -95,6 +95,21 @@ uint64_t cluster_writable_bytes(const struct conductor *c)
 	return sub_or_zero(store_spare_bytes(c->store), st.replica_cost_bytes);
 }
 
+uint64_t cluster_missing_bytes(const struct conductor *c, uint64_t bytes)
+{
+	struct store_status st;
+
+	store_status_brief(c->store, &st);
+	return sub_or_zero(add_or_max(bytes, store_room_threshold(c->store, STORE_ROOM_LOW) +
+						     st.replica_cost_bytes),
+			   store_writable_bytes(c->store));
+}
+
+uint64_t cluster_reclaimable_bytes(const struct conductor *c)
+{
+	return sub_or_zero(c->room.reclaimable_bytes, cluster_missing_bytes(c, 0));
+}
+
 bool cluster_accepts(const struct conductor *c)
 {
 	struct store_status st;
@@ -104,7 +119,8 @@ bool cluster_accepts(const struct conductor *c)
 		return false;
 	return !c->store_failed && !c->stopping && !c->stale.older && st.has_chunks_for_replica &&
 	       c->group_count < conductor_group_limit(c) &&
-	       store_writable_bytes(c->store) > st.bytes / HEADROOM_PART + st.replica_cost_bytes;
+	       add_or_max(store_writable_bytes(c->store), c->room.reclaimable_bytes) >
+		       st.bytes / HEADROOM_PART + st.replica_cost_bytes;
 }
 
 /* --- messages --- */
@@ -140,6 +156,7 @@ static void send_report(struct conductor *c, uint32_t link, bool asks)
 	put_u8(&out, (uint8_t)strlen(zone));
 	put_bytes(&out, zone, strlen(zone));
 	put_u8(&out, authority_status(c->site.authority)->restart_fault);
+	put_u64(&out, cluster_reclaimable_bytes(c));
 	cluster_message_send(c, &out, link);
 }
 
@@ -161,6 +178,7 @@ static void report_received(struct conductor *c, const struct link_msg *m, struc
 		return;
 	get_bytes(in, o.zone, zone_bytes);
 	o.restart_fault = cursor_left(in) != 0 ? get_u8(in) : 0;
+	o.reclaimable_bytes = cursor_left(in) != 0 ? get_u64(in) : 0;
 	if (!cursor_ok(in) || (zone_bytes != 0 && !site_name_is_valid(o.zone)))
 		return;
 	if (c->cluster->offers[s - c->peers][m->shard].mode != o.mode ||
@@ -431,18 +449,33 @@ uint64_t cluster_site_writable_bytes(const struct conductor *c, uint32_t site)
 	return total;
 }
 
-const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site)
+static uint64_t offered_bytes(const struct store_offer *o)
+{
+	return add_or_max(o->writable_bytes, o->reclaimable_bytes);
+}
+
+/* Kept data counts only between stores that both lack the writable space. */
+static bool is_better_offer(const struct store_offer *a, const struct store_offer *b,
+			    uint64_t bytes)
+{
+	return max_u64(a->writable_bytes, b->writable_bytes) >= bytes
+		       ? a->writable_bytes > b->writable_bytes
+		       : offered_bytes(a) > offered_bytes(b);
+}
+
+const struct conductor_peer *cluster_best_store(const struct conductor *c, uint32_t site,
+						uint64_t bytes)
 {
 	const struct peer_site *s = find_peer(c, site);
 	const struct conductor_peer *best = NULL;
-	uint64_t most = 0;
+	const struct store_offer *most = NULL;
 
 	for (uint32_t shard = 0; s != NULL && shard < s->link_count; shard++) {
 		const struct store_offer *o = offer_of(c, s, shard, CURRENT_NS);
 
 		if (o != NULL && o->accepts && !s->links[shard].gone &&
-		    (best == NULL || o->writable_bytes > most)) {
-			most = o->writable_bytes;
+		    (best == NULL || is_better_offer(o, most, bytes))) {
+			most = o;
 			best = &s->links[shard];
 		}
 	}
@@ -493,7 +526,8 @@ static bool awaits_admission(const struct conductor *c, uint32_t site)
 static void describe_peer(const struct conductor *c, const struct peer_site *s,
 			  struct plan_site *ret)
 {
-	const struct conductor_peer *best = cluster_best_store(c, s->site);
+	const struct conductor_peer *best = cluster_best_store(c, s->site, 0);
+	const struct conductor_peer *largest = cluster_best_store(c, s->site, UINT64_MAX);
 	const struct store_offer *offers = c->cluster->offers[s - c->peers];
 	uint64_t lost_at = 0;
 
@@ -513,6 +547,9 @@ static void describe_peer(const struct conductor *c, const struct peer_site *s,
 	ret->accepts = best != NULL;
 	ret->unreliable = best != NULL && link_is_unreliable(c, best);
 	ret->writable_bytes = best != NULL ? offers[best - s->links].writable_bytes : 0;
+	if (largest != NULL)
+		ret->reclaimable_bytes = sub_or_zero(offered_bytes(&offers[largest - s->links]),
+						     ret->writable_bytes);
 }
 
 /* `quorum remove` takes a site out without a change to the configuration file. */
@@ -551,6 +588,7 @@ void cluster_sites(const struct conductor *c, struct cluster_facts *ret)
 			s->accepts = cluster_accepts(c);
 			s->unreliable = c->health.disk.sick;
 			s->writable_bytes = cluster_writable_bytes(c);
+			s->reclaimable_bytes = cluster_reclaimable_bytes(c);
 			s->store_count = c->o.map != NULL ? c->o.map->shard_count : 1;
 		} else if (find_peer(c, site->id) != NULL) {
 			describe_peer(c, find_peer(c, site->id), s);

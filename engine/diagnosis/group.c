@@ -286,8 +286,11 @@ static void check_space(const struct group_context *x)
 	if (g->state == GROUP_FAILED || g->state == GROUP_REMOVED)
 		return;
 	REPORT_IF(x, o->no_journal_space, CAUSE_NO_JOURNAL_SPACE, .site = self);
-	REPORT_IF(x, needs_space, CAUSE_REPLICA_NEEDS_SPACE, .site = name_of(x, o->absent),
-		  .size = o->missing_bytes);
+	REPORT_IF(x, needs_space,
+		  o->awaits_purge ? CAUSE_REPLICA_AWAITS_PURGE : CAUSE_REPLICA_NEEDS_SPACE,
+		  .site = name_of(x, o->absent), .size = o->missing_bytes);
+	REPORT_IF(x, o->kept_obstacle[0] != '\0' && !o->awaits_purge, CAUSE_KEPT_DATA_BLOCKED,
+		  .site = self, .detail = o->kept_obstacle);
 	REPORT_IF(x, full && !o->dispensable, CAUSE_STORE_FULL, .site = self);
 	REPORT_IF(x, full && o->dispensable && !needs_space, CAUSE_REPLICA_STORE_FULL,
 		  .site = self);

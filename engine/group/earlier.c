@@ -21,11 +21,14 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/group/features.h"
+#include "engine/store/admission.h"
 #include "engine/store/snapshot_catalog.h"
 
 #define W_EARLIER 1024u
 #define ASK_MS 1000u /* unanswered */
+#define PURGE_MS 2000u
 #define RETRY_MIN_MS 2000u
 #define LOOK_MS 5000u /* nobody asks any more */
 #define RETRY_MAX_MS 120000u
@@ -194,6 +197,7 @@ static void copy_watch(struct group *g)
 		e->retry_ms = 0;
 		e->dense = false;
 	} else if (fs.state == REPL_FAILED || fs.state == REPL_REFUSED || fs.state == REPL_CLOSED) {
+		e->too_large = fs.rc == -ERR_FULL ? e->want.s.uuid : e->too_large;
 		e->dense |= fs.rc == -ERR_CORRUPT || fs.rc == -ERR_IO;
 		e->retry_ms = e->retry_ms == 0 ? RETRY_MIN_MS : e->retry_ms * 2;
 		e->retry_ms = e->retry_ms < RETRY_MAX_MS ? e->retry_ms : RETRY_MAX_MS;
@@ -275,10 +279,13 @@ void earlier_progress(struct group *g)
 		return;
 	}
 	if (e->follower != NULL) {
-		if (store_room(g->c->store) == STORE_ROOM_LITTLE)
-			log_warn(g->c->env->log, "volume",
-				 "cannot copy snapshot %s@%s to this site: the store is almost full",
-				 g->name, e->want.s.name);
+		if (store_room(g->c->store) == STORE_ROOM_LITTLE) {
+			e->too_large = e->want.s.uuid;
+			log_warn(
+				g->c->env->log, "volume",
+				"cannot copy snapshot %s@%s to this site: the store is almost full",
+				g->name, e->want.s.name);
+		}
 		e->copy_at.v = now_of(g) + RETRY_MAX_MS * MS_NS; /* or until the next session */
 		snapshot_sync_rescan(g);
 	}
@@ -290,7 +297,8 @@ void earlier_progress(struct group *g)
 		return;
 	site = snapshot_sync_wanted(g, &e->want);
 	if (replica_staging(g->c->store, &g->uuid) != NULL &&
-	    ((site == 0 && !snapshot_sync_is_pending(g)) || store_room(g->c->store) != STORE_ROOM_OK))
+	    ((site == 0 && !snapshot_sync_is_pending(g)) ||
+	     store_room(g->c->store) != STORE_ROOM_OK))
 		staged_drop(g);
 	if (site != 0 && copy_is_due(g)) {
 		e->site = site;
@@ -473,12 +481,36 @@ uint32_t earlier_snapshot_sites(struct conductor *c, const char *group,
 
 bool earlier_holds_staging(const struct group *g)
 {
-	return g->features->earlier.follower != NULL || completion_armed(&g->features->earlier.closed);
+	return g->features->earlier.follower != NULL ||
+	       completion_armed(&g->features->earlier.closed);
 }
 
 bool earlier_is_copying(const struct group *g)
 {
 	return g->features->earlier.follower != NULL;
+}
+
+uint64_t earlier_missing_bytes(const struct group *g, struct uuid *ret_snapshot)
+{
+	const struct group_earlier *e = &g->features->earlier;
+	uint64_t missing = sub_or_zero(store_room_threshold(g->c->store, STORE_ROOM_LOW),
+				       store_writable_bytes(g->c->store));
+	struct earlier_one wanted;
+
+	if (e->follower != NULL || (missing == 0 && uuid_is_nil(&e->too_large)) ||
+	    snapshot_sync_wanted(g, &wanted) == 0)
+		return 0;
+	*ret_snapshot = wanted.s.uuid;
+	return max_u64(missing, uuid_equal(&e->too_large, &wanted.s.uuid));
+}
+
+void earlier_retry_soon(struct group *g)
+{
+	struct group_earlier *e = &g->features->earlier;
+
+	e->too_large = (struct uuid){0};
+	e->retry_ms = 0;
+	e->copy_at.v = now_of(g) + PURGE_MS * MS_NS;
 }
 
 uint32_t earlier_stalled_site(const struct group *g)
@@ -490,7 +522,8 @@ uint32_t earlier_stalled_site(const struct group *g)
 	    store_room(g->c->store) != STORE_ROOM_OK)
 		return g->c->o.site; /* EA4 */
 	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++)
-		if (e->sites[i].known && e->sites[i].lacks.count != 0 && e->sites[i].source == NULL &&
+		if (e->sites[i].known && e->sites[i].lacks.count != 0 &&
+		    e->sites[i].source == NULL &&
 		    now_of(g) > e->sites[i].progress.v + STALLED_MS * MS_NS &&
 		    snapshot_sync_is_partner(g, e->sites[i].site))
 			return e->sites[i].site;
@@ -535,9 +568,10 @@ uint32_t earlier_lagging_site(const struct group *g)
 
 		if (!vg_in_isr(&g->view, peer))
 			continue;
-		if (e->sites[i].known ? e->sites[i].lacks.count != 0
-				      : e->sites[i].copied && snapshot_sync_is_partner(g, peer) &&
-						replica_snapshot_next(own_replica(g), &cursor, &info))
+		if (e->sites[i].known
+			    ? e->sites[i].lacks.count != 0
+			    : e->sites[i].copied && snapshot_sync_is_partner(g, peer) &&
+				      replica_snapshot_next(own_replica(g), &cursor, &info))
 			return peer;
 	}
 	return 0;

@@ -57,8 +57,9 @@ struct group_earlier {
 	uint64_t store_bytes; /* a store that has grown retries at once */
 	uint32_t site;	      /* that `want` comes from */
 	struct earlier_one want;
-	bool dense;	 /* the local trees were unreadable: share nothing with them */
-	bool answer_due; /* `asked` is answered when the list is durable */
+	struct uuid too_large; /* the last attempt to copy this snapshot ran out of space */
+	bool dense;	       /* the local trees were unreadable: share nothing with them */
+	bool answer_due;       /* `asked` is answered when the list is durable */
 	uint32_t asked;
 	struct {
 		struct uuid snapshot; /* nil: nothing is looked for */

@@ -58,7 +58,10 @@ void damage_status(const struct group *g, struct group_status *s);
 uint32_t earlier_snapshot_sites(struct conductor *c, const char *group,
 				const struct snapshot_info *i, uint32_t ret[SITES_MAX]);
 bool earlier_holds_staging(const struct group *g); /* also while a copy is being closed */
-bool earlier_is_copying(const struct group *g);	   /* a snapshot is arriving */
+/* The space that this site lacks to copy the next snapshot, at least; 0: none. */
+uint64_t earlier_missing_bytes(const struct group *g, struct uuid *ret_snapshot);
+void earlier_retry_soon(struct group *g);	/* space is being freed for it */
+bool earlier_is_copying(const struct group *g); /* a snapshot is arriving */
 /* A site that lacks snapshots and is not copying them, or 0. */
 uint32_t earlier_stalled_site(const struct group *g);
 /* The member of the in-sync pair that has yet to copy snapshots from the other; 0: none. */
@@ -208,7 +211,11 @@ bool ships_need(const struct group *g, const struct snapshot_info *i);
 /* shortage.c: a follower without room */
 void shortage_told(struct conductor *c, const struct link_msg *m);
 uint64_t shortage_missing(const struct group *g,
-			  uint32_t site);	/* 0: it has room, as far as is known */
+			  uint32_t site); /* 0: it has room, as far as is known */
+/* Kept data at that site can free what it lacks. */
+bool shortage_awaits_purge(const struct group *g, uint32_t site);
+/* The primary has deleted it.  Delete it here too, unless the record is going to arrive. */
+void shortage_forget_snapshot(struct group *g, const struct uuid *snapshot);
 bool shortage_is_active(const struct group *g); /* this site lacks the space to follow */
 
 /* sick_site.c */

@@ -95,7 +95,7 @@ void in_place_progress(struct group *g)
 	if (s->fits || vg_in_isr(&g->view, g->c->o.site) || !group_is_idle(g) || g->follow.forked ||
 	    s->primary_heard.v < s->since.v + SETTLE_NS || now > s->primary_heard.v + HEARD_NS ||
 	    now < g->wait.retry_at.v || obstacle(g, s->discard_snapshots, &info) != NULL ||
-	    !would_fit(g))
+	    !would_fit(g) || (s->measured && shortage_awaits_purge(g, g->c->o.site)))
 		return;
 	conductor_event(g->c, EVENT_PEER, g, "no space", "resyncing", 0, 0,
 			"resyncing in place: the replica at %s is unusable until the resync ends",

@@ -13,6 +13,8 @@
  *                  copy was made by a resync never had the older snapshots, and these may be the last (QUORUM P5).
  *              SH4 Until it has more space, a site only measures the resync, which takes none.  That gives the exact shortfall,
  *                  and shows when trims and deletions at the primary have made the resync fit.
+ *              SH5 It claims what it lacks from kept data, unless it is a deleted group itself.  An attempt that fails
+ *                  although nothing is known to be missing claims one more entry.
  * Failure.     A message that is lost is sent again after TELL_MS; a word that is not repeated lapses.
  * Limits.      One shortage per group here, one per peer; one snapshot at a time goes.
  */
@@ -26,6 +28,7 @@
 #include "engine/group/features.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot.h"
+#include "proto/deleted.h"
 #include "proto/record_snap.h"
 
 #define W_FORGOT 256u
@@ -98,31 +101,35 @@ static void shortage_mark_gone(struct group *g, const struct link_room *asked, s
 			m->gone |= 1u << i;
 }
 
+void shortage_forget_snapshot(struct group *g, const struct uuid *snapshot)
+{
+	struct group_shortage *s = &g->features->space.shortage;
+	struct replica *r = group_replica(g);
+
+	if (r == NULL || g->wait.close_busy || completion_armed(&s->forgot) ||
+	    (!group_receives_snapshots(g) && (g->follow.follower != NULL || !s->is)))
+		return;
+	completion_arm(&s->forgot, &g->op, W_FORGOT);
+	if (replica_snapshot_forget(r, snapshot, &s->forgot) < 0) {
+		g->op.waits &= ~W_FORGOT; /* without effect: disarm by hand */
+		s->forgot.op = NULL;
+		return;
+	}
+	s->snap_next = 0;
+	s->tell_at.v = 0;
+	shortage_gave(g);
+	log_info(g->c->env->log, "volume",
+		 "group %s: deleting a snapshot that the primary has already deleted", g->name);
+}
+
 /* The first one that can be: the rest are named again. */
 static void shortage_forget(struct group *g, const struct link_room *m)
 {
-	struct replica *r = replica_find(g->c->store, &g->uuid);
-	struct completion *done = &g->features->space.shortage.forgot;
-
-	if (r == NULL || g->follow.follower != NULL || g->wait.close_busy ||
-	    !g->features->space.shortage.is)
+	if (g->follow.follower != NULL || !g->features->space.shortage.is)
 		return;
-	for (uint32_t i = 0; i < m->snap_count && !completion_armed(done); i++) {
-		if ((m->gone >> i & 1u) == 0)
-			continue;
-		completion_arm(done, &g->op, W_FORGOT);
-		if (replica_snapshot_forget(r, &m->snaps[i], done) < 0) {
-			g->op.waits &= ~W_FORGOT; /* without effect: disarm by hand */
-			done->op = NULL;
-			continue;
-		}
-		g->features->space.shortage.snap_next = 0;
-		g->features->space.shortage.tell_at.v = 0;
-		shortage_gave(g);
-		log_info(g->c->env->log, "volume",
-			 "group %s: deleting a snapshot that the primary has already deleted",
-			 g->name);
-	}
+	for (uint32_t i = 0; i < m->snap_count; i++)
+		if ((m->gone >> i & 1u) != 0)
+			shortage_forget_snapshot(g, &m->snaps[i]);
 }
 
 static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
@@ -158,22 +165,59 @@ static uint64_t missing(const struct group *g, const struct store_status *st)
 	return bytes + bytes / 16 + 3 * st->segment_bytes;
 }
 
+/* SH5.  What the resync certainly lacks, or 0 if that is not known. */
+static uint64_t certainly_missing(const struct group *g)
+{
+	const struct group_shortage *s = &g->features->space.shortage;
+
+	if (is_deleted_group_name(g->name, &g->uuid) || (!s->measured && group_replica(g) != NULL))
+		return 0;
+	return sub_or_zero(s->measured ? s->differing_bytes : s->needed,
+			   store_import_bytes(g->c->store, &g->uuid));
+}
+
+/* SH5.  The attempt that has just failed seemed to fit, or nothing will tell what it lacks. */
+static bool lacks_unknown_amount(const struct group *g, const struct repl_follower_status *fs)
+{
+	const struct group_shortage *s = &g->features->space.shortage;
+
+	if (is_deleted_group_name(g->name, &g->uuid))
+		return false;
+	if (group_replica(g) != NULL && !fs->can_measure)
+		return true;
+	return s->is && (s->measured || group_replica(g) == NULL) && certainly_missing(g) == 0;
+}
+
+bool shortage_awaits_purge(const struct group *g, uint32_t site)
+{
+	const struct peer_space *peer = peer_space_of(g, site, true);
+	uint64_t bytes = site == g->c->o.site ? g->c->room.reclaimable_bytes
+			 : peer != NULL	      ? peer->reclaimable_bytes
+					      : 0;
+
+	return bytes != 0 && !is_deleted_group_name(g->name, &g->uuid) &&
+	       bytes >= (site == g->c->o.site ? certainly_missing(g) : shortage_missing(g, site));
+}
+
 void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 {
 	struct group_shortage *s = &g->features->space.shortage;
 	uint64_t now = clock_now(g->c->env->clock).v;
 	bool first = !s->is;
 
+	if (!fs->measured && lacks_unknown_amount(g, fs))
+		(void)room_claim_more(g->c);
 	if (!s->is) {
 		s->retry_ms = RETRY_MIN_MS;
 		s->since.v = now;
 		s->missing = 0;
 		s->measured = false;
-		conductor_event(g->c, EVENT_PEER, g, "following", "no space", 0, 0,
-				"the store of %s is full; run 'twinshore store grow --on %s' or delete "
-				"snapshots, and replication will resume automatically",
-				conductor_site_name(g->c, g->c->o.site),
-				conductor_site_name(g->c, g->c->o.site));
+		conductor_event(
+			g->c, EVENT_PEER, g, "following", "no space", 0, 0,
+			"the store of %s is full; run 'twinshore store grow --on %s' or delete "
+			"snapshots, and replication will resume automatically",
+			conductor_site_name(g->c, g->c->o.site),
+			conductor_site_name(g->c, g->c->o.site));
 	} else if (s->measured || !fs->measured) {
 		s->retry_ms = s->retry_ms * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : s->retry_ms * 2;
 	}
@@ -255,6 +299,7 @@ void shortage_progress(struct group *g)
 	if (s->free == 0)
 		s->free = free_bytes + 1;
 	s->missing = missing(g, &st);
+	(void)room_claim(g->c, certainly_missing(g));
 	if (s->missing != before)
 		s->tell_at.v = 0;
 	if (shortage_has_more(g, &st)) {

@@ -96,7 +96,9 @@ struct snapshot_info;
 /* Sites that have that snapshot of the group, as far as this one knows (the primary knows of all): how many. */
 uint32_t conductor_snapshot_sites(struct conductor *c, const char *group,
 				  const struct snapshot_info *i, uint32_t ret[SITES_MAX]);
-const char *conductor_room_word(const struct conductor *c); /* ok, low, little, full */
+const char *conductor_room_word(const struct conductor *c);	 /* ok, low, little, full */
+uint64_t conductor_reclaimable_bytes(const struct conductor *c); /* kept data that can yield */
+bool conductor_claim_space(struct conductor *c, uint64_t missing_bytes); /* as room_claim */
 
 struct scrub_status {
 	bool running;

@@ -123,6 +123,10 @@ static void outlook_pair(struct group *g, struct group_outlook *o)
 
 	o->absent = shortage_is_active(g) ? g->c->o.site : group_peer_away(g);
 	o->missing_bytes = shortage_missing(g, o->absent);
+	o->awaits_purge = o->missing_bytes != 0 && shortage_awaits_purge(g, o->absent);
+	if (o->missing_bytes != 0 || room_is_full(g->c))
+		(void)reclaim_describe_obstacle(
+			g->c, o->missing_bytes != 0 ? o->absent : g->c->o.site, o->kept_obstacle);
 	if (source != NULL)
 		repl_source_status(source, &ss);
 	if (ss.state == REPL_STAGING && ss.rung == REPL_RUNG_COMPARE)

@@ -5,6 +5,7 @@
 
 #include "engine/controller/cluster.h"
 #include "engine/ops/command.h"
+#include "engine/ops/reclaim.h"
 #include "engine/ops/sweep.h"
 #include "engine/shard/shard.h"
 
@@ -32,6 +33,7 @@ struct group_report {
 
 struct group_ops_state {
 	struct group_sweep sweep;
+	struct group_reclaim reclaim;
 	struct group_verification verify;
 	struct group_report report;
 	struct mono_ns

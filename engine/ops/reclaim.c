@@ -1,82 +1,196 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Purging what is kept only in case of a mistake: deleted volumes, deleted groups, and the snapshots that
- * a policy keeps as the last copy of a deleted volume.
+ * Purging kept data (kept.c).
  *
- * The first two end at their deadline.  All three yield to writes: when space is short, the oldest of the
- * groups that this store serves goes first, and the next only when that was not enough.  Every site that has
- * such data lets writes wait for this instead of failing them.
+ * A primary purges the entries of its groups at their deadline.  Before that, they yield to whatever claims
+ * their space with room_claim().  The store that lacks the space chooses among all entries that it has, whoever
+ * serves them, and the oldest goes first.  Only a group's serving primary purges, so the store asks it, and the
+ * primary checks the entry again.  A replica that receives no records deletes its copy once the primary has answered.
+ *
+ * A claim starts a round, which purges one entry after another until they can have freed enough.  The next round
+ * starts only when the store has stopped freeing and the space is claimed again, so no more is purged than is needed.
  */
+#include "engine/ops/reclaim.h"
+
+#include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/ops/deleted.h"
 #include "engine/ops/request_volume.h"
-#include "proto/protect.h"
+#include "engine/store/snapshot_catalog.h"
+#include "proto/repl.h"
 
-enum kept_kind { KEPT_NOTHING, KEPT_LAST_COPY, KEPT_VOLUME, KEPT_GROUP };
+#define SURVEY_NS (500 * MS_NS)
+#define ESTIMATE_NS (900 * MS_NS)
+#define VISIT_NS 20000u /* an estimate lasts so much longer for each volume that it has visited */
+#define ASK_NS (100 * MS_NS)
+#define ANSWER_NS (5 * SEC_NS)
+#define APPLY_NS (10 * SEC_NS) /* for a purge to reach this site */
+#define EXCLUDE_NS (10 * SEC_NS)
+#define EXCLUSIONS_MAX 32u
+#define SETTLE_NS SEC_NS	  /* from a purge until the store shows that it is freeing */
+#define QUIET_NS (300 * MS_NS)	  /* longer than a claim can be out of date */
+#define BUSY_NS (5 * SEC_NS)	  /* a busy store is always freeing something */
+#define PATIENCE_NS (30 * SEC_NS) /* even if its space keeps growing, or is being recounted */
+#define CLAIM_GAP_NS (2 * SEC_NS) /* claims that are closer than this are one wait */
+#define ALMOST_FULL_NS (500 * MS_NS)
 
-struct kept {
-	enum kept_kind kind;
-	struct deletion deletion;
-	struct snapshot_info snapshot; /* unless it is the group */
+#define CAUSE_SPACE "its space is needed"
+
+enum purge_answer { PURGE_DONE, PURGE_DECLINED };
+
+struct reclaim {
+	bool has_entries;
+	struct mono_ns survey_at;
+	/* The entry that is being purged. */
+	struct {
+		struct uuid group, id; /* nil: there is none */
+		uint64_t bytes;
+		bool absent, answered;
+		struct mono_ns ask_at, until;
+	} victim;
+	struct {
+		uint64_t wanted_bytes, purged_bytes;
+		uint64_t reclaimable_bytes; /* when it began */
+		struct mono_ns ended;
+		bool active;
+	} round;
+	struct mono_ns claimed_since, claimed_at, grew_at, almost_full_since;
+	uint64_t writable_bytes;
+	/* Entries whose primary has declined or has not answered. */
+	struct exclusion {
+		struct uuid id;
+		struct mono_ns until;
+	} exclusions[EXCLUSIONS_MAX];
+	uint64_t exclusion_count;
 };
 
-struct inventory {
-	struct kept oldest, expired;
-	uint32_t volumes;
-};
-
-static void consider(const struct group *g, const struct kept *k, struct inventory *ret)
+static uint64_t now_ns(const struct conductor *c)
 {
-	if (k->kind != KEPT_GROUP && sweep_must_spare(g, &k->snapshot))
-		return;
-	if (ret->oldest.kind == KEPT_NOTHING || k->deletion.time.v < ret->oldest.deletion.time.v)
-		ret->oldest = *k;
-	if (deleted_deadline_s(g, k->kind == KEPT_GROUP ? NULL : &k->snapshot.uuid, &k->deletion) <=
-	    deleted_clock_s(g))
-		ret->expired = *k;
+	return clock_now(c->env->clock).v;
 }
 
-static void find_last_copies(const struct group *g, const struct replica *replica,
-			     struct inventory *ret)
+int reclaim_open(struct conductor *c)
 {
-	const struct label_set *set = replica_labels(replica);
+	c->reclaim = calloc(1, sizeof(*c->reclaim));
+	return c->reclaim != NULL ? 0 : -ERR_NOMEM;
+}
 
-	for (uint32_t i = 0; i < set->count; i++) {
-		const struct label *l = set->items[i];
-		struct kept k;
+/* --- what can yield --- */
 
-		if (strcmp(l->key, PROTECT_LAST_COPY) != 0 ||
-		    replica_snapshot_by_uuid(replica, &l->owner, &k.snapshot) < 0)
+static bool has_replica(const struct group *g)
+{
+	return g != NULL && g->known.view_seen && !g->known.dropped && group_replica(g) != NULL;
+}
+
+static bool site_purges(const struct group *g, uint32_t site)
+{
+	const struct peer_site *s = conductor_peer(g->c, site);
+
+	return s != NULL && (s->features & REPL_FEATURE_PURGE) != 0;
+}
+
+static bool primary_can_purge(const struct group *g)
+{
+	const struct conductor_peer *p = group_peer(g, g->view.primary);
+
+	if (g->view.primary == g->c->o.site || g->open_epoch != 0)
+		return sweep_may_write(g);
+	return p != NULL && p->up && site_purges(g, p->site) && !vg_is_demoted(&g->view) &&
+	       vg_site_index(&g->view, g->c->o.site) >= 0;
+}
+
+static bool is_excluded(const struct conductor *c, const struct uuid *id)
+{
+	const struct exclusion *all = c->reclaim->exclusions;
+
+	for (const struct exclusion *x = all; x < all + EXCLUSIONS_MAX; x++)
+		if (now_ns(c) < x->until.v && uuid_equal(&x->id, id))
+			return true;
+	return false;
+}
+
+static bool can_yield(const struct group *g, const struct kept *k)
+{
+	return !k->absent && k->obstacle == KEPT_FREE && !is_excluded(g->c, &k->id) &&
+	       primary_can_purge(g);
+}
+
+static bool find_first(const struct group *g, struct kept *ret)
+{
+	struct kept k;
+
+	ret->kind = KEPT_NOTHING;
+	for (uint32_t cursor = 0; kept_next(g, &cursor, &k);)
+		if (can_yield(g, &k) &&
+		    (ret->kind == KEPT_NOTHING || kept_yields_before(&k.order, &ret->order)))
+			*ret = k;
+	return ret->kind != KEPT_NOTHING;
+}
+
+static const struct group_reclaim *survey_group(const struct group *g)
+{
+	struct group_reclaim *s = &g->ops->reclaim;
+	uint64_t version = replica_labels_version(group_replica(g));
+	struct kept k;
+
+	if (s->labels_version == version && s->cfg == g->view.cfg &&
+	    (!s->has_entries ||
+	     (s->exclusions == g->c->reclaim->exclusion_count && now_ns(g->c) < s->valid_until.v)))
+		return s;
+	*s = (struct group_reclaim){.has_entries = kept_next(g, &(uint32_t){0}, &k),
+				    .labels_version = version,
+				    .cfg = g->view.cfg,
+				    .exclusions = g->c->reclaim->exclusion_count,
+				    .noted = s->noted,
+				    .purge_cfg = s->purge_cfg};
+	s->can_yield = s->has_entries && find_first(g, &k);
+	s->first = s->can_yield ? k.order : s->first;
+	if (s->can_yield && kept_find(g, &g->uuid, &k) && can_yield(g, &k))
+		s->group_bytes = kept_bytes_max(g, &k);
+	else if (s->can_yield)
+		s->snapshots = kept_snapshots_size(g, can_yield);
+	s->valid_until.v = now_ns(g->c) + (uint64_t)s->snapshots.visits * VISIT_NS +
+			   (s->can_yield && !s->snapshots.pending ? ESTIMATE_NS : ASK_NS);
+	return s;
+}
+
+uint64_t reclaim_group_bytes(const struct group *g)
+{
+	return has_replica(g) ? survey_group(g)->snapshots.bytes : 0;
+}
+
+/* What a round has purged counts until it shows as writable space. */
+static void survey_store(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	uint64_t snapshots = 0, groups = 0, total;
+	bool pending = false;
+
+	x->has_entries = false;
+	x->survey_at.v = now_ns(c) + SURVEY_NS;
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+		const struct group_reclaim *s = has_replica(g) ? survey_group(g) : NULL;
+
+		if (s == NULL)
 			continue;
-		k.kind = KEPT_LAST_COPY;
-		k.deletion = (struct deletion){
-			{strtoull(l->value + strcspn(l->value, " "), NULL, 10) * SEC_NS},
-			UINT64_MAX}; /* its policy deletes it */
-		consider(g, &k, ret);
+		x->has_entries |= s->has_entries;
+		snapshots = add_or_max(snapshots, s->snapshots.bytes);
+		groups = add_or_max(groups, s->group_bytes);
+		pending |= s->snapshots.pending;
+		if (s->can_yield)
+			room_note_reclaimable(c);
 	}
+	if (!pending)
+		snapshots = min_u64(snapshots, store_shared_bytes(c->store));
+	total = add_or_max(snapshots, groups);
+	if (x->round.active)
+		total = max_u64(total, min_u64(add_or_max(total, x->round.purged_bytes),
+					       x->round.reclaimable_bytes));
+	room_set_reclaimable(c, total, pending);
 }
 
-static void take_inventory(const struct group *g, const struct replica *replica,
-			   struct inventory *ret)
-{
-	struct group_sweep *s = &g->ops->sweep;
-	struct deleted_volume v;
-
-	*ret = (struct inventory){0};
-	find_last_copies(g, replica, ret);
-	for (uint32_t cursor = 0; deleted_volume_next(replica, &cursor, &v); ret->volumes++)
-		consider(g, &(struct kept){KEPT_VOLUME, v.deletion, v.snapshot}, ret);
-	if (is_deleted_group_name(g->view.name, &g->uuid) &&
-	    authority_may_decide(g->c->site.authority, &g->uuid))
-		consider(g,
-			 &(struct kept){KEPT_GROUP,
-					deletion_of_group(replica_labels(replica), g->view.name)},
-			 ret);
-	s->can_yield = ret->oldest.kind != KEPT_NOTHING;
-	s->oldest = ret->oldest.deletion.time;
-	s->inventory_labels_version = replica_labels_version(replica);
-	s->inventory_cfg = g->view.cfg;
-}
+/* --- at the primary --- */
 
 /* The quorum accepts this only while the view still has the name of a deleted group. */
 static bool purge_group(struct group *g, const struct kept *k, const char *cause)
@@ -84,51 +198,239 @@ static bool purge_group(struct group *g, const struct kept *k, const char *cause
 	const struct vg_cmd cmd = {
 		.kind = VG_DELETE, .vg = g->uuid, .cfg = g->view.cfg, .from = g->c->o.site};
 
-	if (authority_propose(g->c->site.authority, &cmd, 1) < 0)
+	if (!authority_may_decide(g->c->site.authority, &g->uuid) ||
+	    authority_propose(g->c->site.authority, &cmd, 1) < 0)
 		return false;
-	if (g->ops->sweep.purge_cfg != cmd.cfg)
-		conductor_event(g->c, EVENT_STORE, g, k->deletion.name, "purged", 0, 0,
-				"purging the deleted group %s (%s): %s", k->deletion.name,
+	if (g->ops->reclaim.purge_cfg != cmd.cfg)
+		conductor_event(g->c, EVENT_STORE, g, k->name, "purged", 0, 0,
+				"purging the deleted group %s (%s): %s", k->name,
 				UUID_TEXT(&g->uuid), cause);
-	g->ops->sweep.purge_cfg = cmd.cfg;
+	g->ops->reclaim.purge_cfg = cmd.cfg;
 	return true;
 }
 
+/* An uncommitted record could be an undelete of the entry, or an earlier purge of it. */
 static bool purge(struct group *g, const struct kept *k, const char *cause)
 {
+	if (!sweep_may_write(g) || g->catalog.volumes_at.v != UINT64_MAX)
+		return false;
 	if (k->kind == KEPT_GROUP)
 		return purge_group(g, k, cause);
 	if (!sweep_delete_snapshot(g, &k->snapshot))
 		return false;
+	op_wake(&g->op);
 	if (k->kind == KEPT_VOLUME)
-		conductor_event(g->c, EVENT_STORE, g, k->deletion.name, "purged",
-				k->snapshot.used_bytes, 0, "purging the deleted volume %s/%s: %s",
-				g->name, k->deletion.name, cause);
+		conductor_event(g->c, EVENT_STORE, g, k->name, "purged", k->snapshot.used_bytes, 0,
+				"purging the deleted volume %s/%s: %s", g->name, k->name, cause);
 	else
 		conductor_event(
-			g->c, EVENT_SNAPSHOT, g, k->snapshot.name, "deleted", 0, 0,
+			g->c, EVENT_SNAPSHOT, g, k->name, "deleted", 0, 0,
 			"deleting snapshot %s@%s: it is the last copy of a deleted volume, but %s",
-			g->name, k->snapshot.name, cause);
+			g->name, k->name, cause);
 	return true;
 }
 
-static bool another_yields_first(const struct group *g, const struct kept *own)
+static bool purge_expired(struct group *g)
 {
-	LIST_FOR_EACH(link, &g->c->groups) {
-		const struct group *other = container_of(link, struct group, link);
-		const struct replica *replica =
-			sweep_may_write(other) ? group_replica(other) : NULL;
-		const struct group_sweep *s = &other->ops->sweep;
+	struct kept k, oldest = {0};
+	uint32_t volumes = 0;
 
-		if (other == g || replica == NULL)
+	for (uint32_t cursor = 0; kept_next(g, &cursor, &k);) {
+		volumes += k.kind == KEPT_VOLUME && !k.absent;
+		if (k.absent || (k.obstacle != KEPT_FREE && k.kind != KEPT_GROUP))
 			continue;
-		if (s->inventory_labels_version != replica_labels_version(replica) ||
-		    s->inventory_cfg != other->view.cfg)
-			take_inventory(other, replica, &(struct inventory){0});
-		if (s->can_yield && s->oldest.v < own->deletion.time.v && room_is_short(other))
-			return true;
+		if (k.deadline_s <= deleted_clock_s(g))
+			return purge(g, &k, "its --keep-deleted period is over") &&
+			       k.kind != KEPT_GROUP;
+		if (k.kind == KEPT_VOLUME &&
+		    (oldest.kind == KEPT_NOTHING || kept_yields_before(&k.order, &oldest.order)))
+			oldest = k;
+	}
+	return volumes > DELETED_VOLUMES_MAX && oldest.kind != KEPT_NOTHING &&
+	       purge(g, &oldest, "its group has too many deleted volumes");
+}
+
+static void send_entry(struct conductor *c, enum cluster_message type, const struct uuid *group,
+		       const struct uuid *id, enum purge_answer answer, uint32_t link)
+{
+	struct cursor out;
+
+	cluster_message_begin(c, type, &out);
+	put_bytes(&out, group->b, sizeof(group->b));
+	put_bytes(&out, id->b, sizeof(id->b));
+	if (type == CLUSTER_PURGE_ANSWER)
+		put_u8(&out, (uint8_t)answer);
+	cluster_message_send(c, &out, link);
+}
+
+/*
+ * A group that is suspended until the asking site is back can append no record.  That site may then delete its own
+ * copy, because the primary still has the entry.  A purge that is under way gets no answer until it has committed.
+ */
+static void purge_asked(struct group *g, const struct link_msg *m, const struct uuid *id)
+{
+	enum purge_answer answer = PURGE_DECLINED;
+	char cause[SITE_NAME_BYTES_MAX + 32];
+	struct kept k;
+
+	if (g->open_phase != OPEN_DONE || vg_site_index(&g->view, m->site) < 0)
+		return;
+	snprintf(cause, sizeof(cause), "%s needs its space", conductor_site_name(g->c, m->site));
+	if (!kept_find(g, id, &k) || k.absent) {
+		if (replica_tombstone(group_replica(g), id) != NULL)
+			answer = PURGE_DONE;
+	} else if (k.obstacle == KEPT_FREE && sweep_may_write(g)) {
+		(void)purge(g, &k, cause);
+		return;
+	} else if (k.obstacle == KEPT_FREE && k.kind != KEPT_GROUP && !g->eff.admit &&
+		   shortage_missing(g, m->site) != 0) {
+		answer = PURGE_DONE;
+	}
+	send_entry(g->c, CLUSTER_PURGE_ANSWER, &g->uuid, id, answer, repl_link(m->site, m->shard));
+}
+
+/* --- at the store that needs the space --- */
+
+static void exclude_victim(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+
+	x->exclusions[x->exclusion_count++ % EXCLUSIONS_MAX] =
+		(struct exclusion){x->victim.id, {now_ns(c) + EXCLUDE_NS}};
+	x->victim.id = (struct uuid){0};
+}
+
+static void purge_answered(struct group *g, const struct link_msg *m, const struct uuid *id,
+			   uint8_t answer)
+{
+	struct reclaim *x = g->c->reclaim;
+
+	if (m->site != g->view.primary || uuid_is_nil(id) || !uuid_equal(id, &x->victim.id))
+		return;
+	if (answer != PURGE_DONE) {
+		exclude_victim(g->c);
+		return;
+	}
+	if (!x->victim.answered)
+		x->victim.until.v = now_ns(g->c) + APPLY_NS;
+	x->victim.answered = true;
+	shortage_forget_snapshot(g, id);
+}
+
+static void choose_victim(const struct group *g, const struct kept *k)
+{
+	struct reclaim *x = g->c->reclaim;
+
+	memset(&x->victim, 0, sizeof(x->victim));
+	x->victim.group = g->uuid;
+	x->victim.id = k->id;
+	x->victim.bytes = kept_bytes_max(g, k);
+	x->victim.absent = k->absent;
+	x->victim.until.v = now_ns(g->c) + ANSWER_NS;
+}
+
+static void victim_progress(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	struct group *g = conductor_group(c, &x->victim.group);
+	uint64_t now = now_ns(c);
+	struct kept k;
+
+	if (!has_replica(g) || !kept_find(g, &x->victim.id, &k) ||
+	    (x->victim.absent ? x->victim.answered : k.absent)) {
+		x->round.purged_bytes = add_or_max(x->round.purged_bytes, x->victim.bytes);
+		x->round.ended.v = now;
+		if (g != NULL)
+			g->ops->reclaim.valid_until.v = 0;
+		x->victim.id = (struct uuid){0};
+		room_note_reclaimed(c);
+	} else if (now >= x->victim.until.v || k.obstacle != KEPT_FREE) {
+		exclude_victim(c);
+	} else if (now >= x->victim.ask_at.v) {
+		x->victim.ask_at.v = now + ASK_NS;
+		if (g->open_epoch != 0)
+			(void)purge(g, &k, CAUSE_SPACE);
+		else
+			send_entry(c, CLUSTER_PURGE_ASK, &g->uuid, &k.id, PURGE_DONE,
+				   group_link(g, g->view.primary));
+	}
+}
+
+/* A site of 0.6.0 does not ask, and relies on the primary to notice that it is full. */
+static bool has_full_older_peer(const struct group *g)
+{
+	FOR_EACH_SYNC_PEER(p, g) {
+		const struct peer_space *s = peer_space_of(g, p->site, true);
+
+		if (s != NULL && s->writable_bytes < FULL_BYTES && vg_in_isr(&g->view, p->site) &&
+		    !site_purges(g, p->site))
+			return g->open_epoch != 0;
 	}
 	return false;
+}
+
+/* The entry of this store that yields first, and its group; NULL if none can. */
+static const struct group *find_oldest(const struct conductor *c, bool for_older_peer,
+				       struct kept *ret)
+{
+	const struct group *best = NULL;
+
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		if (has_replica(g) && survey_group(g)->can_yield &&
+		    (!for_older_peer || has_full_older_peer(g)) &&
+		    (best == NULL ||
+		     kept_yields_before(&g->ops->reclaim.first, &best->ops->reclaim.first)))
+			best = g;
+	}
+	return best != NULL && find_first(best, ret) ? best : NULL;
+}
+
+static void round_begin(struct conductor *c, uint64_t bytes)
+{
+	struct reclaim *x = c->reclaim;
+
+	x->round.active = true;
+	x->round.wanted_bytes = bytes;
+	x->round.purged_bytes = 0;
+	x->round.reclaimable_bytes = c->room.reclaimable_bytes;
+	x->round.ended.v = 0;
+	x->claimed_since.v = now_ns(c);
+}
+
+/* Has the store stopped freeing, or has the wait for that since `since` been long enough? */
+static bool is_quiet(const struct conductor *c, struct mono_ns since)
+{
+	uint64_t now = now_ns(c);
+
+	if (now >= c->room.freeing.v + QUIET_NS && !store_is_freeing(c->store))
+		return true;
+	return now >= since.v + (now < c->reclaim->grew_at.v + SETTLE_NS ? PATIENCE_NS : BUSY_NS);
+}
+
+static void round_progress(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	const struct group *g;
+	struct kept k;
+
+	if (!uuid_is_nil(&x->victim.id))
+		victim_progress(c);
+	if (!uuid_is_nil(&x->victim.id))
+		return;
+	g = x->round.purged_bytes < x->round.wanted_bytes ? find_oldest(c, false, &k) : NULL;
+	if (g != NULL) {
+		choose_victim(g, &k);
+		victim_progress(c);
+		return;
+	}
+	x->round.wanted_bytes = 0;
+	if (now_ns(c) >= x->round.ended.v + SETTLE_NS && is_quiet(c, x->round.ended)) {
+		x->round.active = false;
+		room_end_claims(c);
+		survey_store(c);
+	}
 }
 
 /* Between its snapshot and its deletion, a thick volume reserves space that it will never use. */
@@ -143,36 +445,232 @@ static bool a_volume_is_being_deleted(const struct conductor *c)
 	return false;
 }
 
-static bool yield(struct group *g, const struct kept *k)
+/* A copy gives its space back if it does not fit, and claims what it lacks when it knows that. */
+static bool a_copy_is_under_way(const struct conductor *c)
 {
-	struct replica_usage usage;
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
 
-	if (!room_is_short(g) || room_awaits_reclaimed(g->c) || another_yields_first(g, k) ||
-	    a_volume_is_being_deleted(g->c) || !purge(g, k, "writes need its space"))
-		return false;
-	replica_usage(group_replica(g), &usage);
-	room_note_reclaimed(g->c, k->kind == KEPT_GROUP
-					  ? add_or_max(usage.live_bytes, usage.reserved_bytes)
-					  : k->snapshot.used_bytes);
-	return true;
+		if ((g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING) ||
+		    earlier_is_copying(g))
+			return true;
+	}
+	return c->importing;
+}
+
+/* A store makes room before it is full, so that writes need not wait and replicas stay in sync. */
+static uint64_t missing_headroom(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	uint64_t missing = sub_or_zero(store_room_threshold(c->store, STORE_ROOM_LITTLE),
+				       store_writable_bytes(c->store));
+	uint64_t now = now_ns(c);
+
+	if (missing == 0 || a_copy_is_under_way(c)) {
+		x->almost_full_since.v = 0;
+		return 0;
+	}
+	if (x->almost_full_since.v == 0)
+		x->almost_full_since.v = now;
+	return now < x->almost_full_since.v + (store_is_recounting(c->store) ? PATIENCE_NS
+									     : ALMOST_FULL_NS)
+		       ? 0
+		       : missing;
+}
+
+static bool may_begin_round(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+
+	if (now_ns(c) > x->claimed_at.v + CLAIM_GAP_NS)
+		x->claimed_since.v = now_ns(c);
+	x->claimed_at.v = now_ns(c);
+	return !x->round.active && is_quiet(c, x->claimed_since) && !a_volume_is_being_deleted(c);
+}
+
+void reclaim_store_progress(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	uint64_t claimed = room_take_claim(c), writable;
+
+	if (c->stopping || c->store_failed ||
+	    (!x->has_entries && !x->round.active && c->room.reclaimable_bytes == 0 && claimed == 0))
+		return;
+	writable = store_writable_bytes(c->store);
+	if (writable > x->writable_bytes)
+		x->grew_at.v = now_ns(c);
+	x->writable_bytes = writable;
+	if (now_ns(c) >= x->survey_at.v)
+		survey_store(c);
+	if (x->round.active) {
+		round_progress(c);
+		return;
+	}
+	if (now_ns(c) >= c->room.reclaimable_until.v)
+		return;
+	claimed = max_u64(claimed, missing_headroom(c));
+	if (claimed != 0 && may_begin_round(c)) {
+		round_begin(c, claimed);
+		round_progress(c);
+	}
+}
+
+/*
+ * This replica cannot copy a snapshot for lack of space.  If that snapshot is itself the entry that should yield
+ * first, purging it is what ends the wait.
+ */
+static void make_room_for_snapshot(struct group *g, const struct uuid *snapshot, uint64_t bytes)
+{
+	struct kept wanted, oldest;
+
+	if (g->open_epoch != 0 || !kept_find(g, snapshot, &wanted) ||
+	    (bytes <= g->c->room.reclaimable_bytes && find_oldest(g->c, false, &oldest) != NULL &&
+	     kept_yields_before(&oldest.order, &wanted.order))) {
+		if (!group_is_deleted(g) && room_claim(g->c, bytes) && may_begin_round(g->c)) {
+			round_begin(g->c, bytes);
+			earlier_retry_soon(g);
+		}
+	} else if (primary_can_purge(g) && !is_excluded(g->c, snapshot) && may_begin_round(g->c)) {
+		round_begin(g->c, 0);
+		choose_victim(g, &wanted);
+		earlier_retry_soon(g);
+	}
+}
+
+void reclaim_note_changes(struct group *g)
+{
+	struct group_reclaim *s = &g->ops->reclaim;
+	struct mono_ns now = clock_now(g->c->env->clock);
+
+	if (now.v < s->noted.v + ASK_NS || !has_replica(g) ||
+	    (s->labels_version == replica_labels_version(group_replica(g)) &&
+	     s->cfg == g->view.cfg))
+		return;
+	if (survey_group(g)->has_entries) {
+		g->c->reclaim->has_entries = true;
+		g->c->reclaim->survey_at.v = 0;
+	}
+	if (s->can_yield)
+		room_note_reclaimable(g->c);
+	s->noted = now;
 }
 
 bool reclaim_progress(struct group *g)
 {
-	bool may_write = sweep_may_write(g);
-	struct inventory found;
+	const struct group_reclaim *s = has_replica(g) ? survey_group(g) : NULL;
+	struct conductor *c = g->c;
+	const struct group *owner;
+	struct uuid snapshot;
+	uint64_t missing;
+	struct kept k;
 
-	take_inventory(g, group_replica(g), &found);
-	if (found.oldest.kind == KEPT_NOTHING)
+	if (s == NULL)
 		return false;
-	if (may_write || (g->open_epoch == 0 && vg_in_isr(&g->view, g->c->o.site)))
-		room_note_reclaimable(g->c);
-	if (!may_write)
+	c->reclaim->has_entries |= s->has_entries;
+	missing = c->reclaim->has_entries ? earlier_missing_bytes(g, &snapshot) : 0;
+	if (missing != 0)
+		make_room_for_snapshot(g, &snapshot, missing);
+	if (!s->has_entries)
 		return false;
-	if (found.expired.kind != KEPT_NOTHING)
-		return purge(g, &found.expired, "its --keep-deleted period is over") &&
-		       found.expired.kind != KEPT_GROUP;
-	if (found.volumes > DELETED_VOLUMES_MAX && found.oldest.kind == KEPT_VOLUME)
-		return purge(g, &found.oldest, "its group has too many deleted volumes");
-	return yield(g, &found.oldest) && found.oldest.kind != KEPT_GROUP;
+	if (g->open_epoch == 0 && vg_in_isr(&g->view, c->o.site) &&
+	    !site_purges(g, g->view.primary))
+		room_note_reclaimable(c); /* that primary purges when this store is full */
+	if (s->can_yield && has_full_older_peer(g) && may_begin_round(c) &&
+	    (owner = find_oldest(c, true, &k)) != NULL) {
+		round_begin(c, 0);
+		choose_victim(owner, &k);
+	}
+	return sweep_may_write(g) && purge_expired(g);
+}
+
+/* --- messages --- */
+
+void reclaim_ask_peer(struct conductor *c, const struct conductor_peer *p, uint64_t writable_bytes)
+{
+	struct cursor out;
+
+	cluster_message_begin(c, CLUSTER_SPACE_CLAIM, &out);
+	put_u64(&out, writable_bytes);
+	cluster_message_send(c, &out, p->link);
+}
+
+void reclaim_receive(struct conductor *c, const struct link_msg *m, uint8_t type, struct cursor *in)
+{
+	struct uuid group, id;
+	struct group *g;
+	uint8_t answer;
+
+	if (c->stopping || c->store_failed)
+		return;
+	if (type == CLUSTER_SPACE_CLAIM) {
+		uint64_t missing = sub_or_zero(get_u64(in), store_writable_bytes(c->store));
+
+		if (cursor_ok(in) && missing != 0)
+			(void)room_claim(c, missing);
+		return;
+	}
+	get_bytes(in, group.b, sizeof(group.b));
+	get_bytes(in, id.b, sizeof(id.b));
+	answer = type == CLUSTER_PURGE_ANSWER ? get_u8(in) : 0;
+	g = cursor_ok(in) ? conductor_group(c, &group) : NULL;
+	if (has_replica(g) && type == CLUSTER_PURGE_ASK)
+		purge_asked(g, m, &id);
+	else if (has_replica(g))
+		purge_answered(g, m, &id, answer);
+}
+
+/* --- entries that cannot yield --- */
+
+static const char *obstacle_text(const struct group *g, const struct kept *k)
+{
+	static const char *const texts[] = {[KEPT_HELD] = "its hold has ended",
+					    [KEPT_BRANCH] = "its branch is deleted",
+					    [KEPT_CLONED] = "its clones are deleted",
+					    [KEPT_IN_USE] = "it is no longer being read"};
+	const struct conductor_peer *p = group_peer(g, g->view.primary);
+
+	if (k->obstacle != KEPT_FREE)
+		return texts[k->obstacle];
+	if (vg_is_demoted(&g->view))
+		return "its group is promoted";
+	if (p != NULL && p->up && !site_purges(g, p->site))
+		return "its primary is upgraded";
+	return primary_can_purge(g) ? "its primary agrees" : "a reachable primary serves its group";
+}
+
+bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
+			       char ret[KEPT_OBSTACLE_BYTES])
+{
+	uint64_t most = 0;
+	struct kept k;
+
+	ret[0] = '\0';
+	if (!c->reclaim->has_entries)
+		return false;
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		if (!has_replica(g) || !g->ops->reclaim.has_entries ||
+		    vg_site_index(&g->view, site) < 0)
+			continue;
+		for (uint32_t cursor = 0; kept_next(g, &cursor, &k);) {
+			char name[2 * NAME_BYTES_MAX + 2];
+
+			if (k.absent || can_yield(g, &k) || kept_bytes_max(g, &k) <= most)
+				continue;
+			most = kept_bytes_max(g, &k);
+			snprintf(name, sizeof(name), "%s%s%s", k.kind == KEPT_GROUP ? "" : g->name,
+				 k.kind == KEPT_GROUP	 ? ""
+				 : k.kind == KEPT_VOLUME ? "/"
+							 : "@",
+				 k.name);
+			snprintf(
+				ret, KEPT_OBSTACLE_BYTES,
+				"%s is kept after a deletion, and cannot be purged ('twinshore %s %s') until %s",
+				name,
+				k.kind == KEPT_LAST_COPY ? "snapshot delete" : "deleted purge",
+				name, obstacle_text(g, &k));
+		}
+	}
+	return most != 0;
 }

@@ -15,7 +15,7 @@ struct request_state {
 	enum request_phase phase;
 	struct mono_ns began, deadline, again;
 	struct uuid group; /* that r->group named, so that the request follows a rename */
-	struct uuid uuid; /* of the group or snapshot it makes */
+	struct uuid uuid;  /* of the group or snapshot it makes */
 	struct lsn end;
 	uint64_t epoch; /* in which `end` is a position; the one that shall end (request_role.c) */
 	uint64_t cfg;	/* of the view whose loss and fences were stated (request_force.c) */
@@ -30,7 +30,8 @@ struct request_state {
 	struct completion opened;
 	struct volume_origin origin; /* request_provision.c */
 	uint64_t origin_used_bytes;
-	struct mono_ns space_until; /* request_space.c: the end of the wait for space */
+	/* request_space.c: the wait for space */
+	struct mono_ns space_since, space_until, space_asked;
 	/* request_past.c */
 	struct replica_moment moment;
 	bool finding; /* or found, when nothing is waited for */

@@ -499,6 +499,7 @@ static void fill_site(const struct answer *x, const struct plan_site *s, Adm__Cl
 	m->mode = (char *)site_mode_word(cluster_mode(x->c, s->id, &m->mode_seconds));
 	m->writable_total = cluster_site_writable_bytes(x->c, s->id);
 	m->writable = s->writable_bytes;
+	m->reclaimable = s->reclaimable_bytes;
 	m->primaries = s->primaries;
 	m->replicas = s->replicas;
 	m->incoming = s->incoming;

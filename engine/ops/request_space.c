@@ -3,7 +3,8 @@
  * Quotas, and the space checks of commands that create volumes, grow them or take snapshots.
  *
  * A reservation must fit here and at every replica that reports its space.  It takes effect when
- * its record commits, so we let one such record commit before we check the next.
+ * its record commits, so we let one such record commit before we check the next.  Where kept data
+ * is in the way, the request claims its space and waits for the purge (reclaim.c).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,9 +15,16 @@
 #include "engine/base/size.h"
 #include "engine/ops/request_label.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/request_snap.h"
 #include "engine/ops/request_volume.h"
+#include "engine/store/volume_create.h"
+#include "proto/protect.h"
 
 #define SPACE_WAIT_NS (10 * SEC_NS)
+#define FIGURES_WAIT_NS (3 * SEC_NS) /* until every site has counted a new entry */
+#define PURGED_WAIT_NS (2 * SEC_NS)  /* until every site has reported the effect of a purge */
+#define LAST_LOOK_NS (500 * MS_NS)   /* a refusal says more than a timeout */
+#define ASK_NS (100 * MS_NS)
 
 #define HEADROOM_BYTES (4 * FULL_BYTES) /* that new groups leave for the existing ones */
 
@@ -30,46 +38,192 @@ static int refuse(struct conductor_request *r, const char *action, uint64_t need
 			    action, SIZE_SHORT(need), who, SIZE_SHORT(has), what);
 }
 
-/* A busy store is always freeing something, so the wait is short, and ends in the refusal `rc`. */
-static int wait_for_space(struct conductor_request *r, int rc)
+/* Add to a refusal for lack of space at `site` which kept data is in the way. */
+static void name_obstacle(struct conductor_request *r, uint32_t site)
 {
-	struct request_state *s;
-	uint64_t now;
+	char text[KEPT_OBSTACLE_BYTES];
+	size_t length = strlen(r->text);
 
-	if (r == NULL)
-		return rc;
-	s = request_state(r);
-	now = clock_now(r->c->env->clock).v;
-	if (s->space_until.v == 0)
-		s->space_until.v =
-			now + min_u64(SPACE_WAIT_NS, sub_or_zero(s->deadline.v, now) / 2);
-	return now < s->space_until.v ? -ERR_AGAIN : rc;
+	if (reclaim_describe_obstacle(r->c, site, text))
+		snprintf(r->text + length, sizeof(r->text) - length, "; %s", text);
 }
 
+/* An undelete must not cost another entry, nor may a drill or the engine's own checks. */
+static bool may_purge(struct conductor_request *r)
+{
+	return r != NULL && r->from_client && r->kind != REQUEST_VOLUME_UNDELETE &&
+	       (r->kind != REQUEST_CLONE || !protect_is_drill_name(snapshot_args(r)->clone));
+}
+
+enum space_prospect {
+	SPACE_NONE,
+	SPACE_UNKNOWN, /* a deletion may be too recent for the figures */
+	SPACE_FREEING, /* a busy store is always freeing something, so the wait is short */
+	SPACE_PURGING,
+};
+
+/* Wait for as long as the prospect justifies, and then end in the refusal `rc`. */
+static int wait_for_space(struct conductor_request *r, enum space_prospect prospect, int rc)
+{
+	struct request_state *s = request_state(r);
+	uint64_t now = clock_now(r->c->env->clock).v;
+
+	if (s->space_since.v == 0)
+		s->space_since.v = now;
+	if (prospect == SPACE_PURGING)
+		s->space_until.v = now + PURGED_WAIT_NS;
+	if (now < s->space_until.v)
+		return now + LAST_LOOK_NS < s->deadline.v ? -ERR_AGAIN : rc;
+	if (prospect == SPACE_NONE)
+		return rc;
+	return now - s->space_since.v <
+			       min_u64(prospect == SPACE_FREEING ? SPACE_WAIT_NS : FIGURES_WAIT_NS,
+				       sub_or_zero(s->deadline.v, s->space_since.v) / 2)
+		       ? -ERR_AGAIN
+		       : rc;
+}
+
+static enum space_prospect prospect_without_purge(struct conductor_request *r, bool is_freeing)
+{
+	if (r->kind == REQUEST_VOLUME_UNDELETE)
+		return SPACE_NONE; /* it has a wait of its own */
+	if (is_freeing)
+		return SPACE_FREEING;
+	return may_purge(r) && clock_now(r->c->env->clock).v < r->c->room.reclaimable_until.v
+		       ? SPACE_UNKNOWN
+		       : SPACE_NONE;
+}
+
+/* The store of one site of a group, and what a reservation lacks there. */
+struct shortfall {
+	uint32_t site;
+	uint64_t writable_bytes, missing_bytes;
+	bool can_purge; /* that much */
+};
+
+/* An undelete also leaves the space below which other entries would be purged. */
+static struct shortfall shortfall_at(struct conductor_request *r, const struct conductor *c,
+				     const struct peer_space *space, uint64_t bytes)
+{
+	struct shortfall s = {space->site, space->writable_bytes};
+
+	if (r != NULL && r->kind == REQUEST_VOLUME_UNDELETE &&
+	    (request_state(r)->phase == REQ_NEW || space->reclaimable_bytes != 0))
+		bytes = add_or_max(bytes, store_room_threshold(c->store, STORE_ROOM_LITTLE));
+	s.missing_bytes = sub_or_zero(bytes, s.writable_bytes);
+	s.can_purge = may_purge(r) && s.missing_bytes <= space->reclaimable_bytes;
+	return s;
+}
+
+/* The sites that lack space, this one first.  Returns their number. */
+static uint32_t find_shortfalls(struct conductor_request *r, const struct group *g, uint64_t bytes,
+				struct shortfall ret[SITES_MAX + 1])
+{
+	const struct conductor *c = g->c;
+	const struct peer_space own = {.site = c->o.site,
+				       .writable_bytes = store_writable_bytes(c->store),
+				       .reclaimable_bytes = c->room.reclaimable_bytes};
+	uint32_t count;
+
+	ret[0] = shortfall_at(r, c, &own, bytes);
+	count = ret[0].missing_bytes != 0;
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		const struct peer_space *p = peer_space_of(g, g->view.site[i].id, true);
+
+		if (p == NULL)
+			continue;
+		ret[count] = shortfall_at(r, c, p, bytes);
+		count += ret[count].missing_bytes != 0;
+	}
+	return count;
+}
+
+static void claim_shortfalls(struct conductor_request *r, const struct group *g,
+			     const struct shortfall *all, uint32_t count)
+{
+	struct request_state *state = request_state(r);
+	struct mono_ns now = clock_now(r->c->env->clock);
+	bool may_ask = now.v >= state->space_asked.v + ASK_NS;
+
+	for (const struct shortfall *s = all; s < all + count; s++) {
+		if (s->site == r->c->o.site)
+			(void)room_claim(r->c, s->missing_bytes);
+		else if (may_ask && !r->c->room.reclaimable_is_pending)
+			reclaim_ask_peer(r->c, group_peer(g, s->site),
+					 s->writable_bytes + s->missing_bytes);
+	}
+	if (may_ask)
+		state->space_asked = now;
+}
+
+/* Writes that are admitted already are charged with their worst case, which usually settles. */
+static int check_admitted(struct conductor_request *r, const struct group *g, uint64_t bytes,
+			  const char *action)
+{
+	struct conductor *c = g->c;
+	uint64_t left = sub_or_zero(store_writable_bytes(c->store), store_admitted_bytes(c->store));
+	int rc;
+
+	if (bytes <= left)
+		return 0;
+	rc = refuse(r, action, bytes, conductor_site_name(c, c->o.site), left, "of writable space");
+	if (r == NULL)
+		return rc;
+	if (may_purge(r) && request_state(r)->space_since.v != 0 &&
+	    clock_now(c->env->clock).v >= request_state(r)->space_since.v + SPACE_WAIT_NS / 2 &&
+	    room_claim(c, bytes - left))
+		return wait_for_space(r, SPACE_PURGING, rc);
+	return wait_for_space(r, SPACE_FREEING, rc);
+}
+
+/* Nothing is purged anywhere unless the reservation can then be made everywhere. */
 static int check_reservation(struct conductor_request *r, const struct group *g, uint64_t bytes,
 			     const char *action)
 {
+	struct shortfall all[SITES_MAX + 1];
 	struct conductor *c = g->c;
-	uint64_t writable = store_writable_bytes(c->store),
-		 admitted = store_admitted_bytes(c->store);
+	uint32_t count = find_shortfalls(r, g, bytes, all), i = 0;
+	const struct shortfall *named;
+	bool is_freeing;
+	int rc;
 
-	if (add_or_max(bytes, admitted) > writable) {
-		int rc = refuse(r, action, bytes, conductor_site_name(c, c->o.site),
-				sub_or_zero(writable, admitted), "of writable space");
+	if (count == 0)
+		return check_admitted(r, g, bytes, action);
+	while (i < count && all[i].can_purge)
+		i++;
+	named = &all[i < count ? i : 0];
+	rc = refuse(r, action, bytes, conductor_site_name(c, named->site), named->writable_bytes,
+		    "of writable space");
+	if (r == NULL)
+		return rc;
+	if (i == count)
+		claim_shortfalls(r, g, all, count);
+	is_freeing = named->site == c->o.site ? store_is_freeing(c->store)
+					      : room_peers_may_be_freeing(c);
+	rc = wait_for_space(r, i == count ? SPACE_PURGING : prospect_without_purge(r, is_freeing),
+			    rc);
+	if (rc != -ERR_AGAIN)
+		name_obstacle(r, named->site);
+	return rc;
+}
 
-		return bytes <= writable || store_is_freeing(c->store) ? wait_for_space(r, rc) : rc;
-	}
-	for (uint32_t i = 0; i < c->peer_count; i++) {
-		const struct peer_space *p = peer_space_of(g, c->peers[i].site, true);
-		int rc;
+/* Deleted groups count against the limit, which is not space, so they do not yield to it. */
+static void name_deleted_group(struct conductor_request *r)
+{
+	size_t length = strlen(r->text);
+	struct kept k;
 
-		if (p == NULL || vg_site_index(&g->view, p->site) < 0 || bytes <= p->writable_bytes)
+	LIST_FOR_EACH(link, &r->c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		if (group_replica(g) == NULL || !kept_find(g, &g->uuid, &k))
 			continue;
-		rc = refuse(r, action, bytes, conductor_site_name(c, p->site), p->writable_bytes,
-			    "of writable space");
-		return room_peers_may_be_freeing(c) ? wait_for_space(r, rc) : rc;
+		snprintf(
+			r->text + length, sizeof(r->text) - length,
+			"; the deleted group %s counts too, until you run 'twinshore deleted purge %s'",
+			k.name, k.name);
+		return;
 	}
-	return 0;
 }
 
 static int check_overcommit(struct conductor_request *r, uint64_t bytes, const char *action)
@@ -79,9 +233,12 @@ static int check_overcommit(struct conductor_request *r, uint64_t bytes, const c
 
 	store_usage(r->c->store, &u);
 	left = sub_or_zero(u.provision_limit_bytes, u.provisioned_bytes);
-	return bytes <= left ? 0
-			     : refuse(r, action, bytes, conductor_site_name(r->c, r->c->o.site),
-				      left, "left under its overcommit limit");
+	if (bytes <= left)
+		return 0;
+	(void)refuse(r, action, bytes, conductor_site_name(r->c, r->c->o.site), left,
+		     "left under its overcommit limit");
+	name_deleted_group(r);
+	return -ERR_FULL;
 }
 
 /* May the usage of the group rise by `more`? */
@@ -121,6 +278,8 @@ int room_check_volume(struct conductor_request *r, struct group *g)
 	bool thick = resize ? v->options.reserve : volume_args(r)->options.reserve;
 	struct replica_usage before = {0}, after;
 
+	if (v == NULL && replica_slot_choose(group_replica(g), &(uint32_t){0}) == -ERR_FULL)
+		return 0; /* it is refused for that, so nothing may be purged for it */
 	if (v != NULL)
 		replica_volume_usage(group_replica(g), v->slot, v->bytes, v->options.reserve,
 				     &before);
@@ -169,22 +328,43 @@ int room_set_quota(struct conductor_request *r, struct group *g)
 	return draft_finish(r, g, &d, REQ_WRITTEN);
 }
 
+uint64_t conductor_reclaimable_bytes(const struct conductor *c)
+{
+	return c->room.reclaimable_bytes;
+}
+
+bool conductor_claim_space(struct conductor *c, uint64_t missing_bytes)
+{
+	return room_claim(c, missing_bytes);
+}
+
 int room_check_new_group(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
 	struct store_status st;
+	uint64_t missing;
 
-	if (c->group_count >= conductor_group_limit(c))
-		return request_fail(r, -ERR_FULL,
-				    "cannot create the group: the store has reached the "
-				    "limit of %u groups",
-				    c->group_count);
+	if (c->group_count >= conductor_group_limit(c)) {
+		request_fail(
+			r, -ERR_FULL,
+			"cannot create the group: the store has reached the limit of %u groups",
+			c->group_count);
+		name_deleted_group(r);
+		return -ERR_FULL;
+	}
 	store_status_brief(c->store, &st);
-	if (st.has_chunks_for_replica &&
-	    store_writable_bytes(c->store) >= HEADROOM_BYTES + st.replica_cost_bytes)
+	missing =
+		sub_or_zero(HEADROOM_BYTES + st.replica_cost_bytes, store_writable_bytes(c->store));
+	if (st.has_chunks_for_replica && missing == 0)
 		return 0;
-	return request_fail(r, -ERR_FULL,
-			    "cannot create the group: the store has no space for another "
-			    "journal (%llu KiB); see 'twinshore df'",
-			    (unsigned long long)(st.replica_cost_bytes >> 10));
+	request_fail(r, -ERR_FULL,
+		     "cannot create the group: the store has no space for another "
+		     "journal (%llu KiB); see 'twinshore df'",
+		     (unsigned long long)(st.replica_cost_bytes >> 10));
+	name_obstacle(r, c->o.site);
+	return wait_for_space(r,
+			      may_purge(r) && room_claim(c, max_u64(missing, 1))
+				      ? SPACE_PURGING
+				      : prospect_without_purge(r, false),
+			      -ERR_FULL);
 }

@@ -19,6 +19,7 @@
 #include "engine/ops/request_volume.h"
 #include "proto/repl.h"
 
+#define RESERVE_NS (2 * SEC_NS) /* for the peers to report their space, or a record to commit */
 #define SEE "twinshore deleted list"
 #define PURGE_HINT "To delete it without a way back, pass --purge."
 #define CSI_CLOSED "csi/closed" /* the driver takes no volume of such a group, and deletes it */
@@ -171,8 +172,8 @@ static int clone_entry(struct conductor_request *r, struct group *g,
 	if (rc < 0)
 		return rc;
 	rc = room_check_volume(r, g);
-	if (rc == -ERR_FULL &&
-	    a->options.reserve) { /* the data matters more than the reservation */
+	a->reserves_later = rc == -ERR_FULL && a->options.reserve;
+	if (a->reserves_later) { /* the data matters more than the reservation */
 		a->options.reserve = false;
 		rc = room_check_volume(r, g);
 	}
@@ -184,6 +185,43 @@ static int clone_entry(struct conductor_request *r, struct group *g,
 	return provision_volume(r, g, &rec);
 }
 
+/*
+ * While the entry shares its blocks, a thick volume reserves its whole size beside them.  If that does not fit, it
+ * returns thin.  We then wait until the entry is gone and the store has counted the blocks as the volume's own.
+ */
+static int reserve_undeleted(struct conductor_request *r, struct group *g)
+{
+	struct volume *v = volume_named(g, r->name, (uint32_t)strlen(r->name));
+	struct request_state *s = request_state(r);
+	uint64_t now = clock_now(r->c->env->clock).v;
+	uint8_t body[VOLUME_NOTE_BYTES];
+	struct snapshot_info entry;
+	struct volume_note note;
+	int rc;
+
+	if (s->held != NULL)
+		replica_snapshot_close(&s->held);
+	s->snapshot = (struct uuid){0}; /* lets sweep.c delete it */
+	if (v == NULL || !uuid_equal(&v->uuid, &s->uuid) || now + RESERVE_NS >= s->deadline.v)
+		return 0;
+	if (g->catalog.volumes_at.v != UINT64_MAX || group_is_rolling_back(g))
+		return -ERR_AGAIN;
+	volume_args(r)->options.reserve = true;
+	rc = room_check_volume(r, g);
+	if (rc == 0) {
+		note = (struct volume_note){
+			.slot = v->slot, .uuid = v->uuid, .options = v->options};
+		note.options.reserve = true;
+		return request_write(r, g, RECORD_NOTE, body, volume_note_encode(&note, body),
+				     REQ_WRITTEN);
+	}
+	if (s->again.v == 0 || store_is_freeing(r->c->store) || store_is_recounting(r->c->store) ||
+	    (replica_snapshot_by_uuid(group_replica(g), &s->origin.snapshot, &entry) == 0 &&
+	     !snapshot_is_needed(&entry)))
+		s->again.v = now + RESERVE_NS;
+	return rc == -ERR_AGAIN || now < s->again.v ? -ERR_AGAIN : 0;
+}
+
 static int undelete_volume(struct conductor_request *r)
 {
 	struct group *g = request_group(r);
@@ -192,9 +230,14 @@ static int undelete_volume(struct conductor_request *r)
 	bool found;
 	int rc;
 
-	if (request_state(r)->phase == REQ_ASKED) {
+	if (request_state(r)->phase != REQ_NEW) {
 		rc = request_committed(r, g, SEE);
-		if (rc == 0 && (rc = await_labels(g, &request_state(r)->uuid)) == 0)
+		if (rc == 0)
+			rc = await_labels(g, &request_state(r)->uuid);
+		if (rc == 0 && request_state(r)->phase == REQ_ASKED &&
+		    volume_args(r)->reserves_later)
+			rc = reserve_undeleted(r, g);
+		if (rc == 0)
 			conductor_event(r->c, EVENT_STORE, g, "deleted", r->name, 0, 0,
 					"undeleted volume %s/%s", g->name, r->name);
 		return rc;

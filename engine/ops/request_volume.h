@@ -28,6 +28,7 @@ struct volume_args {
 		    1]; /* delete: a hold by this node does not prevent it */
 	struct volume_capture captured;
 	char deleted_name[NAME_BYTES_MAX + 1]; /* undelete */
+	bool reserves_later;		       /* undelete: a thick volume returns thin at first */
 	struct uuid deleted_uuid;	       /* undelete; nil: the newest of that name */
 };
 REQUEST_ARGUMENTS(volume_args);

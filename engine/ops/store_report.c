@@ -27,6 +27,7 @@ void store_report_read(const struct conductor *c, const struct store *store,
 		.room_level = store_room(store),
 		.room = conductor_room_word(c),
 		.bytes = st.bytes,
+		.reclaimable_bytes = conductor_reclaimable_bytes(c),
 		.used_bytes = st.used_bytes,
 		.journal_bytes = st.journal_bytes,
 		.journal_used_bytes = st.journal_used_bytes,
@@ -62,6 +63,7 @@ void store_report_add(struct store_report *total, const struct store_report *r)
 	total->disk_is_sick |= r->disk_is_sick;
 	total->stalled_replicas += r->stalled_replicas;
 	total->bytes += r->bytes;
+	total->reclaimable_bytes += r->reclaimable_bytes;
 	total->used_bytes += r->used_bytes;
 	total->journal_bytes += r->journal_bytes;
 	total->journal_used_bytes += r->journal_used_bytes;

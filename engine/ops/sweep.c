@@ -95,6 +95,7 @@ void sweep_progress(struct group *g)
 	const struct replica *replica;
 
 	deleted_step(g);
+	reclaim_note_changes(g);
 	if (now < g->ops->sweep.next.v || (serves && g->catalog.volumes_at.v != UINT64_MAX))
 		return;
 	replica = g->known.dropped ? NULL : group_replica(g);

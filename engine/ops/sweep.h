@@ -15,11 +15,6 @@ struct group_sweep {
 	/* deleted.c: the retention clock of this primary */
 	uint64_t clock_epoch, clock_base_s;
 	struct mono_ns clock_since;
-	/* reclaim.c */
-	bool can_yield;
-	struct wall_ns oldest;				  /* with can_yield */
-	uint64_t inventory_labels_version, inventory_cfg; /* from which those two were taken */
-	uint64_t purge_cfg; /* of the view whose deletion was announced */
 };
 
 void sweep_progress(struct group *g);
@@ -27,8 +22,5 @@ bool sweep_may_write(const struct group *g); /* this site serves it, and accepts
 /* A hold, a reader, a clone, a shipment or a request needs it. */
 bool sweep_must_spare(const struct group *g, const struct snapshot_info *info);
 bool sweep_delete_snapshot(struct group *g, const struct snapshot_info *info); /* false: not now */
-
-/* reclaim.c: once a second, for a group with a replica here.  True if it appended a record. */
-bool reclaim_progress(struct group *g);
 
 #endif

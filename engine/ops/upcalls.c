@@ -21,7 +21,8 @@ static int jobs_open(struct conductor *c)
 	int rc;
 
 	c->cluster = calloc(1, sizeof(*c->cluster));
-	rc = c->cluster != NULL ? scrubs_open(c) : -ERR_NOMEM;
+	rc = c->cluster != NULL ? reclaim_open(c) : -ERR_NOMEM;
+	rc = rc < 0 ? rc : scrubs_open(c);
 	return rc < 0 ? rc : verifies_open(c);
 }
 
@@ -32,6 +33,7 @@ static void jobs_free(struct conductor *c)
 	site_links_free(c);
 	unique_data_free(c);
 	free(c->cluster);
+	free(c->reclaim);
 	free(c->scrubs);
 	free(c->task_problems);
 	verifies_free(c);
@@ -43,6 +45,7 @@ static void jobs_progress(struct conductor *c)
 	scrubs_progress(c);
 	verifies_progress(c);
 	unreadable_progress(c);
+	reclaim_store_progress(c);
 	cluster_progress(c);
 	summary_progress(c);
 	copy_search_progress(c);
@@ -62,6 +65,8 @@ static void receive_cluster(struct conductor *c, const struct link_msg *m)
 	type = get_u8(&in);
 	if (type == CLUSTER_UNIQUE_ASK || type == CLUSTER_UNIQUE_ANSWER)
 		unique_data_receive(c, m, type, &in);
+	else if (type >= CLUSTER_SPACE_CLAIM && type <= CLUSTER_PURGE_ANSWER)
+		reclaim_receive(c, m, type, &in);
 	else
 		cluster_receive(c, m);
 }
@@ -131,6 +136,7 @@ const struct ops_upcalls *ops_upcalls(void)
 		.adopt = adopt_progress,
 		.may_register = unregistered_may_register,
 		.repair_is_settled = unreadable_is_settled,
+		.kept_bytes = reclaim_group_bytes,
 		.request_switchover = ask_for_switchover,
 		.request_drop = ask_for_drop,
 		.sweep = sweep_progress,

@@ -4,7 +4,8 @@
  *
  * One function serves creation, repair, moves and rebalancing.  It rules out the sites that cannot take
  * the replica, and ranks the others.  Volumes are thin, so a new group takes no space yet; free space is
- * therefore divided by the number of replicas that will grow into it.
+ * therefore divided by the number of replicas that will grow into it.  Kept data makes room for a replica,
+ * but a site at which nothing has to be purged comes first.
  *
  * Each pair of sites that shares a group keeps a link busy, and loses data if both fail.  But a site with few
  * partners is rebuilt from few sources.  A site therefore takes new partners up to a limit, counting an
@@ -12,6 +13,7 @@
  */
 #include <string.h>
 
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/plan/plan.h"
 
@@ -164,12 +166,13 @@ enum plan_verdict plan_judge(const struct plan_cluster *c, const struct plan_nee
 		return PLAN_SAME_ZONE;
 	if (!s->accepts || is_at_group_limit(c, need, s))
 		return PLAN_NO_STORE;
-	if (s->writable_bytes < need->bytes)
+	if (add_or_max(s->writable_bytes, need->may_not_purge ? 0 : s->reclaimable_bytes) <
+	    need->bytes)
 		return PLAN_NO_SPACE;
 	return site_set_has(&need->declined, s->id) ? PLAN_DECLINED : PLAN_ELIGIBLE;
 }
 
-#define RANKS 6u
+#define RANKS 7u
 
 /* Compared in order; greater is better. */
 static void rank(const struct plan_cluster *c, const struct plan_need *need,
@@ -180,11 +183,12 @@ static void rank(const struct plan_cluster *c, const struct plan_need *need,
 	ret[0] = 4ull * !s->unreliable +
 		 2ull * (need->second_partner != 0 && plan_adds_zone(c, need, s->id)) +
 		 plan_same_zone(c, s->id, need->replaces);
-	ret[1] = plan_keeps_partners(c, need, s);
-	ret[2] = need->holders.count == 0 || s->incoming < PLAN_COPIES_AT_ONCE * stores;
-	ret[3] = s->id == need->chosen;
-	ret[4] = s->writable_bytes / (s->replicas / stores + 1 + is_partner(c, need, s));
-	ret[5] = UINT32_MAX - s->primaries;
+	ret[1] = s->writable_bytes >= add_or_max(need->bytes, need->kept_bytes);
+	ret[2] = plan_keeps_partners(c, need, s);
+	ret[3] = need->holders.count == 0 || s->incoming < PLAN_COPIES_AT_ONCE * stores;
+	ret[4] = s->id == need->chosen;
+	ret[5] = s->writable_bytes / (s->replicas / stores + 1 + is_partner(c, need, s));
+	ret[6] = UINT32_MAX - s->primaries;
 }
 
 uint32_t plan_place(const struct plan_cluster *c, const struct plan_need *need)

@@ -37,7 +37,7 @@ enum plan_mutant {
 	PLAN_MUTANT_MOVE_DISPLACES,   /* PL15: a move silently takes the place of a queued one */
 	PLAN_MUTANT_MOVE_WAITS,	      /* PL15: the move of a lost copy waits for another lost one */
 	PLAN_MUTANT_SALVAGE_UNLISTED, /* PL16: the site is retired again before it lists its snapshots */
-	PLAN_MUTANT_STOP_OWN_LINKS,   /* PL17: the answering site judges by its own links */
+	PLAN_MUTANT_STOP_OWN_LINKS, /* PL17: the answering site judges by its own links */
 };
 
 enum site_mode { SITE_MODE_NORMAL, SITE_MODE_MAINTENANCE, SITE_MODE_DRAIN, SITE_MODES };
@@ -56,7 +56,8 @@ struct plan_site {
 	bool reported;	 /* the next two are current */
 	bool accepts;	 /* a working store has room for another group */
 	uint64_t writable_bytes;
-	uint64_t lost_ms; /* since it was last connected */
+	uint64_t reclaimable_bytes; /* what purging kept data could add to that */
+	uint64_t lost_ms;	    /* since it was last connected */
 	uint32_t store_count;
 	uint32_t primaries, replicas, incoming; /* see plan_count_view */
 	uint64_t partners; /* the same: it shares a group with these, by index in the cluster */
@@ -91,6 +92,8 @@ enum plan_verdict {
 /* What is known about one more replica of a group.  Each site id may be 0. */
 struct plan_need {
 	uint64_t bytes;
+	uint64_t kept_bytes; /* of the group's own kept data, which the replica can do without */
+	bool may_not_purge;  /* only writable space counts */
 	struct site_set holders;  /* the sites that have a replica */
 	struct site_set declined; /* the sites that have just refused this one */
 	uint32_t partner;	  /* the other synchronous copy, whose zone is excluded */
@@ -149,9 +152,10 @@ struct plan_group {
 	bool has_quorum;
 	bool stalled;	   /* the copy to the relocation's target makes no progress (PL14) */
 	uint32_t outgoing; /* copies of at least its urgency that other groups of this store send */
-	uint64_t bytes;
+	bool is_deleted;   /* it is kept data itself, so its rebuild purges nothing */
+	uint64_t bytes, kept_bytes;
 	struct site_set declined;
-	uint32_t chosen; /* these three as in struct plan_need */
+	uint32_t chosen; /* these four as in struct plan_need */
 };
 
 enum plan_action {

@@ -282,6 +282,8 @@ static uint32_t choose_target(const struct context *x, uint32_t from, uint32_t o
 
 	*need = plan_need_of(x->view, from);
 	need->bytes = x->group->bytes;
+	need->kept_bytes = x->group->kept_bytes;
+	need->may_not_purge = x->group->is_deleted && plan_is_urgent(x->view);
 	need->declined = x->group->declined;
 	need->chosen = x->group->chosen;
 	need->only = only;

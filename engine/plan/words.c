@@ -83,7 +83,8 @@ void plan_describe_refusal(const struct plan_cluster *c, const struct plan_need 
 
 		if (verdict == PLAN_NOT_WANTED)
 			continue;
-		size_format_short(s->writable_bytes, has);
+		size_format_short(
+			s->writable_bytes + (need->may_not_purge ? 0 : s->reclaimable_bytes), has);
 		append(text, bytes, "%s%s ", separator, s->name);
 		if (verdict == PLAN_SAME_ZONE)
 			append(text, bytes, "is in zone %s with %s", s->zone,

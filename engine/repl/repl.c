@@ -209,8 +209,8 @@ int repl_link_send(struct repl *r, uint32_t site, const struct link_msg *msg)
 		return -ERR_CLOSED;
 	if (msg->kind >= LINK_VIEW && (p->features & link_feature(msg->kind)) == 0)
 		return -ERR_UNSUPPORTED;
-	if ((msg->kind == LINK_VIEW || msg->kind == LINK_TAKEN) && msg->view_bytes > LINK_VIEW_BYTES_MAX &&
-	    (p->features & REPL_FEATURE_THREE_COPIES) == 0)
+	if ((msg->kind == LINK_VIEW || msg->kind == LINK_TAKEN) &&
+	    msg->view_bytes > LINK_VIEW_BYTES_MAX && (p->features & REPL_FEATURE_THREE_COPIES) == 0)
 		return -ERR_UNSUPPORTED;
 	dormant_note_message(p, msg);
 	h.session = p->session;
@@ -285,10 +285,11 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 	ret->features |= REPL_FEATURE_RENAME | REPL_FEATURE_RESERVE | REPL_FEATURE_RECALL;
 	ret->features |= REPL_FEATURE_CLUSTER | REPL_FEATURE_DORMANT | REPL_FEATURE_SUMMARY;
 	ret->features |= REPL_FEATURE_XXH3 | REPL_FEATURE_XXH3_START | REPL_FEATURE_BLOCK_VERSION;
-	ret->features |= REPL_FEATURE_STAMP_FLOOR | REPL_FEATURE_UNREADABLE | REPL_FEATURE_VERIFY_DEEP;
+	ret->features |=
+		REPL_FEATURE_STAMP_FLOOR | REPL_FEATURE_UNREADABLE | REPL_FEATURE_VERIFY_DEEP;
 	ret->features |= REPL_FEATURE_HEALTH | REPL_FEATURE_RECEIPTS;
 	ret->features |= REPL_FEATURE_THREE_COPIES;
-	ret->features |= REPL_FEATURE_UNDELETE;
+	ret->features |= REPL_FEATURE_UNDELETE | REPL_FEATURE_PURGE;
 	ret->features &= ~r->opts.features_off;
 	memcpy(ret->name, r->opts.name, sizeof(ret->name));
 }

@@ -63,7 +63,10 @@ static struct mono_ns end_follower(struct move_target *t, struct repl_follower *
 {
 	bool failed = fs->state == REPL_FAILED && !fs->wants_full;
 
-	if (failed && fs->rc == -ERR_FULL)
+	if (failed && fs->rc == -ERR_FULL && room_claim_more(t->end.c))
+		snprintf(t->problem, sizeof(t->problem),
+			 "the new store is full, and kept data is being purged");
+	else if (failed && fs->rc == -ERR_FULL)
 		snprintf(t->problem, sizeof(t->problem),
 			 "the new store is full; grow it, or cancel the move");
 	else if (failed)

@@ -12,6 +12,7 @@ struct group;
 struct peer_space {
 	uint32_t site;				 /* 0: unused */
 	uint64_t writable_bytes, admitted_bytes; /* as reported */
+	uint64_t reclaimable_bytes;		 /* the same: kept data that can yield */
 	uint64_t sent_bytes[2];			 /* that the last two reports may not include */
 	struct mono_ns heard;
 };

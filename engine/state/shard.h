@@ -96,11 +96,14 @@ struct room {
 	uint32_t stalled_replicas; /* at the last poll (stall_report.c) */
 	struct mono_ns better_since;
 	struct mono_ns freeing; /* when space was last being freed */
-	struct mono_ns
-		reclaimable_until; /* a snapshot that yields to writes was seen just before */
-	struct mono_ns reclaimed;  /* when such data was last given up */
-	uint64_t reclaimed_bytes;  /* since the last pause */
-	uint64_t reported_bytes, polled_bytes;
+	/* Kept data, which yields to whatever needs its space (engine/ops/reclaim.c). */
+	uint64_t reclaimable_bytes;
+	bool reclaimable_is_pending;	  /* that figure is only a bound so far */
+	struct mono_ns reclaimable_until; /* such data was seen, or made, just before */
+	struct mono_ns reclaimed;	  /* when some was last purged */
+	uint64_t claimed_bytes;		  /* since the shard's last step */
+	struct mono_ns claimed_until;	  /* by room_claim_more */
+	uint64_t reported_bytes, reported_reclaimable_bytes, polled_bytes;
 	uint32_t reports_due;
 	struct mono_ns reported;
 };
@@ -178,6 +181,7 @@ struct conductor {
 	struct shard_heard heard;
 	/* Written by engine/ops. */
 	struct task_problems *task_problems;
+	struct reclaim *reclaim;
 	struct scrubs *scrubs;
 	struct verifies *verifies;
 	struct unreadable_repair *unreadable; /* NULL: never needed */

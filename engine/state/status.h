@@ -11,6 +11,7 @@
 #include "proto/volume_options.h"
 
 #define REQUEST_TEXT_BYTES 512u
+#define KEPT_OBSTACLE_BYTES 288u
 
 enum group_role { GROUP_ROLE_NONE, GROUP_ROLE_PRIMARY, GROUP_ROLE_SECONDARY };
 enum group_state { /* words of the command line: group_state_word */
@@ -163,7 +164,9 @@ struct group_outlook {
 	bool branch_of_split;
 	/* Space. */
 	bool full_here, no_journal_space;
-	bool dispensable; /* writes can continue without this replica */
+	bool dispensable;			 /* writes can continue without this replica */
+	bool awaits_purge;			 /* kept data can free what `absent` lacks */
+	char kept_obstacle[KEPT_OBSTACLE_BYTES]; /* names kept data that cannot be purged, or "" */
 	/* The pair. */
 	uint32_t absent;			/* the site that is out of sync, or else the peer */
 	uint64_t missing_bytes;			/* in its store */

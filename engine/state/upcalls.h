@@ -34,6 +34,7 @@ struct ops_upcalls {
 	/* For engine/controller. */
 	void (*health)(struct group *g, struct group_health *ret);
 	bool (*repair_is_settled)(const struct group *g); /* of unreadable blocks */
+	uint64_t (*kept_bytes)(const struct group *g);	  /* in its snapshots, that can yield */
 	void (*request_switchover)(struct group *g, uint32_t site, uint64_t timeout_ns);
 	void (*request_drop)(struct group *g, uint32_t site, uint64_t timeout_ns);
 	/* For engine/group. */

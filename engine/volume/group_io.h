@@ -126,14 +126,20 @@ bool room_is_full(const struct conductor *c);
 void room_poll(struct conductor *c);
 /* Space was freed here a moment ago, so the peers' reports may be about to rise. */
 bool room_peers_may_be_freeing(const struct conductor *c);
-/* A snapshot can be deleted for space, so for a moment writes wait instead of failing. */
+/*
+ * The admission of everything that lacks space in this store.  True if kept data can free `missing_bytes`: it is then
+ * purged as long as the caller waits and repeats the claim.  Otherwise nothing is purged.
+ */
+bool room_claim(struct conductor *c, uint64_t missing_bytes);
+/* The same for a copy that has run out of space and cannot tell what it lacks.  One call purges one entry. */
+bool room_claim_more(struct conductor *c);
+/* Kept data exists or is about to, so for a moment writes and requests wait instead of failing. */
 void room_note_reclaimable(struct conductor *c);
-/* This store, or that of a synchronous peer of the group, is about to refuse writes. */
-bool room_is_short(const struct group *g);
-/* About so many bytes were given up for writes. */
-void room_note_reclaimed(struct conductor *c, uint64_t bytes);
-/* What was given up last may not show as free space yet. */
-bool room_awaits_reclaimed(const struct conductor *c);
+/* These are for engine/ops/reclaim.c, which answers the claims. */
+void room_set_reclaimable(struct conductor *c, uint64_t bytes, bool is_pending);
+uint64_t room_take_claim(struct conductor *c);
+void room_note_reclaimed(struct conductor *c);
+void room_end_claims(struct conductor *c); /* a round of purges is over */
 void room_group_usage(const struct group *g, struct group_usage *ret);
 uint64_t room_quota_bytes(const struct replica *replica); /* 0: none */
 

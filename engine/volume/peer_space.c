@@ -27,7 +27,8 @@ void peer_space_report(struct conductor *c)
 	struct mono_ns now = clock_now(c->env->clock);
 	bool due;
 
-	if (writable - admitted != room->reported_bytes)
+	if (writable - admitted != room->reported_bytes ||
+	    room->reclaimable_bytes != room->reported_reclaimable_bytes)
 		room->reports_due = REPORTS_PER_CHANGE;
 	if (c->repl == NULL || c->stopping)
 		return;
@@ -35,11 +36,13 @@ void peer_space_report(struct conductor *c)
 	if (due) {
 		room->reports_due -= room->reports_due > 0;
 		room->reported_bytes = writable - admitted;
+		room->reported_reclaimable_bytes = room->reclaimable_bytes;
 		room->reported = now;
 	}
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_ROOM;
-	m->room = (struct link_room){.free = writable, .used = admitted};
+	m->room = (struct link_room){
+		.free = writable, .used = admitted, .reserve = room->reclaimable_bytes};
 	FOR_EACH_LINK(p, c) {
 		if (!due && !p->space_due)
 			continue;
@@ -88,6 +91,7 @@ void peer_space_told(struct conductor *c, const struct link_msg *m)
 	p->sent_bytes[0] = 0;
 	p->writable_bytes = m->room.free;
 	p->admitted_bytes = m->room.used;
+	p->reclaimable_bytes = m->room.reserve;
 	p->heard = clock_now(c->env->clock);
 }
 

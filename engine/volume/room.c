@@ -5,6 +5,8 @@
  * An operation gets an LSN only after the store has admitted it (store/admission.h), so one that
  * fails with ENOSPC never takes effect (J13).  A group that cannot acknowledge
  * writes without its peer is also limited by that peer's space.
+ *
+ * Whatever lacks space in a store claims it here, and waits while kept data is purged for it.
  */
 #include <stdio.h>
 
@@ -16,8 +18,7 @@
 #define PEER_WAIT_NS (10 * SEC_NS)
 #define PEER_FREEING_NS (2 * SEC_NS)
 #define RECLAIM_NS (3 * SEC_NS) /* longer than the interval of ops/sweep.c */
-#define RECLAIM_PAUSE_NS SEC_NS
-#define RECLAIM_PAUSE_MAX_NS (5 * SEC_NS) /* a busy store is always freeing something */
+#define CLAIM_NS (10 * SEC_NS)
 #define BETTER_NS (500 * MS_NS) /* an improvement is reported when it has lasted this long */
 #define ROOM_WORD_FULL 3u	/* after enum store_room */
 #define ROOM_WORDS 4u
@@ -110,42 +111,56 @@ void room_note_reclaimable(struct conductor *c)
 	c->room.reclaimable_until.v = clock_now(c->env->clock).v + RECLAIM_NS;
 }
 
-bool room_is_short(const struct group *g)
+bool room_claim(struct conductor *c, uint64_t missing_bytes)
 {
-	struct group_usage usage;
-
-	room_group_usage(g, &usage);
-	FOR_EACH_SYNC_PEER(p, g) {
-		const struct peer_space *s = peer_space_of(g, p->site, true);
-
-		if (s != NULL && vg_in_isr(&g->view, p->site) && s->writable_bytes < FULL_BYTES)
-			return true;
-	}
-	return usage.store_full || usage.peer_full ||
-	       (store_room(g->c->store) == STORE_ROOM_LITTLE && !store_is_freeing(g->c->store));
+	if (missing_bytes > c->room.reclaimable_bytes)
+		return false;
+	if (!c->room.reclaimable_is_pending)
+		c->room.claimed_bytes = max_u64(c->room.claimed_bytes, missing_bytes);
+	return true;
 }
 
-void room_note_reclaimed(struct conductor *c, uint64_t bytes)
+bool room_claim_more(struct conductor *c)
 {
-	c->room.reclaimed_bytes = add_or_max(
-		c->room.reclaimed_bytes < FULL_BYTES ? c->room.reclaimed_bytes : 0, bytes);
+	if (c->room.reclaimable_bytes == 0)
+		return false;
+	c->room.claimed_until.v = clock_now(c->env->clock).v + CLAIM_NS;
+	return true;
+}
+
+void room_set_reclaimable(struct conductor *c, uint64_t bytes, bool is_pending)
+{
+	c->room.reclaimable_bytes = bytes;
+	c->room.reclaimable_is_pending = is_pending;
+}
+
+uint64_t room_take_claim(struct conductor *c)
+{
+	uint64_t bytes = c->room.claimed_bytes;
+
+	c->room.claimed_bytes = 0;
+	return max_u64(bytes, clock_now(c->env->clock).v < c->room.claimed_until.v);
+}
+
+void room_note_reclaimed(struct conductor *c)
+{
 	c->room.reclaimed = clock_now(c->env->clock);
 }
 
-/* Small amounts are collected without a pause until they could admit a write. */
-bool room_awaits_reclaimed(const struct conductor *c)
+void room_end_claims(struct conductor *c)
 {
-	uint64_t age_ns = clock_now(c->env->clock).v - c->room.reclaimed.v;
-
-	return c->room.reclaimed_bytes >= FULL_BYTES &&
-	       age_ns < (room_peers_may_be_freeing(c) ? RECLAIM_PAUSE_MAX_NS : RECLAIM_PAUSE_NS);
+	c->room.claimed_until.v = 0;
 }
 
-static bool may_reclaim(const struct conductor *c, const struct admit_request *q)
+/* A full peer makes room by itself. */
+static bool may_reclaim(const struct conductor *c, const struct peer_space *full_peer,
+			const struct admit_request *q)
 {
-	return clock_now(c->env->clock).v <
-	       min_u64(c->room.reclaimable_until.v,
-		       max_u64(q->since.v, c->room.reclaimed.v) + PEER_WAIT_NS);
+	uint64_t now = clock_now(c->env->clock).v;
+
+	return now < max_u64(q->since.v, c->room.reclaimed.v) + PEER_WAIT_NS &&
+	       (now < c->room.reclaimable_until.v ||
+		(full_peer != NULL && full_peer->reclaimable_bytes != 0));
 }
 
 enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, bool split)
@@ -180,13 +195,14 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	case ADMIT_LIMIT:
 		if (behind || peer_may_admit(g, peer, &q))
 			return ROOM_WAIT;
-		break;
+		return may_reclaim(g->c, peer, &q) ? ROOM_WAIT : ROOM_FULL;
 	case ADMIT_QUOTA:
 		return ROOM_FULL;
 	case ADMIT_FULL:
 		break;
 	}
-	return may_reclaim(g->c, &q) ? ROOM_WAIT : ROOM_FULL;
+	(void)room_claim(g->c, min_u64(FULL_BYTES, g->c->room.reclaimable_bytes));
+	return may_reclaim(g->c, NULL, &q) ? ROOM_WAIT : ROOM_FULL;
 }
 
 static const char *growth_text(int rc)

@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The volumes of a deleted namespace come back under their CSI handles."""
 from csi_driver import Controller, Pool
-from cluster import BUILD
+from cases import MIB
+from cluster import BUILD, wait_for
 
 
 def test_the_volumes_of_a_deleted_namespace_come_back():
@@ -21,3 +22,19 @@ def test_the_volumes_of_a_deleted_namespace_come_back():
         assert csi.create("three") == f"{group}/three"
         token = csi.publish(volumes[0], "one@test")["token"]
         assert pool.try_io(f"{volumes[0]}+{token}", "read -P 7 0 4k", site=site)
+
+
+def test_kept_data_counts_as_capacity_and_yields_to_a_thick_claim():
+    with Pool(BUILD, size="128MiB", stores=1) as pool, Controller(BUILD, pool.entry()) as csi:
+        capacity = csi.GetCapacity().available_capacity
+        size = capacity * 3 // 4 // MIB
+        volume = csi.create("old", size * MIB)
+        group = volume.split("/")[0]
+        site = pool.group("east", group)["primary"]
+        pool.ctl(site, "group", "set", group, "--keep-deleted", "1h")
+        assert pool.try_io(volume, *(f"write -P 7 {i}M 1M" for i in range(size)), site=site)
+        wait_for("the data counts", 60, lambda: csi.GetCapacity().available_capacity < capacity // 2)
+        csi.DeleteVolume(volume_id=volume)
+        wait_for("the capacity is back", 60, lambda: csi.GetCapacity().available_capacity > size * MIB)
+        assert pool.ctl(site, "deleted", "list")["deleted"]
+        csi.create("new", size * MIB, parameters={"reserve": "true"})

@@ -22,6 +22,8 @@ struct candidate {
 	bool reachable, accepts, chosen;
 	bool ignored; /* unless the class names it */
 	uint64_t free_bytes;
+	uint64_t
+		reclaimable_bytes; /* of kept data, which counts as capacity but attracts nothing */
 };
 
 struct choice {
@@ -48,10 +50,13 @@ static int measure(struct call *call, const struct pool *pool, struct candidate 
 			       (ts_store_state(response->status->store) == TS_STORE_OK ||
 				ts_store_state(response->status->store) == TS_STORE_DEGRADED);
 	candidate->accepts = candidate->reachable && !streq(response->status->store->room, "full");
-	if (candidate->reachable)
-		candidate->free_bytes = response->status->store->free;
-	else
+	if (!candidate->reachable) {
 		call_set_error(call, "the store of site %s has failed", candidate->site->name);
+		return 0;
+	}
+	candidate->free_bytes = response->status->store->free;
+	candidate->reclaimable_bytes = response->status->store->reclaimable;
+	candidate->accepts |= candidate->reclaimable_bytes != 0;
 	return 0;
 }
 
@@ -73,6 +78,7 @@ static int measure_all(struct call *call, const Adm__ClusterReply *cluster, stru
 		} else if (report->state_code == ADM__SITE_STATE__CODE__UP) {
 			c->reachable = c->accepts = true;
 			c->free_bytes = report->writable;
+			c->reclaimable_bytes = report->reclaimable;
 		} else {
 			call_set_error(call, "pool %s: site %s is down", pool->name, report->name);
 		}
@@ -143,8 +149,8 @@ static const struct site *assign(struct choice *choice, enum role role, const st
 		return NULL;
 	best->chosen = true;
 	placement->degraded |= !best->reachable;
-	if (best->reachable && best->free_bytes < placement->free_bytes)
-		placement->free_bytes = best->free_bytes;
+	if (best->reachable && best->free_bytes + best->reclaimable_bytes < placement->free_bytes)
+		placement->free_bytes = best->free_bytes + best->reclaimable_bytes;
 	return best->site;
 }
 
@@ -193,8 +199,8 @@ static const struct site *assign_async(struct call *call, struct choice *choice,
 	}
 	if (distant->state_code == ADM__SITE_STATE__CODE__DOWN)
 		p->degraded = true;
-	else if (distant->writable < p->free_bytes)
-		p->free_bytes = distant->writable;
+	else if (distant->writable + distant->reclaimable < p->free_bytes)
+		p->free_bytes = distant->writable + distant->reclaimable;
 	site = call_alloc(call, sizeof(*site));
 	*site = (struct site){distant->name, .async = true, .learned = true};
 	return site;

@@ -123,6 +123,7 @@ static void add_site(struct board *b, const struct pool *pool, const Adm__Cluste
 		.reported = report->state_code != ADM__SITE_STATE__CODE__UNKNOWN,
 		.accepts = report->state_code == ADM__SITE_STATE__CODE__UP,
 		.writable_bytes = report->writable,
+		.reclaimable_bytes = report->reclaimable,
 		.primaries = report->primaries,
 		.replicas = report->replicas,
 		.incoming = report->incoming};

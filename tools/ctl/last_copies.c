@@ -20,7 +20,7 @@ static void show_one(const Adm__Object *o, struct json *j)
 		if (strcmp(o->labels[i]->key, PROTECT_LAST_COPY) == 0)
 			until_ns = strtoull(o->labels[i]->value, NULL, 10) * SEC_NS;
 	if (j == NULL) {
-		printf("%s@%s is the last copy of a deleted volume; it stays until %s, unless writes need its space\n",
+		printf("%s@%s is the last copy of a deleted volume; it stays until %s, unless its space is needed\n",
 		       o->group, o->name, TIME_TEXT(until_ns));
 		return;
 	}

@@ -19,7 +19,8 @@ static const struct {
 	{"BackupFailing",
 	 "protection-failing protection-overdue protection-stopped settings-failing"},
 	{"StoreFilling",
-	 "store-low store-full replica-store-full replica-needs-space no-journal-space"},
+	 "store-low store-full replica-store-full replica-needs-space no-journal-space "
+	 "replica-awaits-purge kept-data-blocked"},
 };
 
 /* The groups that had no policy in the previous round.  A new group takes a few seconds to inherit one. */

@@ -17,12 +17,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "proto/protect.h"
 #include "tools/backup/nbd_link.h"
 #include "tools/common/rehearsal.h"
 #include "tools/protect/hook.h"
 #include "tools/protect/standby_jobs.h"
 
-#define CLONE_PREFIX "drill-"
+#define CLONE_PREFIX PROTECT_DRILL_PREFIX
 #define NONCE_BYTES 8u
 #define POLL_NS (20 * MS_NS)
 #define POLLS_PER_REQUEST 25

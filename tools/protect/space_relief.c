@@ -7,6 +7,7 @@
  * that wait, then the one whose turn it is, and last the base, without which the next backup is
  * full.  The snapshots that the policy's own rule keeps are never touched.
  */
+#include "engine/base/saturate.h"
 #include "tools/protect/jobs.h"
 
 #define SETTLE_NS (100 * MS_NS) /* for the store to count what a deletion has freed */
@@ -19,7 +20,9 @@ static enum policy_pressure measure(const struct context *c, const char *group, 
 	enum policy_pressure pressure = PRESSURE_NONE;
 
 	if (s != NULL && ts_store_state(s) == TS_STORE_OK)
-		pressure = policy_pressure(s->size, s->free, s->usage->snapshots, failing);
+		pressure =
+			policy_pressure(s->size, s->free + s->reclaimable,
+					sub_or_zero(s->usage->snapshots, s->reclaimable), failing);
 	ts_response_free(response);
 	return pressure;
 }

@@ -8,8 +8,9 @@
  * to an empty chunk.  Shared blocks never move, and shared subtrees are not even read.
  *
  * A round visits each volume that may have such blocks.  It also converts leaves that hold whole
- * chunks, and recounts the blocks that a thick volume can overwrite in place.  Moves go through the
- * destaging code and only write to free space, so a crash merely undoes them.
+ * chunks, and recounts the blocks that a thick volume can overwrite in place, or a new clone that may
+ * become thick.  Moves go through the destaging code and only write to free space, so a crash merely
+ * undoes them.
  */
 #include "engine/store/destage/merge.h"
 
@@ -17,6 +18,7 @@
 
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
+#include "engine/store/admission.h"
 #include "engine/store/destage/fold.h"
 #include "engine/store/destage/fold_batch.h"
 #include "engine/store/map/map_edit.h"
@@ -69,7 +71,8 @@ static bool replica_has_work(struct merge *m, struct replica *r)
 
 		if (v->map != NULL && !v->v.deleted && v->map->recount.round != m->round &&
 		    !journal_has_hole(r->journal) &&
-		    (!v->map->usage.merged || (m->recounts && v->v.options.reserve)))
+		    (!v->map->usage.merged ||
+		     (m->recounts && (v->v.options.reserve || v->map->is_new_clone))))
 			return true;
 	}
 	return false;
@@ -100,6 +103,12 @@ static bool is_pending(struct merge *m)
 		m->visited = 0;
 	}
 	return m->running && !m->s->closing;
+}
+
+bool store_is_recounting(const struct store *s)
+{
+	return s->merge != NULL &&
+	       (s->fold_queue.recount_suggested || (s->merge->running && s->merge->recounts));
 }
 
 struct mono_ns merge_next_turn(struct merge *m)
@@ -246,6 +255,7 @@ static void turn_end(struct merge *m, struct map *map)
 	if (map->recount.leaf_no == UINT64_MAX) {
 		map_note_change(map);
 		map->usage.owned_blocks = map->recount.owned_blocks;
+		map->is_new_clone &= map->usage.owned_blocks == 0;
 		map->usage.merged |= map->recount.merged;
 		map->recount = (struct map_recount){.round = m->round};
 		usage_refresh(m->s);

@@ -9,8 +9,8 @@
 #include "engine/port/disk.h"
 #include "engine/port/env.h"
 #include "engine/store/common/disk_depth.h"
-#include "engine/store/map/map_root.h"
 #include "engine/store/map/map.h"
+#include "engine/store/map/map_root.h"
 #include "engine/store/space/page_writer.h"
 #include "engine/store/space/space.h"
 #include "proto/store_leaf.h"
@@ -107,17 +107,18 @@ struct map {
 	} watch;
 	uint64_t id, times_shared;
 	uint64_t bytes;
-	uint32_t depth; /* inner levels; 0: the root is a leaf */
-	uint32_t pages; /* in memory */
-	uint32_t loads; /* leaf_loads that have not fired */
-	bool reads_pairs; /* the last leaf that was read lay just after its address page */
-	bool borrowed; /* its tree can be freed while its pages are still cached */
+	uint32_t depth;	   /* inner levels; 0: the root is a leaf */
+	uint32_t pages;	   /* in memory */
+	uint32_t loads;	   /* leaf_loads that have not fired */
+	bool reads_pairs;  /* the last leaf that was read lay just after its address page */
+	bool is_new_clone; /* it has owned no block yet, and is recounted even if it is thin */
+	bool borrowed;	   /* its tree can be freed while its pages are still cached */
 	struct cpage *root_page;
 	struct disk_inner_entry root; /* as of the last write-out */
 	uint64_t used_blocks;
 	struct map_usage usage;
 	uint64_t grace_blocks; /* admitted since the store became full (admission.c) */
-	struct map_recount { /* what merge.c has found in the leaves below leaf_no */
+	struct map_recount {   /* what merge.c has found in the leaves below leaf_no */
 		uint64_t leaf_no, owned_blocks;
 		uint64_t round; /* the last one that finished this map */
 		bool merged;

@@ -212,6 +212,7 @@ int volume_clone_run(struct replica *r, const struct mark *m)
 	}
 	if (v->map != NULL)
 		map_discard(&v->map);
+	map->is_new_clone = true;
 	v->map = map;
 	return 0;
 }

@@ -16,6 +16,7 @@
 #define MARGIN_PART 256u  /* of the store */
 #define METADATA_PART 64u /* of new data, for its maps and their headroom */
 #define LOW_PART 8u	  /* of the store; with less writable, snapshots are not copied to it */
+#define LITTLE_PART 16u
 #define SPARE_PAGES_MIN 96u
 
 void replica_volume_usage(const struct replica *r, uint32_t slot, uint64_t bytes, bool thick,
@@ -161,18 +162,27 @@ void store_usage(const struct store *s, struct store_usage *ret)
 	ret->provision_limit_bytes = store_provision_limit(s);
 }
 
+uint64_t store_shared_bytes(const struct store *s)
+{
+	return sub_or_zero(space_data_bytes(s->space), replicas_usage(s).unshared_bytes);
+}
+
+uint64_t store_room_threshold(const struct store *s, enum store_room level)
+{
+	return super_disk_bytes(supers_content(s->supers)) /
+	       (level == STORE_ROOM_LOW ? LOW_PART : LITTLE_PART);
+}
+
 uint64_t store_spare_bytes(const struct store *s)
 {
-	return sub_or_zero(store_writable_bytes(s),
-			   super_disk_bytes(supers_content(s->supers)) / LOW_PART);
+	return sub_or_zero(store_writable_bytes(s), store_room_threshold(s, STORE_ROOM_LOW));
 }
 
 enum store_room store_room(const struct store *s)
 {
-	uint64_t bytes = super_disk_bytes(supers_content(s->supers));
 	uint64_t free_bytes = store_writable_bytes(s);
 
-	return free_bytes < bytes / 16	       ? STORE_ROOM_LITTLE
-	       : free_bytes < bytes / LOW_PART ? STORE_ROOM_LOW
-					       : STORE_ROOM_OK;
+	return free_bytes < store_room_threshold(s, STORE_ROOM_LITTLE) ? STORE_ROOM_LITTLE
+	       : free_bytes < store_room_threshold(s, STORE_ROOM_LOW)  ? STORE_ROOM_LOW
+								       : STORE_ROOM_OK;
 }

@@ -135,7 +135,8 @@ def entries_of(run, site, group, name):
 
 def was_purged_for_space(run, name):
     """A site that was killed may have lost its last events, but not its log."""
-    return any(f"{name}: writes need its space" in run.cluster.log(site) for site in run.cluster.sites)
+    return any(f"{name}: {cause}" in run.cluster.log(site) for site in run.cluster.sites
+               for cause in ("its space is needed", *(f"{asker} needs its space" for asker in run.cluster.sites)))
 
 
 @operation(3)

@@ -10,9 +10,9 @@
 #include "engine/nbd/nbd_server.h"
 #include "engine/ops/clients.h"
 #include "engine/ops/relay.h"
+#include "engine/shard/budgets.h"
 #include "engine/store/admission.h"
 #include "engine/store/labels.h"
-#include "engine/shard/budgets.h"
 
 void fake_rooms_init(struct fake_rooms *f)
 {
@@ -306,6 +306,11 @@ bool conductor_volume_times(struct conductor *c, uint32_t group, uint32_t index,
 bool conductor_disk_is_sick(const struct conductor *c)
 {
 	return false;
+}
+
+uint64_t conductor_reclaimable_bytes(const struct conductor *c)
+{
+	return 0;
 }
 
 bool conductor_store_is_full(const struct conductor *c)

@@ -73,6 +73,8 @@ static const struct group_case groups[] = {
 	{CAUSE_SPLIT_BRAIN, GROUP_ASYNC, .o.split = SPLIT_WON},
 	{CAUSE_NAME_CONFLICT, GROUP_ASYNC, .o.split = SPLIT_NAME},
 	{CAUSE_NO_JOURNAL_SPACE, GROUP_STARTING, .o.no_journal_space = true},
+	{CAUSE_REPLICA_AWAITS_PURGE, GROUP_DEGRADED, .o.missing_bytes = 1, .o.awaits_purge = true},
+	{CAUSE_KEPT_DATA_BLOCKED, GROUP_DEGRADED, .o.missing_bytes = 1, .o.kept_obstacle = "x"},
 	{CAUSE_REPLICA_NEEDS_SPACE, GROUP_DEGRADED, .o.missing_bytes = 1},
 	{CAUSE_STORE_FULL, GROUP_SUSPENDED, .o.held = true},
 	{CAUSE_REPLICA_STORE_FULL, GROUP_IN_SYNC, .o.full_here = true, .o.dispensable = true},

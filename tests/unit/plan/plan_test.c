@@ -130,6 +130,23 @@ START_TEST(free_space_goes_before_primaries_and_the_lost_zone_before_both)
 }
 END_TEST
 
+START_TEST(kept_data_counts_as_space_but_writable_space_comes_first)
+{
+	struct plan_need need = {.bytes = 10 * GIB, .holders = site_set_of(1), .partner = 1};
+
+	make_cluster("abc");
+	sites[2].writable_bytes = 9 * GIB;
+	sites[2].reclaimable_bytes = 90 * GIB;
+	sites[3].writable_bytes = 10 * GIB;
+	sites[3].replicas = 50;
+	ck_assert_uint_eq(plan_place(&cluster, &need), 3);
+	sites[3].writable_bytes--;
+	ck_assert_uint_eq(plan_place(&cluster, &need), 2);
+	need.may_not_purge = true;
+	ck_assert_uint_eq(plan_place(&cluster, &need), 0);
+}
+END_TEST
+
 START_TEST(a_refusal_gives_the_reason_of_each_site)
 {
 	struct plan_need need = {.bytes = GIB, .holders = site_set_of(1), .partner = 1};
@@ -545,6 +562,7 @@ int main(void)
 	const TTest *const tests[] = {
 		new_groups_are_spread_over_sites_and_zones,
 		free_space_goes_before_primaries_and_the_lost_zone_before_both,
+		kept_data_counts_as_space_but_writable_space_comes_first,
 		a_refusal_gives_the_reason_of_each_site,
 		a_lost_copy_is_rebuilt_once_after_the_delay,
 		the_old_copy_wins_if_it_catches_up_first,

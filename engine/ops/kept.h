@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The data that a group keeps only in case of a mistake, as this site has it; see kept.c. */
+#ifndef TS_OPS_KEPT_H
+#define TS_OPS_KEPT_H
+
+#include "engine/base/types.h"
+#include "engine/base/uuid.h"
+#include "engine/store/snapshot.h"
+
+struct group;
+
+enum kept_kind { KEPT_NOTHING, KEPT_LAST_COPY, KEPT_VOLUME, KEPT_GROUP };
+
+/* Why an entry cannot be purged now, whoever serves its group. */
+enum kept_obstacle { KEPT_FREE, KEPT_HELD, KEPT_BRANCH, KEPT_CLONED, KEPT_IN_USE };
+
+struct kept_order {
+	bool precedes_failover; /* a forced one, which may have lost its undelete */
+	struct wall_ns time;
+};
+
+struct kept {
+	enum kept_kind kind;
+	enum kept_obstacle obstacle;
+	struct uuid id; /* of the snapshot or the group */
+	char name[NAME_BYTES_MAX + 1];
+	struct kept_order order;
+	uint64_t deadline_s; /* on the retention clock; UINT64_MAX: none */
+	bool absent;	     /* this site has its labels, but has yet to copy the snapshot */
+	struct snapshot_info snapshot; /* unless it is absent, or the group */
+};
+
+/* Iterate from *cursor = 0 over the entries of a group with a replica here; false at the end. */
+bool kept_next(const struct group *g, uint32_t *cursor, struct kept *ret);
+bool kept_find(const struct group *g, const struct uuid *id, struct kept *ret);
+bool kept_yields_before(const struct kept_order *a, const struct kept_order *b);
+/* No purge of the entry frees more than this. */
+uint64_t kept_bytes_max(const struct group *g, const struct kept *k);
+
+struct kept_size {
+	uint64_t bytes;
+	bool pending;	 /* an entry has not been destaged, so its whole volumes are counted */
+	uint32_t visits; /* the cost of the estimate, in volumes of snapshots */
+};
+typedef bool kept_predicate(const struct group *g, const struct kept *k);
+/* What purging all of the group's snapshots that satisfy `yields` would free, at most. */
+struct kept_size kept_snapshots_size(const struct group *g, kept_predicate *yields);
+
+#endif

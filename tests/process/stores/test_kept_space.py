@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Kept data yields to whatever needs its space, at any site, and no more of it than is needed."""
+import pytest
+
+from cluster import wait_for
+from kept_space import Bed
+
+full = pytest.mark.full
+
+
+def pair():
+    return Bed(sites=("east", "west"), distant=())
+
+
+@pytest.mark.parametrize("operation, site, replica, kind", [
+    ("resync", "east", "west", "volume"),
+    ("rebuild", "north", "south", "volume"),
+    ("thick_snapshot", "north", "west", "last copy"),
+    pytest.param("resync", "north", "west", "group", marks=full),
+    pytest.param("thick", "north", "east", "group", marks=full),
+    pytest.param("add_distant", "north", "south", "volume", marks=full),
+    pytest.param("restore", "north", "east", "volume", marks=full),
+    pytest.param("thin", "north", "west", "volume", marks=full)])
+def test_kept_data_yields(operation, site, replica, kind):
+    with Bed() as bed:
+        bed.litter(site, replica, 55 if (operation, site) == ("resync", "east") else 62, kind)
+        getattr(bed, operation)("east", "west", "north")
+
+
+def test_only_the_oldest_entries_that_are_needed_yield():
+    with pair() as bed:
+        names = [bed.litter(*sites, 20) for sites in (("west", "east"), ("east", "west"), ("west", "east"), ("east", "west"))]
+        group = bed.new_group("east", "--sync", "west")
+        bed.refuses("east", "writable space", "volume", "create", f"{group}/huge", "--size", "1GiB", "--reserve")
+        assert not bed.purged()
+        bed.ctl("east", "volume", "create", f"{group}/db", "--size", f"{bed.share(42)}MiB", "--reserve")
+        bed.ctl("east", "volume", "undelete", f"old7/{names[3]}")
+        bed.ctl("west", "volume", "undelete", f"old5/{names[2]}")
+        assert bed.purged() == set(names[:2])
+
+
+def test_nothing_is_purged_for_space_that_a_snapshot_still_has():
+    with pair() as bed:
+        group = bed.new_group("east", "--sync", "west")
+        bed.fill("east", f"{group}/db", bed.share(60))
+        bed.snapshot("east", "monday", group)
+        bed.ctl("east", "volume", "delete", f"{group}/db")
+        bed.refuses("east", "writable space", "volume", "create", f"{group}/new", "--size", f"{bed.share(60)}MiB", "--reserve")
+        assert bed.entries("east") == ["db"]
+
+
+def test_a_refusal_names_the_entry_that_cannot_yield():
+    with pair() as bed:
+        bed.litter("east", "west", 60, "last copy")
+        copy, = bed.ctl("east", "df")["last_copies"]
+        name = f"{copy['group']}@{copy['name']}"
+        bed.ctl("east", "snapshot", "hold", name, "--until", "1d")
+        bed.refuses("east", f"('twinshore snapshot delete {name}') until its hold has ended",
+                    "volume", "create", f"{copy['group']}/new", "--size", f"{bed.share(60)}MiB", "--reserve")
+        assert copy["name"] in bed.snapshots("east", copy["group"])
+
+
+def test_the_undelete_of_a_thick_volume_purges_nothing():
+    with pair() as bed:
+        group, sizes = bed.new_group("east", "--sync", "west"), {"log": bed.share(15), "db": bed.share(40)}
+        bed.fill("east", f"{group}/log", sizes["log"])
+        bed.fill("east", f"{group}/db", sizes["db"], "--reserve")
+        for volume in sizes:
+            bed.ctl("east", "volume", "delete", f"{group}/{volume}")
+        bed.ctl("east", "volume", "undelete", f"{group}/db")
+        assert [v["reserve"] for v in bed.group("east", group)["volumes"]] == [True]
+        for site in bed.sites:
+            wait_for("the volume is counted once", 60, lambda s=site: bed.ctl(s, "df")["writable"] >> 20 > bed.share(30))
+        bed.ctl("east", "volume", "undelete", f"{group}/log")
+        for volume, size in sizes.items():
+            bed.verify("east", f"{group}/{volume}", size)
+
+
+@full
+def test_a_suspended_group_gets_its_secondary_back():
+    with pair() as bed:
+        group, size = bed.new_group("east", "--sync", "west"), bed.share(28)
+        bed.fill("east", f"{group}/old", bed.share(55))
+        bed.fill("east", f"{group}/db", size)
+        bed.ctl("east", "volume", "delete", f"{group}/old")
+        bed.settle("east", group)
+        bed.reboot("west")
+        for tag in 1, 2:
+            bed.overwrite("east", f"{group}/db", size, tag)
+        bed.ctl("east", "group", "set", group, "--on-peer-loss", "stop")
+        bed.resume("west")
+        bed.settle("east", group)
+        bed.verify_replica("east", group, "west", size, 2)
+
+
+@full
+def test_a_rebuild_does_without_the_entries_that_do_not_fit():
+    with Bed(sizes={"east": "256MiB", "west": "256MiB"}) as bed:
+        group = bed.new_group("east", "--sync", "west", "--copies", "2", "--rebuild-after", "1s")
+        bed.fill("east", f"{group}/old", 100)
+        bed.fill("east", f"{group}/db", 10)
+        bed.ctl("east", "volume", "delete", f"{group}/old")
+        bed.reboot("west")
+        bed.until("the rebuild", lambda: [(g["peer"], g["move"]) for g in bed.ctl("east", "status", "--cluster")["groups"]]
+                  == [("north", None)])
+        bed.verify_replica("east", group, "north", 10)
+
+
+@full
+def test_a_site_in_snapshot_mode_gives_up_a_deleted_group():
+    with Bed() as bed:
+        bed.litter("north", "south", 62, "group")
+        group, size = bed.new_group("east"), bed.share(60)
+        bed.fill("east", f"{group}/db", size)
+        bed.ctl("east", "group", "set", group, "--async", "south", "--mode", "snapshot")
+        name = next(iter(bed.until("the shipment", lambda: bed.snapshots("south", group))))
+        bed.verify("south", f"{group}/db@{name}", size)
+
+
+@full
+def test_explain_names_the_entry_whose_primary_is_down():
+    with Bed() as bed:
+        name = bed.litter("north", "south", 62)
+        bed.until("south has the entry", lambda: name in bed.entries("south"))
+        group = bed.new_group("east")
+        bed.fill("east", f"{group}/db", bed.share(60))
+        bed.kill("north")
+        bed.ctl("east", "group", "set", group, "--async", "south")
+        bed.until("the advice", lambda: f"deleted purge old1/{name}" in str(bed.run("south", "explain", group)[1]))
+        bed.resume("north")
+        bed.settle("east", group)
