@@ -36,7 +36,8 @@
 #define CONNS_MAX (2 * QUORUM_PEERS_MAX + 24u)
 #define SEND_BYTES_MAX (6u << 20)
 #define INBOX_MAX 256u
-#define HANDSHAKE_MS 3000u
+#define HANDSHAKE_MS 6000u /* once connected; enough for an overloaded machine */
+#define SUMMARY_SILENCE_MS 3000u
 #define SUMMARY_MS 60000u /* for the largest one, on the slowest link to a witness */
 #define DRAIN_MS 500u
 #define BACKOFF_MIN_MS 100u
@@ -407,6 +408,7 @@ static void conn_connected(struct qconn *c)
 		return;
 	}
 	c->state = CONN_HELLO;
+	c->born = clock_now(c->links->env->clock);
 	if (c->call)
 		conn_queue(c, QUORUM_INVITE, c->links->invite, c->links->invite_bytes);
 	else
@@ -475,7 +477,7 @@ static void conn_tick(struct qconn *c)
 	if (c->state == CONN_HELLO &&
 	    now - c->born.v >= (c->in_summary ? SUMMARY_MS : HANDSHAKE_MS) * MS_NS)
 		conn_end(c);
-	if (c->call && c->in_summary && now - c->heard.v >= HANDSHAKE_MS * MS_NS)
+	if (c->call && c->in_summary && now - c->heard.v >= SUMMARY_SILENCE_MS * MS_NS)
 		conn_end(c);
 	if (c->state != CONN_OPEN)
 		return;

@@ -158,6 +158,15 @@ static int peer_keepalive(struct repl_peer *p, enum frame_conn k, struct mono_ns
 	return rc;
 }
 
+/* All of our connections are established, so the path is not cut; but a machine may be overloaded. */
+static bool peer_is_reached(const struct repl_peer *p)
+{
+	for (uint32_t k = 0; k < FRAME_CONN_COUNT; k++)
+		if (!p->hello_sent[k])
+			return false;
+	return true;
+}
+
 /* Keepalives and silence.  A tick that comes late means that we slept, not the peer: then the
  * silence is judged at the next tick, when what has waited in the sockets was read. */
 static void peer_tick(struct repl_peer *p)
@@ -166,8 +175,10 @@ static void peer_tick(struct repl_peer *p)
 	uint64_t drop_ns = p->repl->opts.drop_ms * MS_NS;
 	bool late = now.v > p->timer.deadline.v + drop_ns / 4;
 
-	if (p->state == PEER_CONNECTING && now.v >= p->connect_deadline.v)
+	if (p->state == PEER_CONNECTING && now.v >= p->connect_deadline.v) {
+		p->is_slow |= !p->connector || peer_is_reached(p);
 		peer_down(p, "the handshake timed out");
+	}
 	if (p->state != PEER_UP)
 		return;
 	repair_tick(p, now);
@@ -200,8 +211,10 @@ static void peer_tick(struct repl_peer *p)
  */
 static void peer_limit_handshake(struct repl_peer *p, uint64_t ns)
 {
-	p->connect_deadline.v = clock_now(p->env->clock).v +
-				(p->repl->site_count > SMALL_CLUSTER_SITES ? CROWDED_HANDSHAKE_NS : ns);
+	bool crowded = p->repl->site_count > SMALL_CLUSTER_SITES ||
+		       (p->is_slow && ns >= HANDSHAKE_NS);
+
+	p->connect_deadline.v = clock_now(p->env->clock).v + (crowded ? CROWDED_HANDSHAKE_NS : ns);
 }
 
 static void peer_connect(struct repl_peer *p)
@@ -254,6 +267,8 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	if (!p->hello_sent[k]) {
 		repl_hello(p, (enum frame_conn)k, p->session, &hello);
 		p->hello_sent[k] = true;
+		if (peer_is_reached(p))
+			peer_limit_handshake(p, HANDSHAKE_NS);
 		if (conn_send(p->conns[k], &h, head, frame_hello_encode(head, &hello)) < 0)
 			return true; /* it is broken: seen in the next step */
 	}
@@ -401,6 +416,7 @@ static void peer_check_up(struct repl_peer *p)
 		if (!p->shaken[k])
 			return;
 	p->state = PEER_UP; /* P1 */
+	p->is_slow = false;
 	p->repl->link_changes++;
 	dormant_begin(p);
 	path_session_began(p);

@@ -76,6 +76,7 @@ struct repl_peer {
 	uint64_t session_seen; /* the largest ever used or seen with this peer in this boot */
 	struct mono_ns retry_at, connect_deadline;
 	uint32_t retry_ms;
+	bool is_slow; /* a handshake has timed out since the last session, on a path that was not cut */
 	struct duplicate_guard duplicates;
 	char duplicate_from[64]; /* address of the last one */
 	bool calls_us_duplicate; /* in its last answer to our HELLO */

@@ -10,9 +10,9 @@
 #include "engine/site/shard_state.h"
 #include "proto/repl.h"
 
-#define CALLERS_MAX 128u      /* more wait in the listener's backlog */
-#define HELLO_BYTES_MAX 1024u /* a later version may extend it */
-#define HELLO_NS (5 * SEC_NS)
+#define CALLERS_MAX 128u       /* more wait in the listener's backlog */
+#define HELLO_BYTES_MAX 1024u  /* a later version may extend it */
+#define HELLO_NS (12 * SEC_NS) /* as long as a caller on an overloaded machine tries */
 #define TICK_NS (20 * MS_NS)
 
 enum { WAIT_ACCEPT = 1, WAIT_TIMER = 2, WAIT_RECV = 1 };

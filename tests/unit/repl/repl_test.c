@@ -99,6 +99,31 @@ START_TEST(a_healed_path_is_used_within_three_seconds)
 }
 END_TEST
 
+static bool a_is_up(void *pair)
+{
+	struct repl_peer_status st;
+
+	return repl_peer_status(((struct pair *)pair)->a.repl, 2, &st) == 0 && st.up;
+}
+
+/* Like an overloaded machine, the link delays each step for longer than a cut path is tried. */
+START_TEST(a_slow_handshake_is_not_given_up)
+{
+	struct pair p;
+
+	pair_open(&p, 26);
+	pair_wait_up(&p);
+	world_cut(p.a.node, p.b.node, true);
+	world_cut(p.b.node, p.a.node, true);
+	pair_run(&p, 3000);
+	world_link_set(p.a.node, p.b.node, 500 * MS_NS, 0);
+	world_cut(p.a.node, p.b.node, false);
+	world_cut(p.b.node, p.a.node, false);
+	ck_assert(fake_run_until(p.f, 10 * SEC_NS, a_is_up, &p));
+	pair_close(&p);
+}
+END_TEST
+
 START_TEST(a_missing_replica_is_created_and_catches_up)
 {
 	struct repl_source_status ss;
@@ -802,6 +827,7 @@ int main(void)
 	tcase_add_test(t, a_pair_comes_up_and_tells_who_is_there);
 	tcase_add_test(t, a_silent_peer_is_down_after_drop_ms_and_comes_back);
 	tcase_add_test(t, a_healed_path_is_used_within_three_seconds);
+	tcase_add_test(t, a_slow_handshake_is_not_given_up);
 	tcase_add_test(t, a_missing_replica_is_created_and_catches_up);
 	tcase_add_test(t, attaching_at_an_equal_tail_sends_nothing);
 	tcase_add_test(t, catching_up_under_writes_has_no_gap);
