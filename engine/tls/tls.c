@@ -64,6 +64,7 @@ int tls_open(struct env *env, const struct tls_opts *opts, struct identity **ide
 	if (t->opts.rekey_bytes == 0)
 		t->opts.rekey_bytes = REKEY_BYTES;
 	list_init(&t->conns);
+	handshake_queue_init(&t->handshakes, env);
 	t->identity = *identity;
 	*identity = NULL;
 	*ret_tls = t;
@@ -139,6 +140,7 @@ void tls_close(struct tls **tls)
 	if (t == NULL)
 		return;
 	assert(list_empty(&t->conns));
+	handshake_queue_fini(&t->handshakes);
 	identity_close(&t->identity);
 	BIO_meth_free(t->method);
 	free(t);
@@ -289,6 +291,7 @@ int tls_seal_client(struct tls *t, const char *address, struct net_conn **conn)
 		return -ERR_NOMEM;
 	names_host(address, c->host);
 	assert(c->host[0] != '\0');
+	c->is_heard = true; /* it has accepted STARTTLS, but may have a long queue of clients */
 	tls_conn_start(c, conn);
 	*conn = &c->conn;
 	return 0;

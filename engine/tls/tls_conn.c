@@ -187,7 +187,7 @@ void tls_conn_start(struct tls_conn *c, struct net_conn **below)
 	c->below = *below;
 	*below = NULL;
 	c->state = TLS_SHAKING;
-	conn_time(c, TLS_HANDSHAKE_NS);
+	conn_time(c, c->is_heard ? TLS_ANSWER_NS : TLS_HANDSHAKE_NS);
 	op_wake(&c->op);
 }
 
@@ -205,6 +205,7 @@ static void conn_free(struct tls_conn *c)
 
 	assert(c->op.waits == 0);
 	op_unqueue(&c->op);
+	handshake_queue_leave(&c->ticket);
 	list_remove(&c->link);
 	t->busy_buffers -= c->busy_buffers;
 	if (c->observed != NULL)
@@ -312,6 +313,10 @@ static void conn_reap(struct tls_conn *c)
 		c->in_end = rc > 0 ? (uint32_t)rc : 0;
 		c->end_of_stream = rc <= 0;
 		c->end_rc = rc < 0 ? rc : 0;
+		if (rc > 0 && c->state == TLS_SHAKING && !c->is_heard) {
+			c->is_heard = true;
+			conn_time(c, TLS_ANSWER_NS);
+		}
 		if (c->in_end == c->in_bytes)
 			grow_buffer(c, &c->in, &c->in_bytes);
 	}
@@ -336,7 +341,9 @@ static void conn_reap(struct tls_conn *c)
 static void conn_timed(struct tls_conn *c)
 {
 	if (c->state == TLS_SHAKING) {
-		conn_break(c, -ERR_TIMEOUT, "the TLS handshake timed out after 5 s");
+		conn_break(c, -ERR_TIMEOUT,
+			   c->is_heard ? "the TLS handshake timed out after 90 s"
+				       : "the TLS handshake timed out after 5 s");
 	} else if (c->state == TLS_BROKEN || c->state == TLS_LEAVING) {
 		/* The goodbye was not read in time. */
 		c->out_at = c->out_end = 0;
@@ -360,6 +367,19 @@ static void conn_observe(struct tls_conn *c)
 					  (struct wall_ns){names_end_ns(cert)});
 }
 
+/* Only a step that has input computes, and none is spent on a client that gave up while it waited. */
+static bool conn_has_turn(struct tls_conn *c)
+{
+	if (!c->is_server || identity_use(c->tls->identity) == IDENTITY_LINK ||
+	    c->in_at == c->in_end)
+		return true;
+	if (c->ticket.granted && !c->ticket.begun && net_peer_closed(c->below)) {
+		conn_break(c, -ERR_CLOSED, "");
+		return false;
+	}
+	return handshake_queue_enter(&c->tls->handshakes, &c->ticket, &c->op);
+}
+
 static void conn_shake(struct tls_conn *c)
 {
 	int ret;
@@ -368,6 +388,8 @@ static void conn_shake(struct tls_conn *c)
 		conn_clear(c);
 		return;
 	}
+	if (!conn_has_turn(c))
+		return;
 	ERR_clear_error();
 	ret = SSL_do_handshake(c->ssl);
 	if (ret != 1) {

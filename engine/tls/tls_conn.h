@@ -7,6 +7,7 @@
 
 #include "engine/base/list.h"
 #include "engine/port/clock.h"
+#include "engine/tls/handshake_queue.h"
 #include "engine/tls/names.h"
 #include "engine/tls/tls.h"
 
@@ -18,7 +19,8 @@
 #define TLS_NBD_RECORDS 2u  /* there may be thousands of clients */
 #define TLS_BUSY_RECORDS 16u /* for a connection that has filled a buffer */
 #define TLS_BUSY_BUFFERS_MAX 64u
-#define TLS_HANDSHAKE_NS (5 * SEC_NS)
+#define TLS_HANDSHAKE_NS (5 * SEC_NS) /* for the first bytes of the other side */
+#define TLS_ANSWER_NS (90 * SEC_NS)   /* for the rest; the owner's deadline is usually shorter */
 #define TLS_GOODBYE_NS (500 * MS_NS)
 #define TLS_CLEAR_NS (2 * SEC_NS) /* longer than its owners wait before they try again */
 #define TLS_LINGER_MAX 16u
@@ -33,6 +35,7 @@ struct tls {
 	struct tls_observer *observer; /* may be NULL */
 	BIO_METHOD *method;
 	struct list conns; /* also those whose owner is gone */
+	struct handshake_queue handshakes; /* of clients; those of sites do not wait */
 	uint32_t lingering;
 	uint32_t busy_buffers;
 	struct completion *done;
@@ -75,6 +78,8 @@ struct tls_conn {
 	struct tls_observer *observer;
 	void *observed; /* its record of the peer's certificate, or NULL */
 	bool has_begun; /* its first byte was looked at */
+	bool is_heard;	/* the other side has sent something, so TLS_ANSWER_NS applies */
+	struct handshake_ticket ticket;
 
 	/* the owner's */
 	struct net_connect_req *connect;

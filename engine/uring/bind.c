@@ -21,7 +21,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 
-#define BACKLOG 128
+#define BACKLOG 4096 /* after a failover, all clients connect at once */
 #define CLOSING_MS 3000u
 #define CLOSING_POLL_MS 50
 
