@@ -21,6 +21,8 @@
 struct volume; /* a back end's handle of one export */
 
 #define BDEV_TOKEN_BYTES 16u
+/* How long an exclusive volume waits for its writer: less than the default timeout of `attach`. */
+#define BDEV_RESERVATION_NS (9 * SEC_NS)
 
 struct volume_info {
 	char name[3 * NAME_BYTES_MAX + 3]; /* "GROUP/VOLUME" or "GROUP/VOLUME@SNAPSHOT" */
@@ -70,10 +72,14 @@ struct volume_client {
 	char token[BDEV_TOKEN_BYTES + 1];  /* set before attach, from volume_info */
 	struct volume_session session;	   /* set before attach */
 	struct mono_ns replies_delayed_at; /* kept by the server: they waited for the network */
+	bool interrupted; /* set by the server: the connection broke, or ended with requests in flight */
+	/* Set before attach; may be NULL.  Whether the allow list would now deny what the client has. */
+	bool (*is_excluded)(struct volume_client *client);
 	/* fields below are private to volume */
 	struct volume *volume;
 	struct list_link link;
 	uint64_t epoch;
+	uint64_t attached_bytes; /* the volume's size at that time */
 	uint32_t in_flight;
 	bool forsaken, awaits_admission;
 	struct {
@@ -179,7 +185,10 @@ struct bdev_ops {
 	bool (*list)(void *context, uint32_t index, struct volume_info *ret);
 	bool (*list_snapshots)(void *context, const char *name, uint32_t *cursor,
 			       struct volume_info *ret);
-	/* May be NULL.  Refuses a writer that another one has replaced, with a sentence. */
+	/*
+	 * May be NULL.  Refuses a writer that another one has replaced, with a sentence.  -ERR_AGAIN:
+	 * the volume is reserved for another client, so ask again shortly.
+	 */
 	int (*writer_check)(const struct volume *v, const struct volume_session *session,
 			    char *message, uint32_t message_bytes);
 	int (*attach)(struct volume *v, struct volume_client *client);

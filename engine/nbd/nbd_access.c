@@ -14,10 +14,15 @@
 #include "engine/base/err.h"
 #include "engine/bdev/bdev.h"
 
+const char *nbd_access_list(const struct volume_info *info, const char *site_allow)
+{
+	return info->allow[0] != '\0' || site_allow == NULL ? info->allow : site_allow;
+}
+
 enum nbd_access nbd_access_of(struct net_conn *net, const struct volume_info *info,
 			      const char *site_allow)
 {
-	const char *allow = info->allow[0] != '\0' || site_allow == NULL ? info->allow : site_allow;
+	const char *allow = nbd_access_list(info, site_allow);
 	enum nbd_access access = NBD_ACCESS_NONE;
 	uint32_t best = 0;
 	char entry[ALLOW_ENTRY_BYTES], peer[128];

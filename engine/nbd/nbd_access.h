@@ -13,6 +13,8 @@ struct volume_info;
 
 enum nbd_access { NBD_ACCESS_NONE, NBD_ACCESS_READ, NBD_ACCESS_WRITE };
 
+/* The list that applies: the group's, or else the site's, which may be NULL. */
+const char *nbd_access_list(const struct volume_info *info, const char *site_allow);
 /* What the group's list (base/allow.h) grants the client, or, if that is empty, the site's, which may
  * be NULL.  Without a list everyone may write.  Over a unix socket the socket's mode decides, and the
  * list only when it names users. */

@@ -26,8 +26,10 @@
 #include <string.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/nbd/nbd_access.h"
 #include "engine/nbd/nbd_intake.h"
 #include "engine/nbd/nbd_reply.h"
@@ -36,6 +38,9 @@
 
 #define MESSAGE_BYTES 256u
 #define LISTED_PER_TICK 4u /* a client that has listed exports gets time to ask about each */
+#define RECHECK_BYTES_PER_TICK (256u << 10) /* about 25 ms */
+#define RETRY_NS (200 * MS_NS)
+#define HANDSHAKES_PER_DEADLINE 128u /* each so many in the queue for TLS add one handshake_ns */
 
 static void conn_step(struct op *op);
 static void conn_move(struct nbd_conn *c, enum nbd_conn_state state);
@@ -50,6 +55,7 @@ static int conn_enter(struct nbd_conn *c, struct volume *v, char *message);
 static int conn_attach(struct nbd_conn *c, struct volume *v);
 static enum nbd_handshake_effect conn_admit(struct nbd_conn *c, struct cursor *out);
 static void conn_detach(struct nbd_conn *c);
+static void conn_recheck_access(struct nbd_conn *c);
 static bool conn_list(struct nbd_conn *c, struct cursor *out);
 static bool conn_is_quiet(const struct nbd_conn *c);
 static void conn_finish(struct nbd_conn *c);
@@ -95,6 +101,8 @@ void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls)
 	list_push_back(&c->world->census->halves, &c->half_link);
 	c->world->census->half_count++;
 	c->opened_tick = c->world->ticks;
+	c->grace_ticks = 0;
+	c->was_held = c->is_sealed = false;
 	c->requests = 0;
 	c->egress = (struct nbd_egress_flow){.op = &c->op};
 	c->client.replies_delayed_at.v = 0;
@@ -207,11 +215,18 @@ void nbd_conn_leave(struct nbd_conn *c)
 	conn_move(c, NBD_CONN_DRAIN);
 }
 
+static void conn_stop_retry(struct nbd_conn *c)
+{
+	if (timer_armed(&c->retry))
+		clock_timer_disarm(c->world->env->clock, &c->retry);
+}
+
 void nbd_conn_break(struct nbd_conn *c)
 {
 	if (c->state == NBD_CONN_CLOSE)
 		return;
 	conn_move(c, NBD_CONN_CLOSE);
+	conn_stop_retry(c);
 	nbd_egress_leave(&c->egress);
 	if (c->unsent_bytes > 0)
 		op_wake(&c->op); /* no send may be in flight to end the batch */
@@ -230,6 +245,7 @@ void nbd_conn_supersede(struct nbd_conn *c)
 		return;
 	log_debug(c->world->env->log, "nbd",
 		  "closing a connection: a newer one replaced it in its session slot");
+	c->client.interrupted = true;
 	nbd_conn_break(c);
 	op_wake(&c->op);
 }
@@ -248,6 +264,10 @@ static void conn_events(struct nbd_conn *c)
 	c->revoked |= c->lost;
 	if (c->state == NBD_CONN_CLOSE)
 		return;
+	c->client.interrupted |= c->net_failed || (c->peer_gone && c->in_flight > 0);
+	if (c->state == NBD_CONN_TRANSMIT && c->allow_tick != c->world->ticks &&
+	    c->world->allow != NULL) /* only a site has lists */
+		conn_recheck_access(c);
 	conn_deadlines(c);
 	if (c->net_failed || (c->attached && !completion_armed(&c->client.revoked) &&
 			      c->client.revoked.rc == -ERR_PERMISSION))
@@ -264,8 +284,12 @@ static void conn_deadlines(struct nbd_conn *c)
 	const struct nbd_conn_world *w = c->world;
 	const char *what = NULL;
 
+	if (c->state == NBD_CONN_HANDSHAKE && c->is_sealed)
+		c->grace_ticks = max_u64(c->grace_ticks, w->handshake_ticks * w->census->half_count /
+								 HANDSHAKES_PER_DEADLINE);
 	if (c->state == NBD_CONN_HANDSHAKE &&
-	    w->ticks - c->opened_tick > w->handshake_ticks + c->listed / LISTED_PER_TICK)
+	    w->ticks - c->opened_tick >
+		    w->handshake_ticks + c->grace_ticks + c->listed / LISTED_PER_TICK)
 		what = "the handshake timed out";
 	else if (c->send_busy && w->ticks - c->send_tick > w->send_ticks)
 		what = "the client is not reading its replies";
@@ -275,6 +299,7 @@ static void conn_deadlines(struct nbd_conn *c)
 	if (what == NULL)
 		return;
 	log_debug(w->env->log, "nbd", "closing a connection: %s", what);
+	c->client.interrupted = true;
 	nbd_conn_break(c);
 }
 
@@ -331,6 +356,7 @@ static void conn_seal(struct nbd_conn *c)
 	}
 	c->stage_at = c->stage_end = 0;
 	c->next = NBD_HANDSHAKE_AGAIN;
+	c->is_sealed = true;
 	nbd_handshake_sealed(&c->handshake);
 }
 
@@ -430,6 +456,8 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 
 	if (c->attached)
 		return conn_admit(c, out);
+	if (c->was_held && net_peer_closed(c->net))
+		return NBD_HANDSHAKE_CLOSE; /* a client that has given up must not replace the writer */
 	if (counted && c->world->census->looks >= NBD_LOOKS_MAX)
 		return NBD_HANDSHAKE_WAIT; /* C6 */
 	rc = c->world->bdev.ops->find(c->world->bdev.context, c->handshake.name,
@@ -479,7 +507,22 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 	return nbd_handshake_found(&c->handshake, &c->info, out);
 }
 
-/* Attach the client.  1: it has to wait for the end of another connection. */
+/* The volume is reserved for another client.  Returns 1. */
+static int conn_hold(struct nbd_conn *c)
+{
+	struct clock *clock = c->world->env->clock;
+
+	c->was_held = true;
+	c->grace_ticks = max_u64(c->grace_ticks, c->world->handshake_ticks);
+	if (!timer_armed(&c->retry)) {
+		c->retry.deadline.v = clock_now(clock).v + RETRY_NS;
+		completion_arm(&c->retry.done, &c->op, NBD_CONN_WAIT_RETRY);
+		clock_timer_arm(clock, &c->retry);
+	}
+	return 1;
+}
+
+/* Attach the client.  1: it has to wait for the end of another connection, or of a reservation. */
 static int conn_enter(struct nbd_conn *c, struct volume *v, char *message)
 {
 	const struct nbd_session *s = &c->handshake.session;
@@ -490,6 +533,8 @@ static int conn_enter(struct nbd_conn *c, struct volume *v, char *message)
 		.uuid = s->uuid, .resumes = s->has_content || nbd_handshake_resumes(&c->handshake)};
 	if (rc == 0 && ops->writer_check != NULL && !c->info.read_only)
 		rc = ops->writer_check(v, &c->client.session, message, MESSAGE_BYTES);
+	if (rc == -ERR_AGAIN)
+		return conn_hold(c);
 	if (rc == 0)
 		rc = nbd_session_enter(c, message, MESSAGE_BYTES);
 	return rc == 0 ? conn_attach(c, v) : rc;
@@ -579,6 +624,45 @@ static int conn_attach_contexts(struct nbd_conn *c)
 	return 0;
 }
 
+static uint64_t allow_digest(const char *list)
+{
+	return crc64(0, list, strlen(list));
+}
+
+/*
+ * A change of the allow list does not end a connection, but the client could not connect again.  Matching
+ * a long list is costly, so many clients are checked over several ticks.
+ */
+static void conn_recheck_access(struct nbd_conn *c)
+{
+	const struct nbd_conn_world *w = c->world;
+	struct volume_info info;
+	const char *list;
+
+	c->allow_tick = w->ticks;
+	if (c->revoked || !completion_armed(&c->client.revoked) ||
+	    w->census->rechecked_bytes >= RECHECK_BYTES_PER_TICK)
+		return;
+	w->bdev.ops->info(c->client.volume, &info);
+	list = nbd_access_list(&info, w->allow);
+	if (info.allow_unknown || allow_digest(list) == c->allow_digest)
+		return;
+	w->census->rechecked_bytes += strlen(list);
+	c->allow_digest = allow_digest(list);
+	c->excluded = nbd_access_of(c->net, &info, w->allow) <
+		      (c->client.read_only ? NBD_ACCESS_READ : NBD_ACCESS_WRITE);
+}
+
+static bool conn_is_excluded(struct volume_client *client)
+{
+	struct nbd_conn *c = container_of(client, struct nbd_conn, client);
+
+	if (c->state != NBD_CONN_TRANSMIT)
+		return false;
+	conn_recheck_access(c);
+	return c->excluded;
+}
+
 static int conn_attach(struct nbd_conn *c, struct volume *v)
 {
 	int rc;
@@ -588,6 +672,9 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 		return -ERR_BUSY;
 	net_peer_name(c->net, c->client.peer, sizeof(c->client.peer));
 	c->client.read_only = c->info.read_only;
+	c->client.is_excluded = conn_is_excluded;
+	c->allow_digest = allow_digest(nbd_access_list(&c->info, c->world->allow));
+	c->excluded = false;
 	c->client.follows = c->handshake.session.known;
 	/* A helper that connects for the kernel has no extended headers, and asks separately. */
 	c->client.fixed_sites =

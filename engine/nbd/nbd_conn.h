@@ -17,6 +17,7 @@
 #include "engine/nbd/nbd_handshake.h"
 #include "engine/nbd/nbd_req.h"
 #include "engine/nbd/nbd_request.h"
+#include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/port/net.h"
 #include "engine/bdev/bdev.h"
@@ -37,6 +38,7 @@ struct nbd_census {
 	struct list halves; /* nbd_conn.half_link: in the handshake, the oldest first */
 	struct list gone;   /* nbd_conn.link */
 	uint32_t looks;	    /* in this tick: NBD_LOOKS_MAX */
+	size_t rechecked_bytes; /* of allow lists, in this tick */
 };
 
 /* What the server tells its connections; read only to them. */
@@ -103,6 +105,10 @@ struct nbd_conn {
 	enum nbd_handshake_effect next; /* what to do when `out` is sent */
 	uint32_t listed; /* the length of the longest list of exports that the client asked for */
 	uint32_t list_index;
+	uint64_t grace_ticks;	 /* added to its deadline while the server itself delays it */
+	struct timer retry;	 /* while the volume is reserved for another client */
+	bool was_held;		 /* by such a reservation */
+	bool is_sealed;
 	uint32_t out_bytes;
 	uint8_t out[NBD_OUT_BYTES];
 
@@ -115,6 +121,8 @@ struct nbd_conn {
 		struct volume_client client; /* of the snapshot compared with; not of allocation */
 	} contexts[VOLUME_CONTEXTS_MAX];     /* terms.contexts of them */
 	uint32_t statuses; /* BLOCK_STATUS and CACHE requests that the volume has */
+	uint64_t allow_digest, allow_tick; /* of the last check against the allow list */
+	bool excluded;			   /* its result */
 	bool attached;
 	bool superseding; /* waits for the end of an older connection of its slot */
 	bool lost;	  /* a piece ended in a way that must not be answered */
@@ -148,7 +156,8 @@ struct nbd_conn {
 #define NBD_CONN_WAIT_SEND 2u
 #define NBD_CONN_WAIT_BUF 4u
 #define NBD_CONN_WAIT_REVOKED 8u
-#define NBD_CONN_WAIT_CONTEXT(i) (16u << (i)) /* revoked, too */
+#define NBD_CONN_WAIT_RETRY 16u
+#define NBD_CONN_WAIT_CONTEXT(i) (32u << (i)) /* revoked, too */
 
 /* Memory for a connection (kept for reuse by the server).  NULL: no memory. */
 struct nbd_conn *nbd_conn_new(const struct nbd_conn_world *world);

@@ -248,6 +248,7 @@ static void server_tick(struct nbd_server *s)
 		s->ticking = false;
 		s->world.ticks++;
 		s->census.looks = 0;
+		s->census.rechecked_bytes = 0;
 		for (uint32_t i = 0; i < s->door_count; i++)
 			s->doors[i].failed = false;
 		LIST_FOR_EACH(n, &s->conns)
