@@ -321,7 +321,7 @@ void device_grow(const char *device, const char *backend, uint64_t bytes, struct
 		  strerror(error));
 }
 
-static int device_end(const char *device, char reason[DEVICE_REASON_BYTES])
+int device_end(const char *device, char reason[DEVICE_REASON_BYTES])
 {
 	int family = 0, driver = device_driver(&family, reason), rc;
 	struct genl_message m;
@@ -333,24 +333,4 @@ static int device_end(const char *device, char reason[DEVICE_REASON_BYTES])
 	rc = genl_exchange(driver, &m);
 	close(driver);
 	return rc < 0 ? device_refused(rc, device, reason) : 0;
-}
-
-int device_disconnect(const char *device, enum device_care care, char reason[DEVICE_REASON_BYTES])
-{
-	int fd, rc;
-
-	if (care == DEVICE_END)
-		return device_end(device, reason);
-	/* The exclusive open finds mounts in every namespace and prevents new ones. */
-	fd = open(device, O_RDONLY | O_EXCL | O_CLOEXEC);
-	if (fd < 0 && errno == EBUSY)
-		return fail(-ERR_IN_USE, reason, "%s is in use: unmount it first", device);
-	if (fd < 0)
-		return fail(-ERR_IN_USE, reason, "cannot check whether %s is mounted: %s", device,
-			    strerror(errno));
-	if (care == DEVICE_WRITE_BACK)
-		(void)fsync(fd); /* fails only for a failed attachment, which has to be detached */
-	rc = device_end(device, reason);
-	close(fd);
-	return rc;
 }

@@ -38,15 +38,8 @@ MUST_CHECK int device_connect(const char *device, const char *socket, const char
  * it was connected with. */
 void device_grow(const char *device, const char *backend, uint64_t bytes, struct log *log);
 
-enum device_care {
-	DEVICE_END,	   /* whoever uses it gets errors */
-	DEVICE_END_UNUSED, /* not while something has it open for itself (a mount) */
-	DEVICE_WRITE_BACK, /* the same, and what was written is durable; only while it is served: else it waits */
-};
-
-/* End the device.  -ERR_IN_USE; and as above. */
-MUST_CHECK int device_disconnect(const char *device, enum device_care care,
-				 char reason[DEVICE_REASON_BYTES]);
+/* Blocks for as long as the other end of the device's socket does not read; see attachment_disconnect. */
+MUST_CHECK int device_end(const char *device, char reason[DEVICE_REASON_BYTES]);
 
 /* --- for driver.c --- */
 

@@ -10,7 +10,7 @@
  *              left] -> over
  *              direct: SEEK -> JOIN [the volume is known] -> SERVE [the driver has a connection, or its device waits for one]
  * Failure.     Before SERVE: helper_run returns.  Afterwards only a signal ends it; a failed volume answers errors.
- * Limits.      CLIENTS_MAX connections; on ending, requests have CLOSE_NS to be answered.
+ * Limits.      CLIENTS_MAX connections; on ending, requests have CLOSE_NS to be answered, or until a second signal.
  */
 #include "tools/attach/helper.h"
 
@@ -62,6 +62,9 @@ struct helper {
 	struct uring_signals *signals;
 	struct timer timer;
 	uint64_t find_ns; /* SEEK: left for it */
+	bool extended;	  /* by opts->held_ns */
+	bool denied;	  /* as last saved */
+	bool hurried;	  /* asked to end for the second time */
 	struct completion door_closed, remote_closed, pass_stopped;
 	int rc;
 	bool over;
@@ -133,6 +136,10 @@ static void save(struct helper *h, const struct remote_view *view)
 	a->state = view->state;
 	snprintf(a->site, sizeof(a->site), "%s", view->site);
 	snprintf(a->reason, sizeof(a->reason), "%s", view->reason);
+	if (view->denied && !h->denied)
+		log_error(h->env->log, "attach", "%s waits until this client is admitted again: %s",
+			  a->volume, view->reason);
+	h->denied = view->denied;
 	a->pauses = view->pauses;
 	a->learned = *view->learned;
 	for (uint32_t i = 0; i < ENDPOINT_SITES_MAX; i++) /* first needed in a failover */
@@ -151,8 +158,10 @@ static void give_up(struct helper *h, const struct remote_view *view)
 	h->rc = view->state == REMOTE_FAILED		? -ERR_STALE
 		: view->refusal == NBD_REP_ERR_UNKNOWN	? -ERR_NOT_FOUND
 		: view->refusal == NBD_REP_ERR_TLS_REQD ? -ERR_PERMISSION
+		: view->denied				? -ERR_PERMISSION
 							: -ERR_TIMEOUT;
-	snprintf(h->a->reason, sizeof(h->a->reason), "%s", view->reason);
+	snprintf(h->a->reason, sizeof(h->a->reason), "%s",
+		 view->held && h->rc == -ERR_TIMEOUT ? REMOTE_HELD : view->reason);
 	h->phase = HELPER_CLOSE;
 }
 
@@ -227,6 +236,10 @@ static void step_seek(struct helper *h)
 	}
 	if ((h->op.waits & WAIT_TIMER) != 0 && view.state != REMOTE_FAILED)
 		return; /* wait: a site, or the time to look */
+	if (h->find_ns == 0 && view.held && !h->extended) {
+		h->find_ns = h->opts->held_ns;
+		h->extended = true;
+	}
 	if (h->find_ns == 0 || view.state == REMOTE_FAILED || view.shut_out ||
 	    (view.refusal == NBD_REP_ERR_UNKNOWN && !view.exploring))
 		give_up(h, &view);
@@ -273,6 +286,7 @@ static void step_serve(struct helper *h)
 	if (memcmp(view.learned, &h->a->learned, sizeof(h->a->learned)) != 0 ||
 	    grown || view.pauses != h->a->pauses || strcmp(view.site, h->a->site) != 0 ||
 	    (view.refusal == NBD_REP_ERR_TLS_REQD && strcmp(view.reason, h->a->reason) != 0) ||
+	    view.denied != h->denied ||
 	    (view.state == REMOTE_FAILED) != (h->a->state == REMOTE_FAILED))
 		save(h, &view);
 	if (grown)
@@ -294,7 +308,7 @@ static void step_close(struct helper *h)
 		if ((h->op.waits & WAIT_TIMER) != 0)
 			clock_timer_disarm(h->env->clock, &h->timer);
 	}
-	if ((h->op.waits & WAIT_DOOR) != 0 && (h->op.waits & WAIT_TIMER) != 0)
+	if ((h->op.waits & WAIT_DOOR) != 0 && (h->op.waits & WAIT_TIMER) != 0 && !h->hurried)
 		return; /* wait: the door, or the end of its time */
 	h->phase = HELPER_DROP;
 	h->export.remote = NULL;
@@ -331,6 +345,8 @@ static void take_signals(struct helper *h)
 		} else if (sig != SIGHUP && h->phase < HELPER_CLOSE) {
 			uring_notify("STOPPING=1");
 			h->phase = HELPER_CLOSE;
+		} else if (sig != SIGHUP && sig != SIGURG) {
+			h->hurried = true;
 		}
 	}
 }

@@ -12,6 +12,7 @@ struct helper_opts {
 	const char *folder;	  /* of attachments; the caller holds the lock */
 	const char *site_cache;	  /* a directory that keeps the learned sites, or NULL */
 	uint64_t find_ns;	  /* how long the first search for a primary may take */
+	uint64_t held_ns;	  /* and how much longer, if the volume is reserved by then */
 	bool no_busy_poll;	  /* always sleep while waiting for I/O */
 	struct log *log;	  /* borrowed */
 	void (*attached)(void *); /* called once, when clients can connect */
@@ -22,7 +23,7 @@ struct helper_opts {
 
 /*
  * Serve a until SIGTERM or SIGINT.  0: it was told to end.  Else why it could not begin, with a sentence in a->reason:
- * -ERR_NOT_FOUND (no such volume), -ERR_TIMEOUT (no site serves it), -ERR_PERMISSION (no TLS with one of them),
+ * -ERR_NOT_FOUND (no such volume), -ERR_TIMEOUT (no site serves it), -ERR_PERMISSION (denied, or no TLS),
  * -ERR_CONFIG (certificates), -ERR_STALE, what listening or memory said.  SIGHUP: read the certificates again.
  */
 MUST_CHECK int helper_run(const struct helper_opts *opts, struct attachment *a);

@@ -110,6 +110,7 @@ struct remote {
 static void remote_step(struct op *op);
 static bool is_shut_out(const struct remote *r);
 static bool is_exploring(const struct remote *r);
+static bool is_any_held(const struct remote *r);
 
 int remote_open(const struct env *env, const struct remote_opts *o, struct op *owner,
 		struct remote **ret_remote)
@@ -180,6 +181,8 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 				    .reason = r->reason,
 				    .refusal = r->refusal,
 				    .shut_out = is_shut_out(r),
+				    .denied = r->denied,
+				    .held = is_any_held(r),
 				    .known = r->known,
 				    .export = r->export,
 				    .pauses = r->pauses,
@@ -488,7 +491,7 @@ static void note_refusal(struct remote *r, const struct line *l)
 	    (is_learned(r, l) && (l->refusal == NBD_REP_ERR_UNKNOWN || l->refusal == 0)) ||
 	    (now < before && l != r->refuser))
 		return;
-	if (now > before)
+	if (now != before)
 		op_wake(r->owner);
 	r->refuser = l;
 	r->refusal = l->refusal;
@@ -520,6 +523,20 @@ static bool is_exploring(const struct remote *r)
 {
 	for (uint32_t i = r->given_count; i < r->line_count; i++)
 		if (r->heard[i] == HEARD_NOT_YET && may_serve(r, i))
+			return true;
+	return false;
+}
+
+/* The site has answered all options but the last, which opens the volume. */
+static bool is_held(const struct line *l)
+{
+	return l->state == LINE_TALK && l->talk.has_map;
+}
+
+static bool is_any_held(const struct remote *r)
+{
+	for (uint32_t i = 0; i < r->line_count; i++)
+		if (is_held(&r->lines[i]))
 			return true;
 	return false;
 }
@@ -602,7 +619,7 @@ static void seek_on(struct remote *r, struct line *l)
 		l->resumes = r->known;
 		line_open(l, r->export_name, &r->session, ++r->gen); /* R3 */
 	} else if (l->state == LINE_TALK && now.v - l->began.v > r->silent_ns) {
-		line_end(l, "the site is not responding");
+		line_end(l, is_held(l) ? REMOTE_HELD : "the site is not responding");
 	}
 }
 

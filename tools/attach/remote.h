@@ -20,6 +20,8 @@
 #include "tools/attach/talk.h"
 
 #define REMOTE_SITES_MAX 8u
+#define REMOTE_HELD \
+	"the volume is waiting for its previous client to return, or for its group to resume"
 
 struct tls;
 
@@ -48,6 +50,8 @@ struct remote_view {
 	const char *reason; /* else: why, a sentence */
 	uint32_t refusal;   /* of the last site that was asked: NBD_REP_ERR_..., or 0 */
 	bool shut_out; /* SEEKING: until somebody mends TLS, no site that answers will serve us */
+	bool denied;   /* SEEKING: the primary does not admit this client */
+	bool held;     /* SEEKING: a site has the volume, and lets our handshake wait */
 	bool known;    /* `export` is: a site has served it, or it was given at the start */
 	struct talk_export export;
 	uint64_t pauses;  /* times that a site was lost */

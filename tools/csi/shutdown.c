@@ -16,6 +16,7 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
+#include "tools/attach/disconnect.h"
 #include "tools/csi/staging.h"
 #include "tools/csi/system.h"
 
@@ -84,6 +85,6 @@ void shutdown_finish(struct call *call)
 		poll(NULL, 0, POLL_MS);
 	for (void *at = NULL; attachment_next(directory, &at, &a);)
 		if (attachment_owns_device(&a) &&
-		    device_disconnect(a.device, DEVICE_END, reason) < 0)
+		    attachment_disconnect(directory, &a, DEVICE_END, reason) < 0)
 			csi_log("cannot disconnect %s: %s", a.device, reason);
 }

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "engine/uring/address_input.h"
+#include "tools/attach/disconnect.h"
 #include "tools/csi/id.h"
 #include "tools/csi/pool.h"
 #include "tools/csi/staging.h"
@@ -151,7 +152,7 @@ static int end_device(struct call *call, struct attachment *attachment)
 {
 	char reason[DEVICE_REASON_BYTES] = "";
 
-	if (device_disconnect(attachment->device, DEVICE_END, reason) < 0)
+	if (attachment_disconnect(staging_attachments(call), attachment, DEVICE_END, reason) < 0)
 		return call_fail(call, GRPC_INTERNAL, "cannot disconnect %s: %s",
 				 attachment->device, reason);
 	return call_fail(call, GRPC_FAILED_PRECONDITION, "the attachment has failed: %s",

@@ -27,6 +27,7 @@
 #include "tools/attach/background.h"
 #include "tools/attach/device.h"
 #include "tools/attach/device_link.h"
+#include "tools/attach/disconnect.h"
 #include "tools/attach/driver.h"
 #include "tools/attach/helper.h"
 #include "tools/ctl/boot_unit.h"
@@ -770,6 +771,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	s.opts = (struct helper_opts){.folder = folder,
 				      .site_cache = cache != NULL ? absolute(cache, full_cache) : NULL,
 				      .find_ns = s.a.silent_ms * MS_NS,
+				      .held_ns = ctl->timeout_given ? 0 : BDEV_RESERVATION_NS,
 				      .no_busy_poll = no_busy_poll,
 				      .log = &log,
 				      .attached = attached,
@@ -864,7 +866,7 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 				"Use --force to detach it without flushing.",
 				"cannot flush %s: no site serves %s", a.device, a.volume);
 	if (attachment_owns_device(&a) &&
-	    (rc = device_disconnect(a.device, care_of(&a, force), reason)) < 0)
+	    (rc = attachment_disconnect(folder, &a, care_of(&a, force), reason)) < 0)
 		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc),
 				rc == -ERR_IN_USE
 					? "Use --force to detach it anyway. Its users will get I/O "
