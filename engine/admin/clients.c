@@ -52,6 +52,7 @@ static void add_row(void *arg, const struct volume_activity *v, const struct cli
 	m->certificate = arena_text(p->arena, c->certificate);
 	m->since_ns = c->since.v;
 	m->read_only = c->read_only;
+	m->excluded = c->excluded;
 	p->reply->clients[p->reply->n_clients++] = m;
 }
 

@@ -168,7 +168,7 @@ static int state_risk(struct conductor_request *r, const struct group *g,
 	return request_fail(
 		r, -ERR_REFUSED,
 		"the copy of group %s here ends at %s, and %s %s newer data. Adoption resets "
-		"its sites and policies and denies TCP clients until 'group set --allow'. "
+		"its sites and policies and denies TCP clients until 'group set --allow off'. "
 		"If no other site serves it, add --force",
 		g->name, newest, behind ? conductor_site_name(r->c, s.site) : "another site",
 		behind ? "has" : "may have");

@@ -41,7 +41,8 @@ static void describe(void *arg, const struct volume_activity *v, const struct cl
 	size_t at = strlen(d->text), room = CLIENTS_TEXT_BYTES - REST_BYTES - at;
 
 	if (c == NULL || !matches(&d->filter, v) || (d->filter.only_plain && c->follows) ||
-	    (d->filter.only_fixed && !c->fixed_sites) || d->count++ != d->named)
+	    (d->filter.only_fixed && !c->fixed_sites) ||
+	    (d->filter.only_excluded && !c->excluded) || d->count++ != d->named)
 		return;
 	wall_format_up(c->since, since);
 	snprintf(one, sizeof(one), "%s%s%s%s is open at %s%s%s%s since %.19sZ", at != 0 ? ", " : "",
@@ -83,4 +84,14 @@ uint32_t clients_describe_plain(struct conductor *c, const char *group,
 	const struct client_filter plain = {.live = true, .snapshots = true, .only_plain = true};
 
 	return g != NULL ? clients_describe(g, plain, ret) : 0;
+}
+
+uint32_t clients_describe_excluded(struct conductor *c, const char *group,
+				   char ret[CLIENTS_TEXT_BYTES])
+{
+	struct group *g = conductor_group_named(c, group, (uint32_t)strlen(group));
+	const struct client_filter filter = {
+		.live = true, .snapshots = true, .only_excluded = true};
+
+	return g != NULL ? clients_describe(g, filter, ret) : 0;
 }

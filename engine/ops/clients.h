@@ -18,6 +18,7 @@ struct client_filter {
 	const struct uuid *volume, *snapshot; /* NULL: any */
 	bool only_plain;		      /* not those that follow a group */
 	bool only_fixed;		      /* helpers with a fixed list of sites */
+	bool only_excluded;		      /* by the allow list, since they connected */
 };
 /* Returns how many clients match, and describes the first ones: "db is open at 10.0.0.7:40022 (db1) since ...". */
 uint32_t clients_describe(struct group *g, struct client_filter filter,
@@ -29,5 +30,8 @@ uint32_t clients_describe_plain(struct conductor *c, const char *group,
 /* The same for attach helpers that cannot follow it to a site that they were not given. */
 uint32_t clients_describe_fixed(struct conductor *c, const char *group,
 				char ret[CLIENTS_TEXT_BYTES]);
+/* The same for clients that the allow list has excluded since they connected. */
+uint32_t clients_describe_excluded(struct conductor *c, const char *group,
+				   char ret[CLIENTS_TEXT_BYTES]);
 
 #endif

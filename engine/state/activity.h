@@ -28,6 +28,7 @@ struct client_activity {
 	bool read_only;
 	bool follows;	  /* it reconnects by itself when the group moves */
 	bool fixed_sites; /* but only to the sites that it was given */
+	bool excluded;	  /* the allow list would now refuse it, or make it read-only */
 	struct io_totals totals;
 };
 

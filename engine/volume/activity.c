@@ -51,13 +51,15 @@ static void visit_volume(struct volume *v, activity_visitor *visit, void *arg)
 	a.totals = (struct io_totals){reads->count, writes->count, v->read_bytes, v->written_bytes};
 	visit(arg, &a, NULL);
 	LIST_FOR_EACH(n, &v->clients) {
-		const struct volume_client *c = container_of(n, struct volume_client, link);
+		struct volume_client *c = container_of(n, struct volume_client, link);
 		struct io_totals totals = {c->done[VOLUME_READ].count, c->done[VOLUME_WRITE].count,
 					   c->done[VOLUME_READ].bytes, c->done[VOLUME_WRITE].bytes};
+		bool excluded = c->is_excluded != NULL && c->is_excluded(c);
 
 		visit(arg, &a,
 		      &(struct client_activity){c->id, c->peer, c->certificate, c->since,
-						c->read_only, c->follows, c->fixed_sites, totals});
+						c->read_only, c->follows, c->fixed_sites, excluded,
+						totals});
 	}
 }
 

@@ -10,6 +10,7 @@
 #include "engine/config/config_access.h"
 #include "tools/ctl/columns.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/excluded_clients.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/name_list.h"
 #include "tools/ctl/setting_change.h"
@@ -49,8 +50,12 @@ static int change(struct ctl *ctl, int argc, char **argv, bool add)
 	}
 	if (rc == 0)
 		rc = setting_store_all(ctl, drafts, count);
-	if (rc == 0)
-		rc = check_in_use(ctl);
+	if (rc != 0)
+		return rc;
+	warn_of_excluded_clients(ctl, ""); /* the first entry excludes everyone else */
+	if (!add)
+		warn_of_own_allow_lists(ctl);
+	rc = check_in_use(ctl);
 	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
 }
 

@@ -16,6 +16,7 @@
 #include "tools/ctl/cmd_store_move.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/deleted.h"
+#include "tools/ctl/excluded_clients.h"
 #include "tools/ctl/job.h"
 #include "tools/ctl/objects.h"
 #include "tools/ctl/settings.h"
@@ -41,6 +42,15 @@ static int take_sync_sites(const struct ctl *ctl, const char *list, char **ret)
 	return list != NULL && strchr(list, ',') != NULL ? 0 : ctl_site(ctl, list, ret);
 }
 
+static bool changes_allow_list(const struct ctl *ctl, const Adm__Request *request)
+{
+	int at = 0;
+
+	return (request->command_case == ADM__REQUEST__COMMAND_GROUP_SET ||
+		request->command_case == ADM__REQUEST__COMMAND_GROUP_SET_OPTIONS) &&
+	       ctl_next(ctl, "--allow", &at) != NULL;
+}
+
 /* Send the request, and then the options that are not settings of the quorum. */
 static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 {
@@ -55,6 +65,8 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 	if (keep != NULL && (rc = keep_deleted_check(ctl, keep)) != 0)
 		return rc;
 	rc = has_settings ? client_call(ctl, request) : 0;
+	if (rc == 0 && changes_allow_list(ctl, request))
+		warn_of_excluded_clients(ctl, name);
 	if (rc == 0 && quota != NULL) {
 		rc = client_call(ctl, REQUEST_OF(GROUP_QUOTA, group_quota, .group = name,
 						 .bytes = o->quota_bytes));

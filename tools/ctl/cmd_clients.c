@@ -211,6 +211,7 @@ static void print_json(const struct watch *w)
 			json_fields(&j, &x->m->base, "address certificate");
 			json_time(&j, "since", x->m->since_ns);
 			json_bool(&j, "read_only", x->m->read_only);
+			json_bool(&j, "excluded", x->m->excluded);
 		} else {
 			json_number(&j, "clients", x->m->clients);
 			json_fields(&j, &x->m->base, "limited_by");
@@ -237,6 +238,13 @@ static void print_latency(FILE *out, double ms)
 		fprintf(out, "  %8.2f", ms);
 }
 
+static const char *mode_of(const Adm__Activity *m)
+{
+	if (m->excluded)
+		return m->read_only ? "ro,excluded" : "rw,excluded";
+	return m->read_only ? "ro" : "rw";
+}
+
 /* At most `limit` rows. */
 static void print_table(const struct watch *w, size_t limit)
 {
@@ -255,7 +263,7 @@ static void print_table(const struct watch *w, size_t limit)
 		if (w->of_clients)
 			fprintf(out, "%s\t%s\t%s\t%s\t%.19sZ", x->name, x->m->address,
 				x->m->certificate[0] != '\0' ? x->m->certificate : "-",
-				x->m->read_only ? "ro" : "rw", TIME_TEXT(x->m->since_ns));
+				mode_of(x->m), TIME_TEXT(x->m->since_ns));
 		else
 			fprintf(out, "%s\t%7u", x->name, x->m->clients);
 		fprintf(out, "\t%7.0f  %8.0f  %10s  %10s", x->reads, x->writes,

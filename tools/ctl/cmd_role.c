@@ -139,7 +139,9 @@ int ctl_adopt(struct ctl *ctl, const char *name, bool force)
 		ctl, REQUEST_OF(GROUP_ADOPT, group_adopt, .name = (char *)name, .force = force),
 		"group", name);
 	if (rc == 0)
-		ctl_note("to admit TCP clients, run 'twinshore group set %s --allow CLIENT'", name);
+		ctl_note("to admit the same clients as other groups, run 'twinshore group set %s "
+			 "--allow off'",
+			 name);
 	return rc;
 }
 

@@ -59,9 +59,10 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 			     "Pass --as NAME to restore it beside the existing group.");
 		return restore_failed(v, o);
 	}
-	ctl_note("the new group has no replicas or policies; "
-		 "to admit TCP clients, run 'twinshore group set %s --allow CLIENT'",
-		 name);
+	ctl_note(
+		"the new group has no replicas or policies, and admits no TCP client; to admit the "
+		"same clients as other groups, run 'twinshore group set %s --allow off'",
+		name);
 	return print_restored(v, &r, "", "group", name);
 }
 
