@@ -106,11 +106,40 @@ bool address_is_loopback(const struct address *address)
 	return inet_pton(AF_INET6, address->host, &six) == 1 && IN6_IS_ADDR_LOOPBACK(&six);
 }
 
+/* The first entry from `i` on that fits a socket address, and is of this family or, with `other`, is not. */
+static const struct addrinfo *next_of_family(const struct addrinfo *i, int family, bool other)
+{
+	while (i != NULL && ((i->ai_family == family) == other ||
+			     i->ai_addrlen > sizeof(((struct address_socket *)NULL)->storage)))
+		i = i->ai_next;
+	return i;
+}
+
+/* The preferred family comes first, as in RFC 8305. */
+static uint32_t interleave_families(const struct addrinfo *info,
+				    struct address_socket ret[ADDRESS_RESOLVED_MAX])
+{
+	const struct addrinfo *rest[2] = {info, info};
+	uint32_t count = 0;
+
+	for (uint32_t turn = 0; count < ADDRESS_RESOLVED_MAX && (rest[0] != NULL || rest[1] != NULL);
+	     turn ^= 1) {
+		const struct addrinfo *i = next_of_family(rest[turn], info->ai_family, turn == 1);
+
+		rest[turn] = i != NULL ? i->ai_next : NULL;
+		if (i == NULL)
+			continue;
+		memcpy(ret[count].storage, i->ai_addr, i->ai_addrlen);
+		ret[count++].bytes = (uint32_t)i->ai_addrlen;
+	}
+	return count;
+}
+
 int address_resolve(const struct address *address, bool to_listen,
 		    struct address_socket ret_sockets[ADDRESS_RESOLVED_MAX])
 {
 	struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV}, *info;
-	uint32_t count = 0;
+	uint32_t count;
 	char port[8];
 
 	memset(ret_sockets, 0, ADDRESS_RESOLVED_MAX * sizeof(ret_sockets[0]));
@@ -127,13 +156,7 @@ int address_resolve(const struct address *address, bool to_listen,
 	snprintf(port, sizeof(port), "%u", (unsigned)address->port);
 	if (getaddrinfo(address->host, port, &hints, &info) != 0)
 		return -ERR_UNRESOLVED;
-	for (struct addrinfo *i = info; i != NULL && count < ADDRESS_RESOLVED_MAX; i = i->ai_next) {
-		if (i->ai_addrlen > sizeof(ret_sockets[0].storage))
-			continue;
-		memcpy(ret_sockets[count].storage, i->ai_addr, i->ai_addrlen);
-		ret_sockets[count].bytes = (uint32_t)i->ai_addrlen;
-		count++;
-	}
+	count = interleave_families(info, ret_sockets);
 	freeaddrinfo(info);
 	return count > 0 ? (int)count : -ERR_UNRESOLVED;
 }

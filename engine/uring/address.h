@@ -33,7 +33,8 @@ bool address_is_loopback(const struct address *address);
 
 /*
  * Socket addresses of it, at most ADDRESS_RESOLVED_MAX: a count, or -ERR_UNRESOLVED (no such
- * name).  Blocks for the name service unless it is unix or numeric.
+ * name).  IPv6 and IPv4 alternate, so that a filtered family never hides the other.
+ * Blocks for the name service unless it is unix or numeric.
  */
 MUST_CHECK int address_resolve(const struct address *address, bool to_listen,
 			       struct address_socket ret_sockets[ADDRESS_RESOLVED_MAX]);

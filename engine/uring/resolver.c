@@ -39,7 +39,8 @@ struct resolver {
 	pthread_cond_t ended;
 	struct list names; /* the least recently used first */
 	uint32_t name_count;
-	uint32_t references; /* the owner and each thread */
+	const struct resolver_store *store; /* or NULL */
+	uint32_t references;		    /* the owner and each thread */
 };
 
 static uint64_t now_ns(void)
@@ -63,6 +64,19 @@ int resolver_open(struct resolver **ret_resolver)
 	r->references = 1;
 	*ret_resolver = r;
 	return 0;
+}
+
+void resolver_set_store(struct resolver *r, const struct resolver_store *store)
+{
+	pthread_mutex_lock(&r->lock);
+	r->store = store;
+	LIST_FOR_EACH(link, &r->names) {
+		const struct name *n = container_of(link, struct name, link);
+
+		if (store != NULL && n->answer.count > 0)
+			store->save(&n->address, &n->answer);
+	}
+	pthread_mutex_unlock(&r->lock);
 }
 
 static void unlock_and_release(struct resolver *r)
@@ -132,6 +146,8 @@ static struct name *name_use(struct resolver *r, const struct address *address)
 			.resolver = r, .address = *address, .answer.count = -ERR_UNRESOLVED};
 		list_link_init(&n->link);
 		list_init(&n->waiters);
+		if (r->store != NULL)
+			r->store->load(address, &n->answer);
 	}
 	list_push_back(&r->names, &n->link);
 	return n;
@@ -151,6 +167,8 @@ static void *lookup_main(void *arg)
 		n->answer = found;
 	else
 		n->answer.stale = true;
+	if (found.count > 0 && r->store != NULL)
+		r->store->save(&n->address, &found);
 	n->ended_ns = now_ns();
 	n->slow = n->ended_ns - n->began_ns > RESOLVER_GRACE_NS;
 	n->running = false;

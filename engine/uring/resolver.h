@@ -23,7 +23,16 @@ struct resolver_answer {
 	struct address_socket sockets[ADDRESS_RESOLVED_MAX];
 };
 
+/* Keeps good answers beyond the life of a resolver, which calls these under its lock. */
+struct resolver_store {
+	void (*load)(const struct address *address,
+		     struct resolver_answer *ret); /* if it has one */
+	void (*save)(const struct address *address, const struct resolver_answer *answer);
+};
+
 MUST_CHECK int resolver_open(struct resolver **ret_resolver); /* -ERR_NOMEM */
+/* The store is borrowed, and may be NULL.  It receives the answers that are known already. */
+void resolver_set_store(struct resolver *r, const struct resolver_store *store);
 /* Does not wait for lookups.  No waiter may be registered. */
 void resolver_close(struct resolver **resolver);
 

@@ -8,16 +8,18 @@ import struct
 import threading
 
 DOMAIN = "twinshore.test"
-TYPE_A, CLONE_NEWNS, MS_BIND, MS_REC, MS_PRIVATE = 1, 0x20000, 0x1000, 0x4000, 0x40000
+TYPE_A, TYPE_AAAA = 1, 28
+CLONE_NEWNS, MS_BIND, MS_REC, MS_PRIVATE = 0x20000, 0x1000, 0x4000, 0x40000
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 class NameServer(threading.Thread):
-    """Every name has the address 127.0.0.1. While `silent` is set, queries are dropped."""
+    """Every name has the `addresses`. While `silent` is set, queries are dropped."""
 
-    def __init__(self, silent=False):
+    def __init__(self, silent=False, addresses=("127.0.0.1",)):
         super().__init__(daemon=True)
         self.silent, self.closed, self.answered = silent, False, set()
+        self.records = [socket.inet_pton(socket.AF_INET6 if ":" in a else socket.AF_INET, a) for a in addresses]
         self.address = "127." + ".".join(str(random.SystemRandom().randrange(2, 255)) for _ in range(3))
         self.socket = socket.socket(type=socket.SOCK_DGRAM)
         self.socket.bind((self.address, 53))
@@ -34,10 +36,11 @@ class NameServer(threading.Thread):
 
     def answer(self, query):
         end = query.index(b"\0", 12) + 5
-        is_a = struct.unpack_from(">H", query, end - 4)[0] == TYPE_A
-        record = struct.pack(">HHHIH4B", 0xc00c, TYPE_A, 1, 0, 4, 127, 0, 0, 1) if is_a else b""
+        kind = struct.unpack_from(">H", query, end - 4)[0]
+        records = [struct.pack(">HHHIH", 0xc00c, kind, 1, 0, len(data)) + data for data in self.records
+                   if len(data) == {TYPE_A: 4, TYPE_AAAA: 16}.get(kind)]
         self.answered.add(query[13:13 + query[12]].decode())
-        return query[:2] + struct.pack(">5H", 0x8180, 1, is_a, 0, 0) + query[12:end] + record
+        return query[:2] + struct.pack(">5H", 0x8180, 1, len(records), 0, 0) + query[12:end] + b"".join(records)
 
     def close(self):
         self.closed = True

@@ -100,6 +100,8 @@ class MockS3(http.server.ThreadingHTTPServer):
     def store(self, key, headers, body):
         if self.full:
             return 403, "QuotaExceeded"
+        if headers.get("If-None-Match") == "*" and self.objects.get(key):
+            return 412, "PreconditionFailed"
         if self.locks == "reports" and "x-amz-object-lock-mode" in headers:
             self.retention[key] = element("Retention", element("Mode", headers["x-amz-object-lock-mode"]) + element(
                 "RetainUntilDate", headers["x-amz-object-lock-retain-until-date"])).encode()

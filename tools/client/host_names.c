@@ -15,6 +15,7 @@
 
 static _Atomic(struct resolver *) shared;
 static _Atomic(struct resolver *) inherited; /* so that a leak checker still finds it */
+static _Atomic(const struct resolver_store *) name_store;
 
 static void forget(void)
 {
@@ -32,10 +33,19 @@ struct resolver *tsi_resolver(void)
 	struct resolver *none = NULL, *created;
 
 	pthread_once(&once, register_fork_handler);
-	if (shared == NULL && resolver_open(&created) == 0 &&
-	    !atomic_compare_exchange_strong(&shared, &none, created))
+	if (shared != NULL || resolver_open(&created) < 0)
+		return shared;
+	resolver_set_store(created, name_store);
+	if (!atomic_compare_exchange_strong(&shared, &none, created))
 		resolver_close(&created);
 	return shared;
+}
+
+void tsi_set_name_store(const struct resolver_store *store)
+{
+	name_store = store;
+	if (shared != NULL)
+		resolver_set_store(shared, store);
 }
 
 void tsi_prefetch(const char *text)

@@ -6,6 +6,8 @@
 #include "engine/uring/resolver.h"
 
 struct resolver *tsi_resolver(void); /* NULL without memory */
+/* For the resolver of this process and those of its children.  The store must last for ever. */
+void tsi_set_name_store(const struct resolver_store *store);
 /* Resolve the name in "HOST:PORT" now, because it may first be needed during a failover. */
 void tsi_prefetch(const char *text);
 

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "engine/base/utf8.h"
+#include "tools/common/shared_names.h"
 
 #define URGENT_BACKOFF_S_MAX 5
 #define URGENT_REPORT_NS (60 * SEC_NS)
@@ -80,6 +81,7 @@ int jobs_open(struct jobs *j, const struct job_host *host, const struct context 
 	if (j->reports == MAP_FAILED)
 		return FAIL_ERRNO(error, "allocate", "shared memory");
 	j->failures = json_object();
+	shared_names_open();
 	return 0;
 }
 

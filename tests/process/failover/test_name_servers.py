@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import json
+import socket
 
 import pytest
 
@@ -14,6 +15,7 @@ from etcd import MEMBERS
 from marks import needs_root
 from name_service import DOMAIN, NameServer, resolving_with
 from operations.client import WRITE
+from paired import paired
 from protection import Protected
 from s3_mock import MockS3
 from volume_data import volume_data
@@ -149,6 +151,51 @@ def test_a_backup_continues_when_the_name_server_falls_silent(servers, monkeypat
         c.back_up("a")
         own.silent = False
         assert c.ctl("east", "backup", "verify")["verified"] == 1
+
+
+@pytest.mark.may_skip
+def test_a_target_with_many_addresses_is_reached_although_ipv6_is_filtered(servers):
+    with Protected(alone=True, sites=("east",)) as c, MockS3() as s3, contextlib.ExitStack() as stack:
+        try:  # a full backlog drops further connections without an answer
+            stack.enter_context(socket.create_server(("::1", s3.server_port), family=socket.AF_INET6, backlog=0))
+            stack.enter_context(socket.create_connection(("::1", s3.server_port)))
+        except OSError as error:
+            pytest.skip(f"IPv6 is not available: {error}")
+        c.create_local("1MiB")
+        c.add_target("east", *s3.target(c.root / "s3"))
+        c.back_up("a")
+        own = servers(addresses=["::1"] * 8 + ["127.0.0.1"] * 8)
+        listing = c.sh([c.bin("twinshore"), "--json", "backup", "list", "--location", "s3://bucket", "--endpoint",
+                        named(s3.endpoint, "s3"), "--credentials", str(c.root / "s3"), "--key-file", str(c.key)],
+                       preexec_fn=resolving_with(c.path("client", "resolv.conf"), own), timeout=60)
+        assert [backup["name"] for backup in json.loads(listing)["backups"]] == ["a"]
+
+
+@pytest.mark.parametrize("loses_primary", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_a_standby_takes_over_without_a_name_server(servers, monkeypatch, tmp_path, loses_primary):
+    common, own = servers(), servers()
+    resolving = resolving_with(str(tmp_path / "resolv.conf"), common)
+    monkeypatch.setattr(Cluster, "sh", staticmethod(functools.partial(Cluster.sh, preexec_fn=resolving)))
+    with MockS3() as s3:
+        s3.endpoint = named(s3.endpoint, "s3")
+        with paired(s3.target(tmp_path / "s3"), volume="1MiB", size="64MiB",
+                    before_exec=dict.fromkeys(("east", "west"), resolving)) as (a, b):
+            a.put(volume_data(MIB))
+            shipped = a.ship()
+            b.standby("sync")
+            b.in_sync()
+            if loses_primary:  # its peer has never used the target since it started
+                peer = next(site for site in b.sites if site != b.head())
+                b.before_exec = {**b.before_exec, peer: resolving_with(b.path(peer, "resolv.conf"), own)}
+                b.restart(peer)
+                b.in_sync()
+                wait_for("the peer looks up the target", 90, lambda: "s3" in own.answered)
+            common.silent = own.silent = True
+            if loses_primary:
+                b.kill(b.head())
+                b.wait_serving(peer)
+            b.take_from(a)
+            assert b.is_writable() and b.data() == shipped
 
 
 def test_the_kubernetes_api_is_reached_with_only_the_second_name_server(servers):
