@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/uring/rename_lock.h"
 
 static int file_error(int sys_errno)
 {
@@ -129,7 +130,7 @@ int file_sync_folder_of(const char *path)
 	fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
 		return file_error(errno);
-	if (fsync(fd) < 0)
+	if (fsync(fd) < 0 && errno != EINVAL) /* some network filesystems cannot flush a folder */
 		rc = -ERR_IO;
 	close(fd);
 	return rc;
@@ -206,6 +207,10 @@ int file_rename(const char *from, const char *to, bool exclusive)
 {
 	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, exclusive ? RENAME_NOREPLACE : 0) == 0)
 		return 0;
-	/* NFS does not support the flag. */
-	return errno == EINVAL && link(from, to) == 0 ? unlink(from) : -1;
+	/* NFS and most FUSE filesystems do not support the flag. */
+	if (!exclusive || (errno != EINVAL && errno != ENOSYS && errno != EOPNOTSUPP))
+		return -1;
+	if (link(from, to) == 0)
+		return unlink(from);
+	return errno == EEXIST || errno == ENOENT ? -1 : rename_under_lock(from, to);
 }

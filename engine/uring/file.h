@@ -13,7 +13,7 @@
  * the old content is still there.  -ERR_IO, -ERR_FULL, -ERR_NOT_FOUND (folder), -ERR_PERMISSION. */
 MUST_CHECK int file_replace(const char *path, const void *data, uint32_t bytes);
 
-/* 0, or -1 and errno.  With `exclusive`, an existing file gives EEXIST. */
+/* 0, or -1 and errno.  With `exclusive`, an existing file gives EEXIST; that needs no hard links. */
 int file_rename(const char *from, const char *to, bool exclusive);
 
 /* Read all of path, at most bytes_max.  The length, or -ERR_NOT_FOUND, -ERR_TOO_BIG, -ERR_IO,

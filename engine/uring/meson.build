@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 uring_sources = files('address.c', 'address_input.c', 'bind.c', 'call.c', 'clock.c', 'socket.c', 'spin.c', 'connect.c', 'device_discard.c', 'disk.c', 'file.c', 'host_memory.c', 'listener.c', 'loop.c',
-  'mailbox.c', 'net.c', 'notify.c', 'offload.c', 'random.c', 'rebind.c', 'resolver.c', 'signals.c', 'step_watch.c', 'thread.c', 'ticker.c',
+  'mailbox.c', 'net.c', 'notify.c', 'offload.c', 'random.c', 'rebind.c', 'rename_lock.c', 'resolver.c', 'signals.c', 'step_watch.c', 'thread.c', 'ticker.c',
 )
 if uring_sources.length() > 0
   uring_lib = static_library('ts_uring', uring_sources, include_directories: root_inc, dependencies: [base_dep, aio_dep, dep_uring, dep_threads])

@@ -2,8 +2,11 @@
 /*
  * A directory as object storage.
  *
- * A key is a relative path.  An object is written to a dot file, flushed and renamed, so listings
- * report dot files as debris.  There are no versions and no locks.
+ * A key is a relative path.  An object is written to a temporary file, flushed and renamed, and listings
+ * report those files as debris.  There are no versions and no locks.
+ *
+ * File servers and desktops add entries of their own, such as @eaDir, Thumbs.db, ._NAME and copies of
+ * conflicting files.  Listings skip all names that we never write, so these are neither read nor deleted.
  *
  * A share can be unmounted at any time.  What is then at its path must neither pass for an empty
  * repository nor be written to, so operations check that it is still the directory that was opened.
@@ -13,19 +16,41 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
+#include "engine/base/size.h"
 #include "engine/uring/file.h"
 #include "tools/backup/bucket.h"
+
+#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_-"
+#define TEMPORARY_PREFIX ".part-" /* of file_publish */
+#define HEX_DIGITS "0123456789abcdef"
+
+/* On these, a directory gets another inode number when the kernel has dropped it from its cache. */
+static bool has_volatile_inodes(const char *path)
+{
+	static const uint32_t types[] = {FUSE_SUPER_MAGIC, CIFS_SUPER_MAGIC, SMB2_SUPER_MAGIC,
+					 MSDOS_SUPER_MAGIC, EXFAT_SUPER_MAGIC};
+	struct statfs fs;
+
+	if (statfs(path, &fs) < 0)
+		return false;
+	for (size_t i = 0; i < ARRAY_COUNT(types); i++)
+		if ((uint32_t)fs.f_type == types[i])
+			return true;
+	return false;
+}
 
 static int check_mounted(const struct bucket *b, struct ts_error *error)
 {
 	const struct backup_target *t = b->target;
 	struct stat st;
 
-	if (t->inode == 0 ||
-	    (stat(t->location, &st) == 0 && st.st_dev == t->device && st.st_ino == t->inode))
+	if (t->inode == 0 || (stat(t->location, &st) == 0 && st.st_dev == t->device &&
+			      (st.st_ino == t->inode || has_volatile_inodes(t->location))))
 		return 0;
 	return FAIL_HINT(error, "io", "Check that the filesystem is mounted.",
 			 "cannot use the backup directory %s: it was unmounted or replaced",
@@ -83,14 +108,39 @@ static int directory_put(struct bucket *b, const char *key, const struct blob *b
 	return check_mounted(b, error);
 }
 
+static bool consists_of(const char *name, const char *characters)
+{
+	return name[strspn(name, characters)] == '\0';
+}
+
+/* `depth` is 0 in the repository itself.  Keys are KIND/GROUP/NAME or data/GROUP/LAYER/NAME, or shorter. */
+static bool is_own_directory(const char *prefix, const char *name, unsigned depth)
+{
+	if (depth == 2)
+		return starts_with(prefix, "data/") && consists_of(name, HEX_DIGITS);
+	return depth < 2 && (name_is_valid(name) || consists_of(name, NAME_CHARACTERS));
+}
+
+/* Within a group, every object is named after a number or an ID. */
+static bool is_own_file(const char *name, unsigned depth)
+{
+	return starts_with(name, TEMPORARY_PREFIX) ||
+	       (consists_of(name, NAME_CHARACTERS) &&
+		(depth < 2 || strpbrk(name, "0123456789") != NULL ||
+		 consists_of(name, HEX_DIGITS)));
+}
+
 static int directory_list(struct bucket *b, const char *prefix, bool versions, bucket_visit *visit,
 			  void *arg, struct ts_error *error)
 {
 	const char *slash = strrchr(prefix, '/');
 	int parent_bytes = slash != NULL ? (int)(slash + 1 - prefix) : 0, rc = 0;
+	unsigned depth = 0;
 	char path[PATH_MAX];
 	DIR *directory;
 
+	for (int i = 0; i < parent_bytes; i++)
+		depth += prefix[i] == '/';
 	FORMAT(path, "%s/%.*s", b->target->location, parent_bytes, prefix);
 	directory = opendir(path);
 	if (directory == NULL)
@@ -108,7 +158,8 @@ static int directory_list(struct bucket *b, const char *prefix, bool versions, b
 			break;
 		}
 		if (!starts_with(d->d_name, prefix + parent_bytes) ||
-		    parent_bytes + NAME_MAX + 2 > KEY_BYTES)
+		    parent_bytes + NAME_MAX + 2 > KEY_BYTES ||
+		    !(is_own_file(d->d_name, depth) || is_own_directory(prefix, d->d_name, depth)))
 			continue;
 		if (fstatat(dirfd(directory), d->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
 			rc = errno != ENOENT ? FAIL_ERRNO(error, "list", path) : 0;
@@ -119,9 +170,9 @@ static int directory_list(struct bucket *b, const char *prefix, bool versions, b
 		entry.bytes = (uint64_t)st.st_size;
 		entry.modified_s = st.st_mtime;
 		entry.is_debris = d->d_name[0] == '.';
-		if (!S_ISDIR(st.st_mode))
+		if (!S_ISDIR(st.st_mode) && is_own_file(d->d_name, depth))
 			rc = visit(arg, &entry, error);
-		else if (!entry.is_debris)
+		else if (S_ISDIR(st.st_mode) && is_own_directory(prefix, d->d_name, depth))
 			rc = directory_list(b, entry.key, versions, visit, arg, error);
 	}
 	closedir(directory);

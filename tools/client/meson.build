@@ -15,7 +15,7 @@ client_pic = static_library('ts_client_pic', client_sources, admin_pb, admin_com
         '../../engine/tls/identity.c', '../../engine/tls/names.c',
         '../../engine/tls/principal.c', '../../engine/tls/tls_words.c', '../../engine/tls/trust.c',
         '../../engine/uring/address.c', '../../engine/uring/address_input.c', '../../engine/uring/file.c',
-        '../../engine/uring/resolver.c',
+        '../../engine/uring/rename_lock.c', '../../engine/uring/resolver.c',
         '../../proto/endpoints.c'),
   c_args: admin_c_args + ['-ffunction-sections', '-fdata-sections'], include_directories: root_inc, pic: true,
   dependencies: [dep_protobuf, dep_ssl])

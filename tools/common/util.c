@@ -224,7 +224,7 @@ int file_publish(const char *path, const void *data, size_t bytes, bool exclusiv
 {
 	char copy[PATH_MAX], temporary[PATH_MAX];
 	const char *parent;
-	int fd, rc = 0;
+	int fd, rc;
 
 	COPY(copy, path);
 	parent = dirname(copy);
@@ -235,14 +235,15 @@ int file_publish(const char *path, const void *data, size_t bytes, bool exclusiv
 	if (fd < 0)
 		return FAIL_ERRNO(error, "create", path);
 	inherit_owner(fd, parent);
-	if (write_durably(fd, data, bytes) < 0 || file_rename(temporary, path, exclusive) < 0 ||
+	rc = write_durably(fd, data, bytes);
+	/* A network filesystem may send the data, or report its failure, only now. */
+	if (close(fd) < 0 || rc < 0 || file_rename(temporary, path, exclusive) < 0 ||
 	    file_sync_folder_of(path) < 0) {
 		rc = errno == EEXIST
 			     ? FAIL(error, "exists", "cannot create %s: it already exists", path)
 			     : FAIL_ERRNO(error, "write", path);
 		unlink(temporary);
 	}
-	close(fd);
 	return rc;
 }
 

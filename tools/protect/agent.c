@@ -90,6 +90,8 @@ static void offer_policies(struct agent *a, const struct group_view *g, json_t *
 	size_t count = 0;
 
 	standby_offer_job(&a->jobs, g);
+	if (view_is_standby(g) && !g->current)
+		target_lookup_offer(&a->jobs, standby_state_of(g->labels, g->id).target);
 	if (view_is_standby(g))
 		return;
 	for (const char *name = NULL; (name = label_next(g->labels, PROTECT_POLICY, name)) != NULL;)

@@ -153,7 +153,7 @@ void review_target(struct invocation *v, const char *target, bool reread)
 {
 	const struct ts_error error = v->error;
 
-	if (target[0] != '\0' &&
+	if (target[0] != '\0' && v->repo != NULL &&
 	    sites_each(v, review_site, &(struct review_scope){target, reread}) < 0 &&
 	    !ts_error_is(&v->error, "not_found")) /* this site need not have the group */
 		ctl_note("status may be out of date: %s", v->error.message);

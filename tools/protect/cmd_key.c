@@ -50,7 +50,7 @@ int run_backup_key_change(struct invocation *v)
 	    backup_change_key(&o.target, path, &result, &v->error) < 0)
 		return -1;
 	COPY(o.target.key_file, path);
-	if (o.target.shared && !shared_target_store(v, &o.target)) {
+	if (o.target.shared && !shared_target_store(v, &o.target, 0)) {
 		ctl_note(
 			"the key was changed; repeat the command until every site has the new one");
 		return -1;

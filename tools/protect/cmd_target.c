@@ -250,9 +250,40 @@ static int report_daemon_access(struct invocation *v, const struct backup_target
 	return 0;
 }
 
+/* The target stays, so that it works as soon as the directory is fixed. */
+static int report_sites_access(struct invocation *v, const struct backup_target *t, int64_t check)
+{
+	struct target_verdicts verdicts;
+	struct ts_error ignored;
+
+	if (shared_target_await(v, check, &verdicts) < 0)
+		return -1;
+	if (verdicts.unchecked.count != 0)
+		ctl_note(
+			"not checked at %s; every site must mount this directory at %s, writable for twinshored",
+			verdicts.unchecked.text, t->location);
+	/* A directory that the caller cannot write either has been added only for restores. */
+	if (verdicts.failed.count != 0 && backup_probe(t, false, &ignored) == 0)
+		return FAIL_HINT(
+			&v->error, "incomplete",
+			"Mount it there at the same path, give it to the daemon's user ('chown -R twinshore: DIRECTORY'), and list it in ReadWritePaths= with 'systemctl edit twinshored'. Repeat this command to check again.",
+			"backup target %s is stored, but twinshored cannot use it at %s: %s",
+			t->name, verdicts.failed.text, verdicts.cause);
+	if (!command_print_json(v, json_pack("{ss ss sb ss}", "result", "done", "target", t->name,
+					     "daemon_access",
+					     verdicts.failed.count + verdicts.unchecked.count == 0,
+					     "daemon_error", verdicts.cause)))
+		return ctl_done(&v->ctl, "target", t->name);
+	return 0;
+}
+
 static int add_to_cluster(struct invocation *v, struct backup_target *t, bool generate,
 			  bool replace)
 {
+	uint32_t check = 0;
+
+	while (t->location[0] == '/' && check == 0)
+		random_fill(&check, sizeof(check));
 	t->shared = true;
 	if (shared_target_check(t, &v->error) < 0 || !sites_confirm(v) ||
 	    !command_connect(v, NULL, NULL) ||
@@ -262,12 +293,11 @@ static int add_to_cluster(struct invocation *v, struct backup_target *t, bool ge
 		return FAIL_HINT(&v->error, "exists", "Pass --replace to change it.",
 				 "cannot add backup target %s: it exists with other settings",
 				 t->name);
-	if (open_repository(v, t, generate) < 0 || !shared_target_store(v, t))
+	if (open_repository(v, t, generate) < 0 || !shared_target_store(v, t, check))
 		return -1;
-	if (t->location[0] == '/')
-		ctl_note("every site must mount this directory at %s, writable for twinshored",
-			 t->location);
-	else if (t->credentials_file[0] == '\0')
+	if (check != 0)
+		return report_sites_access(v, t, check);
+	if (t->credentials_file[0] == '\0')
 		ctl_note(
 			"without --credentials, each site takes them from twinshored's environment");
 	return ctl_done(&v->ctl, "target", t->name);

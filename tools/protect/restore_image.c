@@ -61,6 +61,26 @@ static int image_checkpoint(void *arg, const char *progress, struct ts_error *er
 	return image_write(m, m->bytes, &m->trailer, sizeof(m->trailer), error);
 }
 
+/* On exFAT and many shares, all files have the owner that the mount options name. */
+static bool is_own_file(const char *path, uid_t owner)
+{
+	char sibling[PATH_MAX + 8];
+	struct stat st;
+	bool same;
+	int fd;
+
+	if (owner == geteuid())
+		return true;
+	FORMAT(sibling, "%s-XXXXXX", path);
+	fd = mkostemp(sibling, O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	same = fstat(fd, &st) == 0 && st.st_uid == owner;
+	close(fd);
+	unlink(sibling);
+	return same;
+}
+
 /* Take the progress of an earlier restore of this source, or else empty the file. */
 static int image_prepare(struct image *m, struct ts_error *error)
 {
@@ -72,7 +92,8 @@ static int image_prepare(struct image *m, struct ts_error *error)
 	if (fstat(m->fd, &st) < 0)
 		return FAIL_ERRNO(error, "access", m->path);
 	/* In a shared directory, another user could have prepared the file to read it later. */
-	if (!S_ISREG(st.st_mode) || st.st_nlink != 1 || (st.st_size > 0 && st.st_uid != geteuid()))
+	if (!S_ISREG(st.st_mode) || st.st_nlink > 1 ||
+	    (st.st_size > 0 && !is_own_file(m->path, st.st_uid)))
 		return FAIL_HINT(error, "exists", "Delete it, or choose another name.",
 				 "%s is not an unfinished restore of this user", m->path);
 	if ((uint64_t)st.st_size == m->bytes + sizeof(found) &&

@@ -21,7 +21,8 @@ struct destination {
 	struct ts_client *client;
 	char *group, *name;
 	char source[2 * UUID_TEXT_BYTES], progress[BACKUP_PROGRESS_BYTES], token[NAME_BYTES];
-	bool exists;
+	bool exists,
+		has_new_group; /* the volume, before this run; a group that this run has created */
 	struct nbd_link link;
 };
 
@@ -63,10 +64,11 @@ static int inspect(void *arg, const Adm__Response *response, struct ts_error *er
 }
 
 /* Like a restored group, it denies TCP clients. */
-static int create_group(const struct destination *d, struct ts_error *error)
+static int create_group(struct destination *d, struct ts_error *error)
 {
 	char allow[NAME_BYTES];
 
+	d->has_new_group = true;
 	FORMAT(allow, geteuid() != 0 ? "uid:0,uid:%u" : "uid:%u", (unsigned)geteuid());
 	return ADMIN_CALL(d->client, error, GROUP_CREATE_RESTRICTED, group_create_restricted,
 			  .name = d->group, .allow = allow);
@@ -152,6 +154,31 @@ static int prepare(struct destination *d, const struct context *site,
 	return change_holder(d, false, error);
 }
 
+/*
+ * Deletes what this run has created, if it could not begin to copy.  A new group stays if it is the
+ * caller's access that failed, because that is where the allow list must be changed.
+ */
+static bool undo(const struct destination *d, const struct context *site, struct ts_error *error)
+{
+	char remedy[sizeof(error->hint)];
+	struct ts_error ignored;
+
+	if (d->exists ||
+	    ADMIN_CALL(d->client, &ignored, VOLUME_DELETE, volume_delete, .group = d->group,
+		       .name = d->name, .holder = (char *)HOLDER, .purge = true) < 0)
+		return false;
+	if (d->has_new_group && site->is_local) {
+		(void)!ADMIN_CALL(d->client, &ignored, GROUP_DELETE, group_delete, .name = d->group,
+				  .purge = true);
+	} else if (d->has_new_group) {
+		COPY(remedy, error->hint);
+		FORMAT(error->hint,
+		       "%s The new group admits no TCP client: run 'twinshore group set %s --allow off', and repeat the command.",
+		       remedy, d->group);
+	}
+	return true;
+}
+
 int restore_to_volume(struct backup_reader *reader, const struct backup_volume *volume,
 		      const struct context *site, const char *group, const char *name,
 		      struct ts_error *error)
@@ -167,6 +194,8 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 		return -1;
 	FORMAT(export, "%s/%s+%s", group, name, d.token);
 	rc = sites_open_export(site, export, NULL, &d.link, error);
+	if (rc < 0 && undo(&d, site, error))
+		return -1;
 	if (rc == 0)
 		rc = backup_reader_copy(reader, volume, d.progress, &sink, error);
 	if (rc == 0)

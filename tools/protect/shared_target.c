@@ -8,7 +8,11 @@
  */
 #include "tools/protect/shared_target.h"
 
+#include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/setting_change.h"
+#include "tools/protect/target_check.h"
+
+#define POLL_NS (100 * MS_NS)
 
 json_t *setting_document(const Adm__Setting *s)
 {
@@ -41,11 +45,18 @@ int shared_target_check(const struct backup_target *t, struct ts_error *error)
 	return 0;
 }
 
-bool shared_target_store(struct invocation *v, const struct backup_target *t)
+static json_t *with_check(json_t *document, int64_t check)
+{
+	if (check != 0)
+		json_object_set_new(document, TARGET_CHECK_MEMBER, json_integer(check));
+	return document;
+}
+
+bool shared_target_store(struct invocation *v, const struct backup_target *t, int64_t check)
 {
 	char *credentials = backup_target_export_credentials(t, &v->error);
 	struct setting_draft d = {SETTING_TARGET, t->name};
-	json_t *document = document_of(t);
+	json_t *document = with_check(document_of(t), check);
 	char *text = json_dumps(document, JSON_COMPACT);
 	bool stored;
 
@@ -61,6 +72,68 @@ bool shared_target_store(struct invocation *v, const struct backup_target *t)
 	free(credentials);
 	free(text);
 	return stored;
+}
+
+struct site_check {
+	Adm__EventsRequest query;
+	Adm__Request request;
+	bool answered;
+};
+
+static void take_verdict(const struct ts_site *site, const char *subject, struct site_check *s,
+			 struct target_verdicts *ret)
+{
+	for (size_t i = 0; i < site->response_count; i++) {
+		const Adm__Response *r = site->responses[i];
+
+		for (size_t k = 0;
+		     r->body_case == ADM__RESPONSE__BODY_EVENTS && k < r->events->n_events; k++) {
+			const Adm__Event *e = r->events->events[k];
+
+			s->query.since = e->seq;
+			if (s->answered || strcmp(e->from, subject) != 0)
+				continue;
+			s->answered = true;
+			if (strcmp(e->to, "failed") != 0)
+				continue;
+			if (ret->failed.count == 0)
+				COPY(ret->cause, e->reason);
+			name_list_add(&ret->failed, site->name);
+		}
+	}
+}
+
+int shared_target_await(struct invocation *v, int64_t check, struct target_verdicts *ret)
+{
+	uint64_t deadline_ns = monotonic_ns() + TARGET_CHECK_AWAIT_NS;
+	struct ts_cluster *cluster = cluster_handle(&v->ctl, &v->error);
+	struct site_check checks[CLUSTER_SITES_MAX];
+	char subject[NAME_BYTES];
+	struct ts_site *site;
+
+	if (cluster == NULL)
+		return -1;
+	*ret = (struct target_verdicts){0};
+	target_check_subject(check, subject);
+	ts_cluster_ask(cluster, REQUEST_OF(PING, ping)); /* this settles who the members are */
+	for (struct site_check *s = checks; s < checks + CLUSTER_SITES_MAX; s++)
+		*s = (struct site_check){ADM__EVENTS_REQUEST__INIT,
+					 *REQUEST(EVENTS, events, &s->query)};
+	for (bool waiting = true; waiting && monotonic_ns() < deadline_ns;) {
+		sleep_ns(POLL_NS);
+		for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
+			site->request = &checks[i].request;
+		ts_cluster_ask(cluster, NULL);
+		waiting = false;
+		for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++) {
+			take_verdict(site, subject, &checks[i], ret);
+			waiting |= !checks[i].answered && !site->failed;
+		}
+	}
+	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
+		if (!checks[i].answered)
+			name_list_add(&ret->unchecked, site->name);
+	return 0;
 }
 
 struct lookup {

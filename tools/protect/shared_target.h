@@ -4,6 +4,7 @@
 #define TS_PROTECT_SHARED_TARGET_H
 
 #include "proto/settings.h"
+#include "tools/ctl/name_list.h"
 #include "tools/protect/command.h"
 
 /* The field "document" of a setting, or NULL. */
@@ -12,7 +13,16 @@ json_t *setting_document(const Adm__Setting *s);
 /* Checks that the target can be shared, before anything is created for it. */
 MUST_CHECK int shared_target_check(const struct backup_target *t, struct ts_error *error);
 /* Stores the target with the content of its files. */
-bool shared_target_store(struct invocation *v, const struct backup_target *t);
+bool shared_target_store(struct invocation *v, const struct backup_target *t, int64_t check);
+
+struct target_verdicts {
+	struct name_list failed, unchecked; /* sites */
+	char cause[PATH_BYTES];		    /* at the first that has failed */
+};
+
+/* Storing a target with a new `check` other than 0 makes every site try it.  This collects the results. */
+MUST_CHECK int shared_target_await(struct invocation *v, int64_t check,
+				   struct target_verdicts *ret);
 MUST_CHECK int shared_target_fetch(const struct context *c, const char *name, bool with_secrets,
 				   struct backup_target *ret, struct ts_error *error);
 /* Whether the cluster has a target of that name with other settings. */

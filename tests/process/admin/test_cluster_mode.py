@@ -200,15 +200,22 @@ def test_a_verification_of_all_backups_is_recorded_at_each_primary(cluster, tmp_
     assert answer.code == 1 and "is damaged" in str(answer.doc)
 
 
-def test_a_restore_that_cannot_write_keeps_the_remedy(cluster, tmp_path):
+def test_a_restore_that_cannot_write_keeps_the_remedy_and_leaves_no_volume(cluster, tmp_path):
     c = cluster(admin_tcp=True)
     c.create("8MiB")
+    c.do_io("east", "write -P 7 0 64k")
     w = Workstation.of(c)
     w.ok("backup", "target", "add", "nas", tmp_path / "nas", "--key-file", tmp_path / "key", "--generate-key")
     w.ok("backup", "create", "pg")
-    w.ok("group", "set", "pg", "--allow", "client")
-    hint = w.run("backup", "restore", "pg/db", "--as", "pg/copy").doc["error"]["hint"]
-    assert "allow list" in hint and "Repeat the command to resume" in hint
+    w.ok("group", "set", "pg", "--allow", "client", "--keep-deleted", "1d")
+    assert "allow list" in w.run("backup", "restore", "pg/db", "--as", "pg/copy").doc["error"]["hint"]
+    assert [v["name"] for v in c.group("east")["volumes"]] == ["db"] and "copy" not in str(w.ok("deleted", "list"))
+
+    restore = "backup", "restore", "pg/db", "--as", "new/db", "--yes"
+    assert "group set new --allow off" in w.run(*restore).doc["error"]["hint"]
+    w.ok("group", "set", "new", "--allow", "off")
+    w.ok(*restore)
+    c.do_io("east", "read -P 7 0 64k", volume="new/db")
 
 
 @pytest.mark.full
