@@ -57,6 +57,7 @@ struct helper {
 	struct pass *pass; /* NULL: no TLS */
 	struct remote *remote;
 	struct nbd_server *door; /* or: */
+	struct endpoint_list told; /* to opts->learned */
 	struct driver *driver;
 	struct direct *direct;
 	struct uring_signals *signals;
@@ -150,6 +151,11 @@ static void save(struct helper *h, const struct remote_view *view)
 		log_warn(h->env->log, "attach", "cannot write the state of %s to %s", a->volume,
 			 h->opts->folder);
 	cache_sites(h);
+	if (h->opts->learned != NULL && a->state == REMOTE_SERVED &&
+	    memcmp(&h->told, &a->learned, sizeof(h->told)) != 0) {
+		h->told = a->learned;
+		h->opts->learned(h->opts->arg, &a->learned);
+	}
 }
 
 /* The search is over, or the time for it. */

@@ -18,6 +18,8 @@ struct helper_opts {
 	void (*attached)(void *); /* called once, when clients can connect */
 	/* May be NULL.  Called when the socket exists.  An error ends the helper; it sets a->reason. */
 	int (*listening)(void *);
+	/* May be NULL.  Called when the list of sites has changed while one of them serves. */
+	void (*learned)(void *, const struct endpoint_list *);
 	void *arg;
 };
 

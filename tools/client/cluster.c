@@ -34,9 +34,14 @@ static int fail_no_entry(const struct tsi_sites *t, struct ts_error *error)
 	return -1;
 }
 
+static bool is_only_given(const struct tsi_site *s)
+{
+	return s->table->given == 1 && tsi_site_is_given(s);
+}
+
 static bool is_own_socket(const struct tsi_site *s)
 {
-	return s->table->given == 1 && tsi_site_is_given(s) && s->link.address.is_unix;
+	return is_only_given(s) && s->link.address.is_unix;
 }
 
 /* A site without a quorum may know an old state of the cluster, and cannot change it. */
@@ -65,8 +70,8 @@ static int entry_rank(const struct tsi_site *s)
 	if (!tsi_site_has_answered(s))
 		return 0;
 	disowner = tsi_site_disowner(s);
-	if (is_own_socket(s) || (s->table->given == 1 && tsi_site_is_given(s) &&
-				 (disowner == NULL || !disowner->has_quorum)))
+	if (is_own_socket(s) ||
+	    (is_only_given(s) && (s->table->pinned || disowner == NULL || !disowner->has_quorum)))
 		return 5;
 	return 1 + s->has_quorum + 2 * (disowner == NULL);
 }
@@ -206,7 +211,7 @@ int ts_cluster_open_with(const struct ts_options *options, const struct ts_clust
 		return tsi_fail(error, "no_memory", "", "cannot create a client: out of memory");
 	cluster->table.follow = cluster->table.from_sockets = cluster->table.whole_cluster = true;
 	cluster->table.given_only = hints->given_only;
-	cluster->keep_entry = hints->keep_entry;
+	cluster->keep_entry = cluster->table.pinned = hints->keep_entry;
 	rc = tsi_sites_open(&cluster->table, options, error);
 	if (rc == 0)
 		tsi_sites_recall(&cluster->table, hints->sites, hints->count);
@@ -425,6 +430,8 @@ struct ts_site *ts_cluster_confirm(struct ts_cluster *cluster, const char *name,
 	size_t best = 0;
 
 	survey_members(cluster, TSI_SURVEY_QUORUM);
+	if (name == NULL && cluster->table.pinned && is_only_given(cluster->members[0]))
+		name = cluster->members[0]->listed.name;
 	for (size_t i = 0, best_rank = 0; name == NULL && i < cluster->count; i++) {
 		const struct tsi_site *m = cluster->members[i];
 		size_t rank = (size_t)entry_rank(m);

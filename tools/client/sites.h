@@ -31,6 +31,7 @@ struct tsi_sites {
 	bool from_sockets;  /* and from those on a Unix socket */
 	bool whole_cluster; /* every listed site counts, and a failed one is not tried again */
 	bool given_only;    /* a survey leaves out the listed sites */
+	bool pinned;	    /* the only given site stays the entry while it answers */
 	struct tsi_revocations revocations;
 	struct {
 		void (*work)(struct tsi_site *s, void *arg);

@@ -160,12 +160,18 @@ void tsi_survey(struct tsi_sites *t, enum tsi_survey_wait wait)
 	t->answer_ms = answer_ms;
 }
 
+static bool is_standalone(const struct tsi_site *s)
+{
+	return s->link.hello != NULL && s->link.hello->n_sites == 1;
+}
+
 const struct tsi_site *tsi_site_disowner(const struct tsi_site *s)
 {
 	const struct tsi_site *found = NULL;
 
 	FOR_EACH_SITE(other, s->table)
 		if (tsi_site_has_answered(other) && other->link.hello->n_sites != 0 &&
+		    !(is_standalone(other) && is_standalone(s)) &&
 		    !tsi_hello_lists(other->link.hello, s->link.site) &&
 		    (other->has_quorum || (!s->has_quorum && found == NULL)))
 			found = other;

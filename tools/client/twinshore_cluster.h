@@ -47,7 +47,8 @@ int ts_cluster_open(const struct ts_options *options, struct ts_cluster **ret,
 struct ts_cluster_hints {
 	const struct ts_known_site *sites; /* that the caller remembers from an earlier run */
 	size_t count;
-	bool keep_entry; /* fail instead of using those sites if none of the addresses answers */
+	/* Fail if none of the addresses answers, and never replace the site at a single one. */
+	bool keep_entry;
 	bool given_only; /* only the sites at the caller's addresses are asked who is a member */
 };
 

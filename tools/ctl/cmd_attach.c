@@ -30,6 +30,7 @@
 #include "tools/attach/disconnect.h"
 #include "tools/attach/driver.h"
 #include "tools/attach/helper.h"
+#include "tools/ctl/attach_sites.h"
 #include "tools/ctl/boot_unit.h"
 #include "tools/ctl/client_config.h"
 #include "tools/ctl/cmd_attached.h"
@@ -47,6 +48,7 @@ struct start {
 	struct ctl *ctl;
 	struct helper_opts opts;
 	struct attachment a;
+	struct attach_sites known;
 	const char *socket_group, *socket_mode; /* NULL: not given */
 	int told;     /* where the helper says how it went, or -1: here */
 	char link[DEVICE_LINK_BYTES]; /* to the device, or "" */
@@ -582,6 +584,11 @@ static void attached(void *arg)
 	s->opts.log->level = LOG_INFO;
 }
 
+static void learned(void *arg, const struct endpoint_list *sites)
+{
+	attach_sites_remember(&((struct start *)arg)->known, sites);
+}
+
 static int helper(struct start *s)
 {
 	int rc = attachment_lock(s->opts.folder, s->a.key);
@@ -746,6 +753,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		return ctl_usage(ctl, "--at-boot cannot be combined with --foreground, --state or --site-cache");
 	boot = (struct boot_options){at_boot && socket == NULL && device == NULL ? DEVICE_AUTO : device,
 				     s.socket_group, s.socket_mode, no_busy_poll};
+	attach_sites_init(&s.known, ctl->config);
 	if (site == NULL &&
 	    (rc = take_config(ctl, socket != NULL || device != NULL, &certs, &s.a, &boot)) != 0)
 		return rc;
@@ -766,6 +774,8 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (cache != NULL)
 		take_cached_sites(cache, &s.a);
+	attach_sites_recall(&s.known, site == NULL && ctl->config->nbd_sites != NULL ? ctl->config->path : NULL,
+			    folder, &s.a);
 	if (!foreground)
 		log.level = LOG_WARN; /* until it is there; then everything, to syslog */
 	s.opts = (struct helper_opts){.folder = folder,
@@ -776,6 +786,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 				      .log = &log,
 				      .attached = attached,
 				      .listening = set_socket_access,
+				      .learned = learned,
 				      .arg = &s};
 	return foreground ? helper_foreground(&s) : attach_in_background(&s, at_boot ? &unit : NULL);
 }

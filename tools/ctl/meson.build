@@ -7,7 +7,7 @@ ctl_common_lib = static_library('ts_ctl_common', files('client.c', 'client_confi
                                 c_args: admin_c_args, dependencies: [ctl_show_dep, client_dep, common_dep, proto_dep])
 ctl_common_dep = declare_dependency(link_with: ctl_common_lib, dependencies: [ctl_show_dep, client_dep, common_dep, proto_dep])
 twinshore_exe = executable('twinshore',
-  files('all_groups.c', 'boot_unit.c', 'cluster_listing.c', 'cmd_allow.c', 'cmd_report.c', 'cmd_revocation.c', 'cmd_settings.c', 'excluded_clients.c', 'init_admin.c', 'report_archive.c',
+  files('all_groups.c', 'attach_sites.c', 'boot_unit.c', 'cluster_listing.c', 'cmd_allow.c', 'cmd_report.c', 'cmd_revocation.c', 'cmd_settings.c', 'excluded_clients.c', 'init_admin.c', 'report_archive.c',
         'cmd_cluster.c', 'cmd_move.c', 'cmd_store_move.c', 'cmd_clients.c', 'cmd_df.c', 'default_selection.c', 'deleted.c', 'last_copies.c', 'cmd_rename.c', 'cmd_fence.c', 'cmd_object.c', 'objects.c',
         'cmd_doctor.c', 'cmd_init.c', 'doctor_host.c', 'doctor_mtu.c', 'doctor_peers.c', 'doctor_zones.c', 'init_add.c', 'init_client.c', 'init_files.c',
         'init_quorum.c', 'cmd_site.c', 'cmd_wait.c',

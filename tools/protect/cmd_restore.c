@@ -37,13 +37,46 @@ static int restore_failed(struct invocation *v, const struct target_options *o)
 	return -1;
 }
 
+/* A site that has just been removed can still report a quorum, so the others must confirm the choice. */
+static bool connect_to_member(struct invocation *v)
+{
+	const char *site;
+
+	if (cluster_confirm(&v->ctl, NULL, &site, &v->error) < 0)
+		return false;
+	if (v->context.client != NULL && (site == NULL || strcmp(site, v->context.site) == 0))
+		return true;
+	ts_close(v->context.client);
+	v->context = (struct context){0};
+	return command_connect(v, site, NULL);
+}
+
+/* The removal of a site does not wait for a group that is being restored there. */
+static int check_still_member(struct invocation *v, const char *group)
+{
+	struct ctl ctl = v->ctl;
+	const char *site;
+
+	if (strpbrk(ctl.admin, ",:") == NULL && ctl.on == NULL)
+		return 0;
+	ctl.on = v->context.site;
+	cluster_expire();
+	if (cluster_confirm(&ctl, NULL, &site, &v->error) == 0)
+		return 0;
+	return FAIL_HINT(
+		&v->error, v->error.code,
+		"Check 'twinshore group list'. If the site was removed, repeat the restore at another one.",
+		"cannot confirm the restore of %s at site %s: %s", group, v->context.site,
+		v->error.message);
+}
+
 static int restore_group(struct invocation *v, struct target_options *o, const char *as)
 {
 	struct backup_result r;
 	char name[NAME_BYTES];
 
 	if (!command_name(v, "group", as != NULL ? as : v->group, name) || !repository_open(v, o) ||
-	    ((v->context.client == NULL || sites_are_routed(v)) && !command_connect(v, NULL, NULL)))
+	    !connect_to_member(v))
 		return -1;
 	if (cluster_entry_is_arbitrary(&v->ctl))
 		ctl_note("restoring at site %s; --on chooses another", v->context.site);
@@ -59,6 +92,8 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 			     "Pass --as NAME to restore it beside the existing group.");
 		return restore_failed(v, o);
 	}
+	if (check_still_member(v, name) < 0)
+		return -1;
 	ctl_note(
 		"the new group has no replicas or policies, and admits no TCP client; to admit the "
 		"same clients as other groups, run 'twinshore group set %s --allow off'",
@@ -127,7 +162,8 @@ static int restore_one(struct invocation *v, struct target_options *o, const cha
 	repository_note_unfinished(volume);
 	if (volume != NULL && image != NULL)
 		rc = restore_to_image(reader, volume, destination, &v->error);
-	else if (volume != NULL && (!sites_are_routed(v) || sites_connect(v, group)) &&
+	else if (volume != NULL &&
+		 (!sites_are_routed(v) || (sites_confirm(v) && sites_connect(v, group))) &&
 		 confirm_group(v, group, yes))
 		rc = restore_to_volume(reader, volume, &v->context, group, name, &v->error);
 	backup_reader_result(reader, &r);

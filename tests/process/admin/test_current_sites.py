@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A client distrusts former sites, remembers the present ones, and does not keep waiting for a silent one."""
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -16,7 +17,11 @@ from pathlib import Path
 import pytest
 
 from admin.test_router import depose_east, knowing_only
+from attach.test_follow import Attachment, nbd
+from attach.test_mount import mount_point, run
 from cluster import wait_for
+from marks import needs_root
+from s3_mock import MockS3
 from scenes import expect_timing
 from workstation import Workstation
 
@@ -57,6 +62,13 @@ def remove(c, w, site):
     wait_for(f"{site} is removed", 60, lambda: w.run("site", "remove", site).code == 0)
 
 
+def shun_revoked(c):
+    """West and north refuse the revoked site, so it never hears of its removal. Nothing is published."""
+    for site in "west", "north":
+        c.write_config(site, {"tls.crl": c.path("pki", "ca-crl.pem")})
+        c.restart(site)
+
+
 def settings_of(c, site):
     return Path(c.path(site, "store.settings")).read_bytes()
 
@@ -71,10 +83,8 @@ def test_a_former_site_gets_no_secret_although_it_answers_first(cluster, tmp_pat
     w.ok("pki", "revoke", c.path("pki", ""), "east")
     if published:
         w.ok("pki", "publish", c.path("pki", ""))
-    else:  # east must not get to hear of its removal
-        for site in "west", "north":
-            c.write_config(site, {"tls.crl": c.path("pki", "ca-crl.pem")})
-            c.restart(site)
+    else:
+        shun_revoked(c)
     c.start("east")
     c.wait_admin("east")
     before = settings_of(c, "east")
@@ -117,6 +127,81 @@ def test_a_client_follows_a_withdrawal_and_ignores_a_foreign_list(cluster):
     for content in Path(c.path("foreign", "ca-crl.pem")).read_text(), "damaged":
         Path(c.path("other", "ca.pem.crl")).write_text(content)
         other.ok("--on", "east", "ping")
+
+
+def test_a_restore_does_not_succeed_at_a_removed_site(cluster, tmp_path):
+    c = cluster(**THREE)
+    w = Workstation.of(c)
+    with MockS3() as s3:
+        w.ok("backup", "target", "add", "s3", *s3.target(tmp_path / "s3"), "--key-file", tmp_path / "key", "--generate-key")
+        w.ok("group", "create", "pg", "--primary", "west")
+        w.ok("volume", "create", "pg/db", "--size", "1MiB")
+        c.do_io("west", "write -P 7 0 64k")
+        w.ok("backup", "create", "pg")
+        w.ok("pki", "revoke", c.path("pki", ""), "east")
+        downloading, removed = threading.Event(), threading.Event()
+
+        def hold_data(_, key):
+            if key.startswith("data/"):
+                downloading.set()
+                removed.wait(120)
+
+        shun_revoked(c)
+        s3.before_request = hold_data
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            restore = pool.submit(w.run, "--on", "east", "backup", "restore", "pg", "--as", "lost")
+            assert downloading.wait(120)
+            wait_for("east is removed", 60, lambda: c.run("west", "site", "remove", "east")[0] == 0)
+            removed.set()
+            assert "cannot confirm the restore of lost" in restore.result().doc["error"]["message"]
+        with relay(c, "west", delay_s=0.6) as slow:
+            another_machine(w, "far", [c.admin_address("east"), slow]).ok("backup", "restore", "pg", "--as", "kept")
+        assert c.group("west", "kept") and not c.group("east", "kept")
+
+
+@pytest.mark.parametrize("teacher", ["command", "attachment"])
+def test_a_new_attachment_finds_the_cluster_without_its_configured_site(cluster, teacher):
+    c = cluster(**THREE, nbd_tcp=True)
+    w = Workstation.of(c)
+    w.ok("group", "create", "pg", "--primary", "west", "--sync", "north")
+    w.ok("volume", "create", "pg/db", "--size", "1MiB")
+    machine = another_machine(w, "client", [c.admin_address("east")])
+    config = json.loads(machine.config.read_text()) if teacher == "command" else {}
+    machine.config.write_text(json.dumps({**config, "nbd_sites": [nbd(c, "east")]}))
+    options = "--client-config", str(machine.config)
+    if teacher == "command":
+        machine.ok("status")
+    else:
+        with contextlib.closing(Attachment(c, *options)) as a:
+            a.start().served_by("west")
+    remove(c, w, "east")
+    if teacher == "command":
+        machine.ok("status")
+    for more in (), ("--site", nbd(c, "east")):
+        with contextlib.closing(Attachment(c, *options, *more)) as a:
+            a.start().served_by("west")
+    for more in ("--no-follow",), ("--site", f"127.0.0.1:{c.port}"):
+        assert Attachment(c, *options, *more).attach("--timeout", "1s")[0] != 0
+
+
+@pytest.mark.may_skip
+@needs_root("/dev/fuse", "/dev/loop-control")
+def test_a_mount_finds_the_cluster_without_its_given_site(cluster, tmp_path):
+    c = cluster(**THREE, nbd_tcp=True)
+    w = Workstation.of(c)
+    w.ok("group", "create", "pg", "--primary", "west")
+    w.ok("volume", "create", "pg/db", "--size", "16MiB")
+    (tmp_path / "tree").mkdir()
+    (tmp_path / "tree/file").write_text("content")
+    run("mkfs.ext4", "-qF", "-d", tmp_path / "tree", tmp_path / "image", "16M")
+    run("nbdcopy", tmp_path / "image", c.uri("west"))
+    c.snapshot("west", "monday")
+    c.kill("east")
+    with mount_point(tmp_path / "files") as files:
+        mount = "mount", "pg/db@monday", files, "--site", nbd(c, "east")
+        assert w.run(*mount, "--no-follow").code != 0
+        w.ok(*mount)
+        assert (files / "file").read_text() == "content"
 
 
 def test_settings_work_without_a_quorum(cluster):
