@@ -13,6 +13,7 @@
 #include "tools/backup/site.h"
 
 #define STANDBY_INTERVAL_S_DEFAULT 30
+#define STANDBY_OWNED_PREFIX "owned-" /* of the snapshot with which a cluster stopped writing */
 
 enum standby_role { STANDBY_UNPAIRED, STANDBY_OWNER, STANDBY_RELEASING, STANDBY_FOLLOWER };
 enum standby_action {
@@ -88,7 +89,8 @@ MUST_CHECK int standby_answer(struct standby *s, const struct ts_error *failure,
 
 /* --- standby_objects.c --- */
 
-/* The group, its volumes or its snapshots by name: {labels, id, lsn, size, held, options}.  NULL on failure. */
+/* The group, its volumes or its snapshots by name: {labels, id, lsn, size, block_size, held, options,
+ * members}.  `members` has the names of a snapshot's volumes by UUID.  NULL on failure. */
 json_t *standby_list(const struct standby *s, Adm__ObjectKind kind, struct ts_error *error);
 int standby_volume_count(struct standby *s, struct ts_error *error); /* or -1 */
 /* Of a volume, or of the group for "".  A NULL value removes the label. */
@@ -107,6 +109,14 @@ MUST_CHECK int standby_abandon(struct standby *s, struct ts_error *error);
 MUST_CHECK int standby_revert(struct standby *s, struct ts_error *error);
 /* Delete the snapshots of earlier recovery points. */
 MUST_CHECK int standby_tidy(const struct standby *s, struct ts_error *error);
+
+/* --- standby_names.c --- */
+
+/* `renames` has the new names of volumes by their present ones. */
+MUST_CHECK int standby_rename_volumes(const struct standby *s, json_t *renames,
+				      struct ts_error *error);
+/* Undo the renames since the recovery point. */
+MUST_CHECK int standby_restore_names(const struct standby *s, struct ts_error *error);
 
 /* --- standby_options.c --- */
 

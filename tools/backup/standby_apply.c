@@ -7,13 +7,14 @@
  * change then publish all volumes at once.  An interrupted run continues from its checkpoint if the
  * repository still has the same layers, and is rolled back otherwise.
  *
- * A volume is created anew and copied in full only if it is new or has shrunk.  The space is admitted
- * before anything changes.
+ * What becomes of each volume is planned (standby_plan.c), and the space is admitted, before anything
+ * changes.  A label of each volume tells a resumed run what content it began with.
  *
  * If blocks of the recovery point have become unreadable, we compare the volumes with a backup again.
  */
 #include "engine/base/size.h"
 #include "tools/backup/standby_copy.h"
+#include "tools/backup/standby_plan.h"
 
 struct apply {
 	struct standby *standby;
@@ -22,7 +23,8 @@ struct apply {
 	struct point_content content;
 	struct route route;
 	bool repairs;
-	json_t *volumes; /* of the standby */
+	json_t *volumes;	  /* of the standby */
+	struct standby_plan plan; /* only until the first checkpoint */
 };
 
 static bool is_of_owner(const struct ownership *record, const struct point *p)
@@ -96,7 +98,8 @@ static void checkpoint_id(const struct apply *a, const struct point *p, char ret
 	struct route route = route_to(a, p);
 	char purpose[NAME_BYTES];
 
-	FORMAT(purpose, STANDBY_TASK " %d %u %u", route.from != NULL, route.undone, route.added);
+	FORMAT(purpose, STANDBY_TASK " planned %d %u %u", route.from != NULL, route.undone,
+	       route.added);
 	chain_id(&a->catalog, p->layer, purpose, ret);
 }
 
@@ -124,45 +127,39 @@ static json_t *labels_of(const json_t *objects, const char *name)
 	return json_object_get(json_object_get(objects, name), "labels");
 }
 
-static bool mirrors(const struct apply *a, const char *name, const char *id)
+/* `name` is the standby's volume that has the initial content. */
+static struct volume_copy copy_of(struct apply *a, const struct archive_volume *v, const char *name,
+				  enum volume_action action)
 {
-	return id != NULL &&
-	       (strcmp(member_text(json_object_get(a->volumes, name), "id"), id) == 0 ||
-		strcmp(member_text(labels_of(a->volumes, name), STANDBY_SOURCE), id) == 0);
-}
+	struct volume_copy copy = {a->standby, &a->catalog, &a->route, v, name, COPY_DIFFERENCES};
 
-/*
- * The standby's volume that can become this one of the backup, or NULL.  Their UUIDs can differ, as in
- * pairs made by 0.5.0, and one then names the other as its source.  A rename needs a free name.
- */
-static const char *counterpart(const struct apply *a, const struct archive_volume *v)
-{
-	const char *source = label_set_get(&a->content.labels, &v->uuid, STANDBY_SOURCE);
-
-	for (void *i = json_object_iter(a->volumes); !v->deleted && i != NULL;
-	     i = json_object_iter_next(a->volumes, i)) {
-		const char *name = json_object_iter_key(i);
-
-		if ((mirrors(a, name, UUID_TEXT(&v->uuid)) || mirrors(a, name, source)) &&
-		    (uint64_t)member_number(json_object_iter_value(i), "size") <= v->bytes &&
-		    (strcmp(name, v->name) == 0 || json_object_get(a->volumes, v->name) == NULL))
-			return name;
-	}
-	return NULL;
-}
-
-/* `name` is the counterpart, or NULL for a volume that starts empty. */
-static struct volume_copy copy_of(struct apply *a, const struct archive_volume *v, const char *name)
-{
-	struct volume_copy copy = {
-		a->standby, &a->catalog, &a->route, v, name != NULL ? name : v->name, COPY_ALL};
-
-	if (name != NULL)
-		copy.mode = a->route.from != NULL &&
-					    layers_inherited_blocks(a->route.from, 1, &v->uuid) != 0
-				    ? COPY_CHANGES
-				    : COPY_DIFFERENCES;
+	if (action == VOLUME_CREATE)
+		copy.mode = COPY_ALL;
+	if (action == VOLUME_UPDATE && a->route.from != NULL &&
+	    layers_inherited_blocks(a->route.from, 1, &v->uuid) != 0)
+		copy.mode = COPY_CHANGES;
+	copy.skips_equal =
+		starts_with(member_text(a->standby->labels, STANDBY_NEEDS), a->point->info.id);
 	return copy;
+}
+
+/* The label STANDBY_ORIGIN of a volume. */
+static const char *origin_of(const struct apply *a, enum volume_action action, char ret[NAME_BYTES])
+{
+	format_into(ret, NAME_BYTES, "%s%s", a->point->info.id,
+		    action == VOLUME_CREATE ? "" : " compare");
+	return action != VOLUME_UPDATE ? ret : "";
+}
+
+static enum volume_action action_of(const struct apply *a, const struct archive_volume *v)
+{
+	const char *label = member_text(labels_of(a->volumes, v->name), STANDBY_ORIGIN);
+	char text[NAME_BYTES];
+
+	if (strcmp(label, origin_of(a, VOLUME_CREATE, text)) == 0)
+		return VOLUME_CREATE;
+	return strcmp(label, origin_of(a, VOLUME_COMPARE, text)) == 0 ? VOLUME_COMPARE
+								      : VOLUME_UPDATE;
 }
 
 static int sum_bytes(struct apply *a, bool measure, uint64_t *ret, struct ts_error *error)
@@ -170,7 +167,8 @@ static int sum_bytes(struct apply *a, bool measure, uint64_t *ret, struct ts_err
 	*ret = 0;
 	for (uint32_t i = 0; i < a->content.begin.volume_count; i++) {
 		const struct archive_volume *v = &a->content.begin.volumes[i];
-		struct volume_copy copy = copy_of(a, v, counterpart(a, v));
+		struct volume_copy copy =
+			copy_of(a, v, a->plan.volumes[i].name, a->plan.volumes[i].action);
 
 		if (!v->deleted && !measure)
 			*ret += volume_copy_bound(&copy);
@@ -199,6 +197,7 @@ static int admit(struct apply *a, struct ts_error *error)
 		return -1;
 	FORMAT(text, "%s %llu", a->point->info.id, (unsigned long long)bytes);
 	ts_disconnect(a->standby->client); /* the daemon may have closed the idle connection */
+	json_object_set_new(a->standby->labels, STANDBY_NEEDS, json_string(text));
 	return standby_set_label(a->standby, "", STANDBY_NEEDS, text, error) < 0
 		       ? -1
 		       : standby_check_space(a->standby, bytes, error);
@@ -206,32 +205,53 @@ static int admit(struct apply *a, struct ts_error *error)
 
 static int delete_unmatched(const struct apply *a, struct ts_error *error)
 {
-	json_t *unmatched = json_copy(a->volumes);
-	int rc = 0;
+	for (void *i = json_object_iter(a->volumes); i != NULL;
+	     i = json_object_iter_next(a->volumes, i))
+		if (!standby_plan_keeps(&a->plan, json_object_iter_key(i)) &&
+		    standby_delete_volume(a->standby, json_object_iter_key(i), error) < 0)
+			return -1;
+	return 0;
+}
 
-	for (uint32_t i = 0; i < a->content.begin.volume_count; i++)
-		json_object_del(unmatched, counterpart(a, &a->content.begin.volumes[i]));
-	for (void *i = json_object_iter(unmatched); rc == 0 && i != NULL;
-	     i = json_object_iter_next(unmatched, i))
-		rc = standby_delete_volume(a->standby, json_object_iter_key(i), error);
-	json_decref(unmatched);
+static bool is_kept(const struct volume_plan *step)
+{
+	return step->action == VOLUME_UPDATE || step->action == VOLUME_COMPARE;
+}
+
+static int rename_kept(const struct apply *a, struct ts_error *error)
+{
+	json_t *renames = json_object();
+	int rc;
+
+	for (uint32_t i = 0; i < a->content.begin.volume_count; i++) {
+		const struct volume_plan *step = &a->plan.volumes[i];
+		const char *name = a->content.begin.volumes[i].name;
+
+		if (is_kept(step) && strcmp(step->name, name) != 0)
+			json_object_set_new(renames, step->name, json_string(name));
+	}
+	rc = standby_rename_volumes(a->standby, renames, error);
+	json_decref(renames);
 	return rc;
 }
 
-static int reuse_volume(const struct apply *a, char *name, struct archive_volume *v,
-			struct ts_error *error)
+static int relabel(const struct apply *a, const struct archive_volume *v,
+		   const struct volume_plan *step, const char *key, const char *value,
+		   struct ts_error *error)
+{
+	if (strcmp(member_text(labels_of(a->volumes, step->name), key), value) == 0)
+		return 0;
+	return standby_set_label(a->standby, v->name, key, value[0] != '\0' ? value : NULL, error);
+}
+
+static int reuse_volume(const struct apply *a, struct archive_volume *v,
+			const struct volume_plan *step, struct ts_error *error)
 {
 	const struct standby *s = a->standby;
+	char origin[NAME_BYTES];
 
-	if ((!mirrors(a, name, UUID_TEXT(&v->uuid)) &&
-	     standby_set_label(s, name, STANDBY_SOURCE, UUID_TEXT(&v->uuid), error) < 0) ||
-	    (member_text(labels_of(a->volumes, name), STANDBY_ORIGIN)[0] != '\0' &&
-	     standby_set_label(s, name, STANDBY_ORIGIN, NULL, error) < 0))
-		return -1;
-	if (strcmp(name, v->name) != 0 &&
-	    standby_call(
-		    s, REQUEST_OF(RENAME, rename, .group = s->group, .volume = name, .to = v->name),
-		    error) < 0)
+	if (relabel(a, v, step, STANDBY_SOURCE, UUID_TEXT(&v->uuid), error) < 0 ||
+	    relabel(a, v, step, STANDBY_ORIGIN, origin_of(a, step->action, origin), error) < 0)
 		return -1;
 	return standby_call(s,
 			    REQUEST_OF(VOLUME_RESIZE, volume_resize, .group = s->group,
@@ -239,21 +259,47 @@ static int reuse_volume(const struct apply *a, char *name, struct archive_volume
 			    error);
 }
 
-static int provide_volume(const struct apply *a, struct archive_volume *v, struct ts_error *error)
+/* `members` are those of the recovery point's snapshot, in which the renames apply too. */
+static int create_volume(const struct apply *a, struct archive_volume *v,
+			 const struct volume_plan *step, const json_t *members,
+			 struct ts_error *error)
 {
+	char text[NAME_BYTES];
 	Adm__Label *labels[] = {LABEL_OF(STANDBY_SOURCE, UUID_TEXT(&v->uuid)),
-				LABEL_OF(STANDBY_ORIGIN, a->point->info.id)};
-	const struct standby *s = a->standby;
-	const char *name = counterpart(a, v);
+				LABEL_OF(STANDBY_ORIGIN, origin_of(a, step->action, text))};
+	Adm__Origin source = ADM__ORIGIN__INIT;
+	struct standby *s = a->standby;
 
-	if (name != NULL)
-		return reuse_volume(a, (char *)name, v, error);
+	source.group = s->group;
+	source.snapshot = s->state.snapshot;
+	source.volume = (char *)member_text(
+		members, member_text(json_object_get(a->volumes, step->name), "id"));
 	return standby_call(s,
 			    REQUEST_OF(VOLUME_ENSURE, volume_ensure, .group = s->group,
 				       .name = v->name, .bytes = v->bytes,
 				       .block_bytes = v->block_bytes, .labels = labels,
-				       .n_labels = ARRAY_COUNT(labels)),
+				       .n_labels = ARRAY_COUNT(labels),
+				       .source = step->action == VOLUME_CLONE ? &source : NULL),
 			    error);
+}
+
+static int provide_volumes(struct apply *a, struct ts_error *error)
+{
+	json_t *snapshots = standby_list(a->standby, ADM__OBJECT_KIND__SNAPSHOT, error);
+	const json_t *members =
+		json_object_get(json_object_get(snapshots, a->standby->state.snapshot), "members");
+	int rc = snapshots != NULL ? 0 : -1;
+
+	for (uint32_t i = 0; rc == 0 && i < a->content.begin.volume_count; i++) {
+		struct archive_volume *v = &a->content.begin.volumes[i];
+		const struct volume_plan *step = &a->plan.volumes[i];
+
+		if (!v->deleted)
+			rc = is_kept(step) ? reuse_volume(a, v, step, error)
+					   : create_volume(a, v, step, members, error);
+	}
+	json_decref(snapshots);
+	return rc;
 }
 
 /* A replica in snapshot mode would get half a backup without the recovery point. */
@@ -318,17 +364,15 @@ static int begin(struct apply *a, struct ts_error *error)
 	if (s->state.snapshot[0] == '\0' && s->state.applying[0] == '\0' &&
 	    json_object_size(a->volumes) != 0)
 		return FAIL(error, "exists", "group %s has volumes of its own", s->group);
+	standby_plan(&s->state, a->volumes, &a->content, &a->plan);
 	if (standby_options_suspend(s, error) < 0 || release_holders(a, error) < 0 ||
 	    admit(a, error) < 0)
 		return FAIL(error, error->code, "cannot apply backup %s: %s", a->point->info.name,
 			    error->message);
 	COPY(s->state.applying, a->point->info.id);
-	if (standby_save(s, error) < 0 || delete_unmatched(a, error) < 0)
+	if (standby_save(s, error) < 0 || delete_unmatched(a, error) < 0 ||
+	    rename_kept(a, error) < 0 || provide_volumes(a, error) < 0)
 		return -1;
-	for (uint32_t i = 0; i < a->content.begin.volume_count; i++)
-		if (!a->content.begin.volumes[i].deleted &&
-		    provide_volume(a, &a->content.begin.volumes[i], error) < 0)
-			return -1;
 	checkpoint_id(a, a->point, s->state.chain);
 	s->state.volumes_done = s->state.packs_done = 0;
 	return standby_save(s, error);
@@ -337,9 +381,7 @@ static int begin(struct apply *a, struct ts_error *error)
 /* A copy that has run out of space gives back what it has taken. */
 static int write_volume(struct apply *a, const struct archive_volume *v, struct ts_error *error)
 {
-	bool is_new = strcmp(member_text(labels_of(a->volumes, v->name), STANDBY_ORIGIN),
-			     a->point->info.id) == 0;
-	struct volume_copy copy = copy_of(a, v, is_new ? NULL : v->name);
+	struct volume_copy copy = copy_of(a, v, v->name, action_of(a, v));
 	struct ts_error ignored; /* the next run tries again */
 
 	if (volume_copy_run(&copy, error) == 0)

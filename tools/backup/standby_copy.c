@@ -5,7 +5,8 @@
  * The recovery point's snapshot keeps every block that we overwrite, so we write only what changes.
  * Usually that is the layers since the recovery point.  If the backup builds on an earlier snapshot,
  * we also compare the blocks that the recovery point has changed since then.  If the two have no
- * snapshot in common, we compare everything.
+ * snapshot in common, we compare everything.  A layer can repeat what the standby has, as after a change
+ * that was undone, so its blocks are compared too if space is short.
  */
 #include "tools/backup/standby_copy.h"
 
@@ -96,6 +97,8 @@ static int watch_space(struct copy *c, struct ts_error *error)
 
 static int checkpoint(struct copy *c, int64_t position, struct ts_error *error)
 {
+	if (c->measures)
+		return 0;
 	c->job.standby->state.packs_done = position;
 	if (monotonic_ns() - c->checkpoint_ns < CHECKPOINT_NS)
 		return 0;
@@ -126,6 +129,32 @@ static int settle(struct copy *c, struct ts_error *error)
 	return nbd_link_wait(&c->link, error) < 0 ? -1 : watch_space(c, error);
 }
 
+/* Write those of the blocks that differ.  `allocated` is NULL if all of them are. */
+static int put_differing(struct copy *c, struct span span, const uint8_t *wanted,
+			 const bool *allocated, struct ts_error *error)
+{
+	uint64_t offset = span.block * BLOCK_BYTES, bytes = (uint64_t)span.count * BLOCK_BYTES;
+	bool readable = true;
+
+	memset(c->present, 0, bytes);
+	if (offset < c->link.bytes) /* overwriting repairs what cannot be read */
+		readable = nbd_link_read(&c->link, offset, MIN(bytes, c->link.bytes - offset),
+					 c->present, error) == 0;
+	for (uint32_t i = 0, end; i < span.count; i = MAX(end, i + 1)) {
+		bool has_data = allocated == NULL || allocated[i];
+
+		for (end = i; end < span.count && (allocated == NULL || allocated[end] == has_data);
+		     end++)
+			if (readable && memcmp(wanted + (size_t)end * BLOCK_BYTES, c->present[end],
+					       BLOCK_BYTES) == 0)
+				break;
+		if (put(c, span.block + i, end - i,
+			has_data ? wanted + (size_t)i * BLOCK_BYTES : NULL, error) < 0)
+			return -1;
+	}
+	return settle(c, error);
+}
+
 static int write_extent(void *arg, const struct extent *e, struct ts_error *error)
 {
 	struct copy *c = arg;
@@ -139,29 +168,24 @@ static int write_extent(void *arg, const struct extent *e, struct ts_error *erro
 			return nbd_link_wait(&c->link, error) < 0
 				       ? -1
 				       : unreadable_fail(e->block + i, error);
-	return put(c, e->block, e->count, e->data, error);
+	if (e->data == NULL || c->job.mode != COPY_CHANGES || !(c->job.skips_equal || c->measures))
+		return put(c, e->block, e->count, e->data, error);
+	for (uint64_t done = 0; done < e->count; done += SLICE_BLOCKS) {
+		struct span span = {NULL, e->block + done,
+				    (uint32_t)MIN(e->count - done, SLICE_BLOCKS)};
+
+		if (settle(c, error) < 0 ||
+		    put_differing(c, span, e->data + done * BLOCK_BYTES, NULL, error) < 0)
+			return -1;
+	}
+	return 0;
 }
 
 static int compare_slice(struct copy *c, struct span span, uint32_t ahead, struct ts_error *error)
 {
-	uint64_t offset = span.block * BLOCK_BYTES, bytes = (uint64_t)span.count * BLOCK_BYTES;
-	bool readable = true;
-
-	if (chain_read(c->chain, span, ahead, (uint8_t *)c->wanted, error) < 0)
-		return -1;
-	memset(c->present, 0, bytes);
-	if (offset < c->link.bytes) /* overwriting repairs what cannot be read */
-		readable = nbd_link_read(&c->link, offset, MIN(bytes, c->link.bytes - offset),
-					 c->present, error) == 0;
-	for (uint32_t i = 0, end; i < span.count; i = MAX(end, i + 1)) {
-		for (end = i; end < span.count && c->allocated[end] == c->allocated[i]; end++)
-			if (readable && memcmp(c->wanted[end], c->present[end], BLOCK_BYTES) == 0)
-				break;
-		if (put(c, span.block + i, end - i, c->allocated[i] ? c->wanted[i] : NULL, error) <
-		    0)
-			return -1;
-	}
-	return settle(c, error);
+	return chain_read(c->chain, span, ahead, (uint8_t *)c->wanted, error) < 0
+		       ? -1
+		       : put_differing(c, span, (uint8_t *)c->wanted, c->allocated, error);
 }
 
 static bool zone_is_empty(const struct copy *c, uint64_t zone)
@@ -197,8 +221,7 @@ static int compare(struct copy *c, uint64_t begin, uint64_t end, struct ts_error
 				  error) < 0)
 			return -1;
 		begin = at;
-		if (c->job.mode == COPY_DIFFERENCES && !c->measures &&
-		    checkpoint(c, (int64_t)at, error) < 0)
+		if (c->job.mode == COPY_DIFFERENCES && checkpoint(c, (int64_t)at, error) < 0)
 			return -1;
 	}
 	return begin < end ? put(c, begin, end - begin, NULL, error) : 0;
@@ -291,7 +314,7 @@ uint64_t volume_copy_bound(const struct volume_copy *v)
 
 int volume_copy_measure(const struct volume_copy *v, uint64_t *bytes, struct ts_error *error)
 {
-	if (v->mode == COPY_DIFFERENCES)
+	if (v->mode != COPY_ALL)
 		return run(v, bytes, error);
 	*bytes += volume_copy_bound(v);
 	return 0;

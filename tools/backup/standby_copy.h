@@ -25,6 +25,7 @@ struct volume_copy {
 	const struct archive_volume *volume;
 	const char *name; /* at the standby */
 	enum copy_mode mode;
+	bool skips_equal; /* with COPY_CHANGES: read each block first, which is slow, to save space */
 };
 
 struct route route_find(const struct catalog *c, const char *from_id, const struct point *to);

@@ -25,18 +25,23 @@ static int add_objects(void *arg, const Adm__Response *response, struct ts_error
 	COPY(l->after, response->objects->next);
 	for (size_t i = 0; i < response->objects->n_objects; i++) {
 		const Adm__Object *o = response->objects->objects[i];
-		json_t *labels = json_object();
+		json_t *labels = json_object(), *members = json_object();
 
+		for (size_t k = 0; k < o->n_members; k++)
+			json_object_set_new(members, o->members[k]->uuid,
+					    json_string(o->members[k]->name));
 		for (size_t k = 0; k < o->n_labels; k++)
 			json_object_set_new(labels, o->labels[k]->key,
 					    json_string(o->labels[k]->value));
 		json_object_set_new(
 			l->objects, o->name,
-			json_pack("{ss so* so sI sI sb}", "id", o->uuid, "options",
+			json_pack("{ss so* so sI sI sb sI so}", "id", o->uuid, "options",
 				  o->volume != NULL ? standby_options_of(o->volume) : NULL,
 				  "labels", labels, "lsn", (json_int_t)o->lsn, "size",
 				  (json_int_t)(o->volume != NULL ? o->volume->size : 0), "held",
-				  o->holder != NULL));
+				  o->holder != NULL, "block_size",
+				  (json_int_t)(o->volume != NULL ? o->volume->block_size : 0),
+				  "members", members));
 	}
 	return 0;
 }
@@ -228,7 +233,7 @@ int standby_revert(struct standby *s, struct ts_error *error)
 			 REQUEST_OF(ROLLBACK, rollback, .group = s->group,
 				    .name = s->state.snapshot, .force = true),
 			 error) < 0 ||
-	    standby_tidy(s, error) < 0)
+	    standby_restore_names(s, error) < 0 || standby_tidy(s, error) < 0)
 		return -1;
 	s->state.applying[0] = '\0';
 	return standby_save(s, error);

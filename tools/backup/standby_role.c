@@ -58,7 +58,7 @@ static int stop_writing(struct standby *s, struct ts_error *error)
 		state->snapshot[0] = state->point[0] = '\0';
 		state->point_s = state->applied_s = wall_s();
 		state->released = 0;
-		FORMAT(state->kept, "owned-%lld-%s", (long long)state->generation,
+		FORMAT(state->kept, STANDBY_OWNED_PREFIX "%lld-%s", (long long)state->generation,
 		       utc_format(wall_s(), true, time));
 	}
 	if (standby_lock(s, error) < 0 ||

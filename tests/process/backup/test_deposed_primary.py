@@ -43,7 +43,8 @@ def deposed_east():
         for site in a.sites:
             a.add_target(site)
         a.ctl("east", "standby", "enable", "pg", "--target", "t", "--as", "a", "--interval", "1h")
-        a.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", str(KEEP))
+        a.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t",
+              "--keep-backups", str(KEEP))
         back_up(a, "east")
         lsn = a.group("east")["commit_lsn"]
         wait_for("south has everything", 60, lambda: (a.group("south") or {}).get("commit_lsn", 0) >= lsn)
