@@ -112,6 +112,7 @@ static json_t *replicas_of(const Adm__Group *status)
 static json_t *snapshots_of(const struct app_group *g)
 {
 	json_t *all = group_list(g, g->site, ADM__OBJECT_KIND__SNAPSHOT), *usable = PACK("[]");
+	const struct site_snapshots *history = all != NULL ? group_history(g, g->site) : NULL;
 
 	FOR_KEYS(name, all) {
 		const json_t *s = json_object_get(all, name);
@@ -123,8 +124,10 @@ static json_t *snapshots_of(const struct app_group *g)
 			position--;
 		if (has_key(at(s, "members"), SLOTS_VOLUME) && json_is_true(at(s, "ready")) &&
 		    !json_is_true(at(s, "partial")))
-			json_array_insert(usable, position,
-					  PACK("{ss ss}", "name", name, "time", time));
+			json_array_insert(
+				usable, position,
+				PACK("{ss ss sb}", "name", name, "time", time, "discarded",
+				     history != NULL && history_has_discarded(history, name)));
 	}
 	return usable;
 }
@@ -226,7 +229,8 @@ static void print_details(const json_t *a)
 		       json_is_true(at(drill, "passed")) ? "passed" : "failed",
 		       cell(drill, "cluster"), cell(drill, "time"));
 	FOR_ITEMS(s, at(a, "snapshots"))
-		printf("snapshot     %s  %s\n", cell(s, "time"), cell(s, "name"));
+		printf("snapshot     %s  %s%s\n", cell(s, "time"), cell(s, "name"),
+		       json_is_true(at(s, "discarded")) ? " (discarded by a forced failover)" : "");
 	FOR_ITEMS(problem, at(a, "problems"))
 		printf("problem      %s\n", text_of(problem));
 	if (equal(cell(a, "state"), "stale"))

@@ -11,6 +11,7 @@
 #include "engine/base/size.h"
 #include "proto/settings.h"
 #include "tools/app/recovery.h"
+#include "tools/backup/own_group.h"
 #include "tools/common/storage_class.h"
 
 #define GROUP_PREFIX "%.13s-" /* the driver's names are NAMESPACE-HASH-POOL */
@@ -98,7 +99,6 @@ struct search {
 	const struct recovery *request;
 	struct origin *found;
 	json_t *groups;
-	bool has_current, has_claims, skipped_newer;
 };
 
 static void note_point(void *arg, const struct backup_point *point)
@@ -114,18 +114,53 @@ static void note_point(void *arg, const struct backup_point *point)
 		return;
 	if (name != NULL && !equal(point->name, name) && !equal(point->id, name))
 		return;
-	if (name == NULL && point->standing == BACKUP_DISCARDED && s->has_current)
-		return;
-	s->has_current |= point->standing == BACKUP_CURRENT;
 	json_object_set(s->groups, point->group, json_true());
-	/* The backups of a deleted namespace continue, with only the volume of its objects. */
-	s->skipped_newer = name == NULL && s->has_claims && point->volume_count <= 1;
-	if (s->skipped_newer)
-		return;
-	s->has_claims = point->volume_count > 1;
 	s->found->group = format("%s", point->group);
-	s->found->point = format("%s", or_else(name, point->name));
-	s->found->time_s = point->time_s;
+}
+
+static bool has_claims(const struct backup_point *point)
+{
+	return point->volume_count > 1;
+}
+
+/* Keeps the newest backup with claims, preferably a current one and never a discarded one. */
+static void note_claims(void *arg, const struct backup_point *point)
+{
+	struct backup_point *best = arg;
+
+	if (has_claims(point) && point->standing != BACKUP_DISCARDED &&
+	    (point->standing == BACKUP_CURRENT || !has_claims(best) ||
+	     best->standing != BACKUP_CURRENT))
+		*best = *point;
+}
+
+static int choose_backup(const struct recovery *r, struct origin *o)
+{
+	struct backup_point point;
+	struct own_group own;
+
+	own_group_load(o->site->bulk, o->group, &own);
+	ts_disconnect(o->site->bulk); /* it would be idle for long */
+	if (backup_select(o->repo, o->group, own.id, or_else(r->snapshot, ""), &point, &failure) <
+	    0) {
+		if (failed_with("ambiguous"))
+			COPY(failure.hint, "Pass the ID of a backup in --snapshot.");
+		return -1;
+	}
+	/* The backups of a deleted namespace continue, with only the volume of its objects. */
+	if (r->snapshot == NULL && !has_claims(&point)) {
+		if (backup_list_for(o->repo, o->group, own.id, false, note_claims, &point,
+				    &failure) < 0)
+			return -1;
+		if (has_claims(&point))
+			ctl_note(
+				"using backup %s, because the later ones have no claims; --snapshot chooses another",
+				point.name);
+	}
+	o->point = format("%s", or_else(r->snapshot, point.name));
+	o->id = format("%s", point.id);
+	o->time_s = point.time_s;
+	return 0;
 }
 
 int origin_of_backup(struct recovery *r, struct origin *ret)
@@ -143,9 +178,9 @@ int origin_of_backup(struct recovery *r, struct origin *ret)
 		return -1;
 	/* Damaged metadata may hide the newest backup, but not one that was found by name. */
 	if (backup_list(ret->repo, or_else(r->group, ""), note_point, &search, &failure) < 0 &&
-	    (r->snapshot == NULL || ret->point == NULL))
+	    (r->snapshot == NULL || ret->group == NULL))
 		return -1;
-	if (ret->point == NULL)
+	if (ret->group == NULL)
 		return fail_hint(
 			"not_found",
 			"If the CSI driver did not create the group, name it with --group.",
@@ -156,11 +191,7 @@ int origin_of_backup(struct recovery *r, struct origin *ret)
 		return fail_hint("ambiguous", "Select one with --group.",
 				 "cannot choose among the backed-up groups of %s: %s", r->namespace,
 				 summarize(keys_of(search.groups, NULL)));
-	if (search.skipped_newer)
-		ctl_note(
-			"using backup %s, because the later ones have no claims; --snapshot chooses another",
-			ret->point);
-	return 0;
+	return choose_backup(r, ret);
 }
 
 const char *origin_text(const struct origin *o)
@@ -200,7 +231,7 @@ static int create_group(struct recovery *r, const struct origin *o, const char *
 	m.new_group = (char *)name;
 	m.local = starts_alone(r, o);
 	if (o->repo != NULL)
-		created = backup_restore(o->repo, o->site->bulk, o->group, o->point, name, &result,
+		created = backup_restore(o->repo, o->site->bulk, o->group, o->id, name, &result,
 					 &failure) == 0;
 	else
 		created = site_ask(o->site, REQUEST(CLONE, clone, &m)) != NULL ||

@@ -68,6 +68,24 @@ json_t *group_list(const struct app_group *g, struct storage_site *site, Adm__Ob
 	return list_objects(site, kind, g->name);
 }
 
+const struct site_snapshots *group_history(const struct app_group *g, struct storage_site *site)
+{
+	struct site_snapshots *list = scope_allocate(sizeof(*list));
+	int rc = site_snapshots(site->bulk, g->name, list, &failure);
+
+	ts_disconnect(site->bulk); /* it would be idle for long */
+	if (list->items != NULL)
+		scope_own(list->items, free);
+	return rc == 0 ? list : NULL;
+}
+
+bool history_has_discarded(const struct site_snapshots *history, const char *name)
+{
+	const struct site_snapshot *s = site_snapshot_find(history, name);
+
+	return s != NULL && s->discarded;
+}
+
 const Adm__Group *group_status(const struct app_group *g, struct storage_site *site)
 {
 	const Adm__Response *r;

@@ -79,6 +79,10 @@ MUST_CHECK int group_confirm(struct app_group *g);
 int group_report(struct app_group *g, const char *key, int rc);
 MUST_CHECK int volume_label(struct app_group *g, const char *volume, json_t *labels);
 
+/* The site's snapshots with their place in the group's history, until the scope ends.  NULL on failure. */
+const struct site_snapshots *group_history(const struct app_group *g, struct storage_site *site);
+/* Whether a forced failover has discarded the snapshot of this name. */
+bool history_has_discarded(const struct site_snapshots *history, const char *name);
 /* Volumes or snapshots by name: {labels, holders, holder, token, time_ns, lsn, ready, partial, members, member_ids}. */
 json_t *group_list(const struct app_group *g, struct storage_site *site, Adm__ObjectKind kind);
 const Adm__Group *group_status(const struct app_group *g, struct storage_site *site);

@@ -68,6 +68,7 @@ struct origin {
 	struct app_group *replica; /* for a snapshot */
 	json_t *volumes;
 	struct backup_repo *repo; /* for a backup */
+	const char *id;		  /* of the backup, whose name need not be unique */
 };
 
 struct backup_repo *repository_open(struct recovery *r, struct storage_site *site, bool initialize);

@@ -139,28 +139,35 @@ json_t *slots_read(struct app_group *g, struct storage_site *site, const char *s
 	}
 }
 
+struct wanted {
+	const json_t *snapshots;
+	bool whole;
+};
+
+/* The rollback of one volume saves its previous content in a snapshot like any other. */
+static bool has_capture(const void *arg, const struct site_snapshot *snapshot)
+{
+	const struct wanted *w = arg;
+	const json_t *s = json_object_get(w->snapshots, snapshot->name);
+
+	return has_key(at(s, "members"), SLOTS_VOLUME) && json_is_true(at(s, "ready")) &&
+	       (snapshot->ordinary || !w->whole) &&
+	       !starts_with(snapshot->name, "before-rollback-");
+}
+
 const char *slots_newest_snapshot(struct app_group *g, struct storage_site *site, bool whole)
 {
-	json_t *snapshots = group_list(g, site, ADM__OBJECT_KIND__SNAPSHOT);
-	const char *newest = NULL;
-	int64_t lsn = -1;
+	const struct wanted w = {group_list(g, site, ADM__OBJECT_KIND__SNAPSHOT), whole};
+	const struct site_snapshots *history = w.snapshots != NULL ? group_history(g, site) : NULL;
+	const struct site_snapshot *newest =
+		history != NULL ? site_snapshot_newest(history, has_capture, &w) : NULL;
 
-	FOR_KEYS(name, snapshots) {
-		const json_t *s = json_object_get(snapshots, name);
-
-		if (has_key(at(s, "members"), SLOTS_VOLUME) && number_at(s, "lsn") > lsn &&
-		    json_is_true(at(s, "ready")) && !(whole && json_is_true(at(s, "partial"))) &&
-		    !starts_with(name, "branch-") && !starts_with(name, "before-rollback-")) {
-			newest = name;
-			lsn = number_at(s, "lsn");
-		}
-	}
-	if (snapshots != NULL && newest == NULL)
+	if (history != NULL && newest == NULL)
 		return fail_null(
 			"not_found", "",
 			"cannot read the objects of group %s: site %s has no snapshot of them",
 			g->name, site->name);
-	return newest;
+	return newest != NULL ? newest->name : NULL;
 }
 
 json_t *slots_read_newest(struct app_group *g, struct storage_site *site, const json_t *keys)

@@ -66,19 +66,24 @@ json_t *app_snapshot(struct app_group *g, const char *name, json_t *report)
 	return snapshots != NULL ? take(g, name, NULL, report) : NULL;
 }
 
-/* The names sort by time, and the engine lists them in that order. */
+/* The names sort by time, and the engine lists them in that order.  Discarded ones count as the oldest. */
 static int expire(struct app_group *g, uint64_t keep)
 {
 	json_t *snapshots = group_list(g, g->site, ADM__OBJECT_KIND__SNAPSHOT), *names = PACK("[]");
+	const struct site_snapshots *history = snapshots != NULL ? group_history(g, g->site) : NULL;
 	struct retention_item *items = scope_allocate(json_object_size(snapshots) * sizeof(*items));
 	int64_t *marked_s = scope_allocate(json_object_size(snapshots) * sizeof(*marked_s));
 	struct retention_rule rule = {(uint32_t)MIN(keep, UINT32_MAX),
 				      .deleted_s = RETAIN_DELETED_S_DEFAULT};
 	json_t *seen = PACK("{}");
 
-	FOR_KEYS(name, snapshots)
-		if (has_key(at(json_object_get(snapshots, name), "labels"), SCHEDULED))
-			append_text(names, name);
+	if (history == NULL)
+		return -1;
+	for (int pass = 0; pass < 2; pass++)
+		FOR_KEYS(name, snapshots)
+			if (has_key(at(json_object_get(snapshots, name), "labels"), SCHEDULED) &&
+			    history_has_discarded(history, name) == (pass == 0))
+				append_text(names, name);
 	for (size_t i = json_array_size(names); i-- > 0;) {
 		const json_t *s = json_object_get(snapshots, text_of(json_array_get(names, i)));
 
@@ -100,7 +105,7 @@ static int expire(struct app_group *g, uint64_t keep)
 					items[i].until_s, &failure) < 0)
 			return -1;
 	}
-	return snapshots != NULL ? 0 : -1;
+	return 0;
 }
 
 int app_snapshot_scheduled(struct app_group *g, const struct settings *settings)

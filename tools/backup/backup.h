@@ -171,6 +171,10 @@ MUST_CHECK int backup_list(struct backup_repo *repo, const char *group, backup_v
 MUST_CHECK int backup_list_for(struct backup_repo *repo, const char *group, const char *group_id,
 			       bool cached, backup_visit *visit, void *arg, struct ts_error *error);
 
+/* The point that a restore of this name or ID, or for "" of the newest, takes at such a site. */
+MUST_CHECK int backup_select(struct backup_repo *repo, const char *group, const char *group_id,
+			     const char *point, struct backup_point *ret, struct ts_error *error);
+
 struct backup_source {
 	const char *group, *snapshot;
 	const char *policy; /* may be NULL */
@@ -216,6 +220,10 @@ struct backup_retention {
 	/* If set, the ID of the backup that the caller has just made.  If a failover has deposed its
 	 * primary, only earlier discarded points of the same history are removed. */
 	const char *uploaded;
+	/* With `uploaded`, how far the replicas in snapshot mode are; 0 and false if there are none.  While
+	 * the role is away from its first site, the backup from which they would continue is kept. */
+	uint64_t shipped_lsn;
+	bool shipped_is_unknown;
 };
 /* Remove expired points and the objects that no other point needs, and renew the others' locks.
  * What replaces them is read first; if it is damaged, they stay and the call fails.

@@ -422,6 +422,20 @@ int backup_list(struct backup_repo *repo, const char *group, backup_visit *visit
 	return catalog_each(repo, group, list_group, &(struct listing){visit, arg}, error);
 }
 
+int backup_select(struct backup_repo *repo, const char *group, const char *group_id,
+		  const char *point, struct backup_point *ret, struct ts_error *error)
+{
+	struct catalog c = {repo, group, group_id};
+	const struct point *p =
+		catalog_load(&c, error) == 0 ? catalog_select(&c, point, error) : NULL;
+	int rc = p != NULL ? 0 : -1;
+
+	if (p != NULL)
+		*ret = p->info;
+	catalog_free(&c);
+	return rc;
+}
+
 int backup_list_for(struct backup_repo *repo, const char *group, const char *group_id, bool cached,
 		    backup_visit *visit, void *arg, struct ts_error *error)
 {

@@ -43,12 +43,13 @@ void history_sort(struct site_snapshots *list, uint64_t epoch, uint64_t head_lsn
 	if (list->count == 0)
 		return;
 	for (struct site_snapshot *s = items; s < items + list->count; s++) {
-		s->discarded = head_lsn != 0 && s->lsn > head_lsn;
+		s->discarded |= head_lsn != 0 && s->lsn > head_lsn;
 		/* The losing side of a split brain may have reached the same epoch, or a higher one. */
 		if (epoch != 0 && (s->epoch > epoch || (s->epoch == epoch && s->discarded))) {
 			s->discarded = true;
 			s->epoch = 0;
 		}
+		s->current &= !s->discarded;
 		s->ordinary &= !s->discarded;
 		unlabeled += s->epoch == 0;
 	}
@@ -95,6 +96,9 @@ static int take_epochs(void *arg, const Adm__Response *response, struct ts_error
 			if (strcmp(l->list->items[k].id, o->uuid) != 0)
 				continue;
 			l->list->items[k].epoch = history_epoch_of(o);
+			l->list->items[k].has_labels =
+				history_epoch_of(o) != 0 ||
+				site_object_label(o, PROTECT_OWNER)[0] != '\0';
 			COPY(l->list->items[k].origin, site_object_label(o, STANDBY_ORIGIN));
 		}
 	}

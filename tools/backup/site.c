@@ -44,7 +44,10 @@ static int add_snapshots(void *arg, const Adm__Response *response, struct ts_err
 		s->lsn = m->lsn;
 		s->time_s = (int64_t)(m->time_ns / SEC_NS);
 		s->readable = !m->missing && !m->past;
-		s->ordinary = !m->branch && !m->kept && !m->partial && !m->deferred;
+		s->discarded = m->branch;
+		s->scheduled = m->scheduled;
+		s->current = !m->branch && !m->kept && !m->deferred;
+		s->ordinary = s->current && !m->partial;
 		s->in_use = m->readers != 0 || m->clones != 0 ||
 			    (int64_t)(m->hold_until_ns / SEC_NS) >= wall_s();
 	}
@@ -61,14 +64,36 @@ int site_snapshots(struct ts_client *client, const char *group, struct site_snap
 	return history_load(client, group, ret, error);
 }
 
-const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list, const char *name)
+/* Within one history, the LSN orders snapshots whatever the clocks say. */
+const struct site_snapshot *site_snapshot_newest(const struct site_snapshots *list,
+						 bool (*accepts)(const void *arg,
+								 const struct site_snapshot *s),
+						 const void *arg)
 {
-	for (size_t i = list->count; i-- > 0;) {
+	const struct site_snapshot *newest = NULL;
+
+	for (size_t i = 0; i < list->count; i++) {
 		const struct site_snapshot *s = &list->items[i];
 
-		if (name[0] != '\0' ? strcmp(s->name, name) == 0 : s->readable && s->ordinary)
-			return s;
+		if (s->current && s->readable && (newest == NULL || s->lsn >= newest->lsn) &&
+		    accepts(arg, s))
+			newest = s;
 	}
+	return newest;
+}
+
+static bool is_ordinary(const void *arg, const struct site_snapshot *s)
+{
+	return s->ordinary;
+}
+
+const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list, const char *name)
+{
+	if (name[0] == '\0')
+		return site_snapshot_newest(list, is_ordinary, NULL);
+	for (size_t i = list->count; i-- > 0;)
+		if (strcmp(list->items[i].name, name) == 0)
+			return &list->items[i];
 	return NULL;
 }
 

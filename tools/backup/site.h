@@ -25,8 +25,11 @@ struct site_snapshot {
 	int64_t time_s;
 	bool discarded; /* known to be of a branch that a forced failover has discarded */
 	bool readable;	/* its content is at this site */
-	bool ordinary;	/* a state of the whole group that was not replaced or abandoned */
-	bool in_use;	/* by a reader, a clone or a hold */
+	bool current; /* a state of the present history: not discarded, replaced by a rollback or deleted */
+	bool ordinary;		      /* a current state of the whole group */
+	bool scheduled;		      /* by a policy or for shipping */
+	bool has_labels;	      /* those of a policy */
+	bool in_use;		      /* by a reader, a clone or a hold */
 	char origin[UUID_TEXT_BYTES]; /* the backup that a standby has applied to get it, or "" */
 	bool last_copy; /* among the snapshots of its policy; see struct retention_item */
 	int64_t deleted_at_s, last_copy_until_s; /* from PROTECT_LAST_COPY */
@@ -40,6 +43,11 @@ struct site_snapshots {
 
 MUST_CHECK int site_snapshots(struct ts_client *client, const char *group,
 			      struct site_snapshots *ret, struct ts_error *error);
+/* The newest current and readable snapshot that `accepts`; NULL if there is none. */
+const struct site_snapshot *site_snapshot_newest(const struct site_snapshots *list,
+						 bool (*accepts)(const void *arg,
+								 const struct site_snapshot *s),
+						 const void *arg);
 /* The snapshot of this name, or for "" the newest ordinary one that is readable; NULL if none. */
 const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list, const char *name);
 MUST_CHECK int site_snapshot_create(struct ts_client *client, const char *group, const char *name,

@@ -18,6 +18,8 @@ import urllib.parse
 import pytest
 
 from cases import Sites
+from cluster import wait_for
+from protection import Protected
 from scenes import expect
 
 NAMESPACE = "/api/v1/namespaces/shop"
@@ -205,3 +207,34 @@ def test_one_failover_takes_all_applications_and_reports_each():
         assert {r["namespace"]: r["exit_code"] == 0 for r in reports} == {"shop": False, "blog": True}
         assert [r["namespace"] for r in b.app("failover", "--all", "--overwrite")["applications"]] == ["shop"]
         assert [(s["cluster"], s["state"]) for s in b.app("status")["applications"]] == [("b", "protected")] * 2
+
+
+def test_a_former_primary_in_snapshot_mode_recovers_from_the_current_history():
+    with Protected(south="pair") as c:
+        c.create_local()
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
+        a = Api(c, "a", "east")
+        a.log_in({"token": TOKEN})
+        a.answer("POST", "/api/v1/namespaces", {"kind": "Namespace", "metadata": {"name": "shop"}})
+        a.app("protect", "shop", "--group=pg")
+        lsn = c.group("east")["commit_lsn"]
+        wait_for("a shipment", 60, lambda: (c.group("south") or {}).get("commit_lsn", 0) >= lsn)
+        c.stop("south")
+        c.do_io("east", "write -P 1 0 8M")
+        c.snapshot("east", "lost")
+        c.kill("east")
+        c.start("south")
+        wait_for("the failover", 60, lambda: c.run("south", "failover", "pg", "--to", "south", "--without-quorum",
+                                                   "--accept-loss", "unknown", "--fenced", "east")[0] == 0)
+        c.wait_serving("south")
+        known = set(c.snapshots("south"))
+        c.start("east")
+        wait_for("east follows", 60, lambda: c.group("east") and "lost" in c.branches("east")
+                 and set(c.snapshots("east")) - set(c.branches("east")) - known)
+        c.stop("south")
+        newest = max((s for s in c.snapshots("east").values() if "branch" not in s["flags"]), key=lambda s: s["lsn"])
+        for command in ("drill", "shop"), ("failover", "shop", "--allow-partial", "--overwrite"):
+            plan = json.dumps(a.app(*command, "--dry-run"))
+            assert newest["name"] in plan and "lost" not in plan, plan
+        listed = a.app("status", "shop")["applications"][0]["snapshots"]
+        assert {s["name"] for s in listed if s["discarded"]} == set(c.branches("east"))
