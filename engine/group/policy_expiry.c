@@ -5,16 +5,20 @@
  * Such a site receives no deletions, but each shipment brings the primary's labels.  A snapshot that
  * has lost its owner label was deleted at the primary.  The primary cannot delete the snapshots that
  * this site took while it held the role, because it does not have them.  It publishes the oldest epoch
- * that the policy still retains instead.
+ * that the policy still retains instead, and the date until which the last copy of a deleted volume stays
+ * nevertheless.  Only this site can tell which of its snapshots that is.
  *
- * A primary at a distant site ships home the snapshots that it backs up, so that backups continue from
- * one of them after the failback.
+ * A primary that is away from home ships there the snapshots that it backs up.  The home site keeps the
+ * last one that was backed up, so that backups continue from it after the failback.  Last copies and
+ * bases are given up when the site lacks the space to follow.
  */
 #include "engine/group/policy_expiry.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "engine/base/saturate.h"
 #include "engine/group/features.h"
 #include "engine/group/ship.h"
 #include "proto/protect.h"
@@ -28,32 +32,128 @@ static const char *policy_label(const struct replica *r, const char *prefix, con
 	return replica_label(r, NULL, key);
 }
 
-static bool is_before_horizon(const struct replica *r, const struct snapshot_info *s,
-			      const char *policy)
+/* The second of a label's two numbers, or 0. */
+static uint64_t second_number(const char *label)
 {
-	const char *horizon = policy_label(r, PROTECT_HORIZON, policy);
-	const char *epoch = replica_label(r, &s->uuid, PROTECT_EPOCH);
+	const char *space = label != NULL ? strchr(label, ' ') : NULL;
 
-	return horizon != NULL && epoch != NULL &&
-	       strtoull(epoch, NULL, 10) < strtoull(horizon, NULL, 10);
+	return space != NULL ? strtoull(space, NULL, 10) : 0;
 }
 
-/* While the role is at a distant site, the others keep the base for their next backup. */
-static bool is_backup_base(const struct group *g, uint32_t index, const char *policy)
+/* The labels go when the primary deletes a snapshot, but its name is POLICY-TIME.  False for any other. */
+static bool policy_of(const struct snapshot_info *s, char ret[NAME_BYTES_MAX + 1])
+{
+	const char *dash = strrchr(s->name, '-');
+
+	(void)snprintf(ret, NAME_BYTES_MAX + 1, "%.*s", dash != NULL ? (int)(dash - s->name) : 0,
+		       s->name);
+	return s->flags == RECORD_SNAP_SCHEDULED && !ship_is_made(s->flags, s->name);
+}
+
+/* Advance to the policy's next snapshot. */
+static bool next_of_policy(const struct replica *r, const char *policy, uint32_t *index,
+			   struct snapshot_info *ret)
+{
+	char name[NAME_BYTES_MAX + 1];
+
+	while (replica_snapshot_at(r, ++*index, ret))
+		if (policy_of(ret, name) && strcmp(name, policy) == 0)
+			return true;
+	return false;
+}
+
+static bool has_expired(const struct replica *r, const struct snapshot_info *s)
+{
+	const char *policy = replica_label(r, &s->uuid, PROTECT_OWNER);
+	const char *horizon = policy != NULL ? policy_label(r, PROTECT_HORIZON, policy) : NULL;
+	const char *epoch = replica_label(r, &s->uuid, PROTECT_EPOCH);
+
+	return policy == NULL || (horizon != NULL && epoch != NULL &&
+				  strtoull(epoch, NULL, 10) < strtoull(horizon, NULL, 10));
+}
+
+/* The site of the oldest epoch that the replica remembers, or 0. */
+static uint32_t first_primary(const struct replica *r)
+{
+	struct epoch_entry epochs[EPOCHS_MAX];
+
+	return replica_epochs(r, epochs, EPOCHS_MAX) > 0 ? epochs[0].epoch.site : 0;
+}
+
+/* A snapshot counts as backed up if the policy's last upload names it, or if it has expired since. */
+static bool is_backup_base(const struct group *g, uint32_t index, const struct snapshot_info *s,
+			   const char *policy)
 {
 	const struct replica *r = group_replica(g);
+	const char *upload = policy_label(r, PROTECT_UPLOAD, policy);
 	struct snapshot_info later;
 
 	if (conductor_site_is_distant(g->c, g->c->o.site) || vg_sync_count(&g->view) > 1 ||
-	    policy_label(r, PROTECT_UPLOAD, policy) == NULL)
+	    upload == NULL)
 		return false;
-	while (replica_snapshot_at(r, ++index, &later)) {
-		const char *owner = replica_label(r, &later.uuid, PROTECT_OWNER);
-
-		if (owner != NULL && strcmp(owner, policy) == 0)
+	if (strstr(upload, s->name) != NULL)
+		return true;
+	while (next_of_policy(r, policy, &index, &later))
+		if (strstr(upload, later.name) != NULL || has_expired(r, &later))
 			return false;
-	}
 	return true;
+}
+
+static bool has_volume(const struct replica_volume *list, uint32_t count, const struct uuid *uuid)
+{
+	for (uint32_t i = 0; i < count; i++)
+		if (!list[i].deleted && uuid_equal(&list[i].uuid, uuid))
+			return true;
+	return false;
+}
+
+/* Whether it has a volume that the policy's next snapshot here lacks, or without one, the group. */
+static bool has_deleted_volume(const struct replica *r, uint32_t index,
+			       const struct snapshot_info *s, const char *policy)
+{
+	struct replica_volume *own = calloc(2 * (size_t)VOLUMES_MAX, sizeof(*own)), *later;
+	struct snapshot_info next;
+	uint32_t own_count, later_count;
+	bool found = false;
+
+	if (own == NULL)
+		return true;
+	later = own + VOLUMES_MAX;
+	own_count = replica_snapshot_volumes(r, &s->uuid, own, VOLUMES_MAX);
+	later_count = next_of_policy(r, policy, &index, &next)
+			      ? replica_snapshot_volumes(r, &next.uuid, later, VOLUMES_MAX)
+			      : replica_volumes(r, later, VOLUMES_MAX);
+	for (uint32_t i = 0; i < own_count; i++)
+		found |= !own[i].deleted && !has_volume(later, later_count, &own[i].uuid);
+	free(own);
+	return found;
+}
+
+/* As at the primary, the newest snapshot stands for the present, so a clock that jumps ends nothing. */
+static uint64_t present_s(const struct group *g)
+{
+	const struct replica *r = group_replica(g);
+	struct snapshot_info newest;
+
+	for (uint32_t i = replica_snapshots(r, NULL, 0); i-- > 0;)
+		if (replica_snapshot_at(r, i, &newest) && (newest.flags & RECORD_SNAP_BRANCH) == 0)
+			return min_u64(newest.time.v, clock_wall(g->c->env->clock).v) / SEC_NS;
+	return 0;
+}
+
+/* The primary's own deletion stands.  A snapshot that was no last copy before the move has no date. */
+static bool is_last_copy(const struct group *g, uint32_t index, const struct snapshot_info *s,
+			 const char *policy)
+{
+	const struct replica *r = group_replica(g);
+	const char *dates = replica_label(r, &s->uuid, PROTECT_LAST_COPY);
+
+	if (replica_label(r, &s->uuid, PROTECT_OWNER) == NULL)
+		return false;
+	if (dates != NULL)
+		return present_s(g) < strtoull(dates, NULL, 10);
+	return present_s(g) < second_number(policy_label(r, PROTECT_HORIZON, policy)) &&
+	       has_deleted_volume(r, index, s, policy);
 }
 
 bool policy_wants_shipped(const struct group *g, const struct snapshot_info *s, uint32_t site)
@@ -64,9 +164,11 @@ bool policy_wants_shipped(const struct group *g, const struct snapshot_info *s, 
 
 	if (named != NULL && strcmp(named, conductor_site_name(g->c, site)) == 0)
 		return true;
-	return policy != NULL && policy_label(r, PROTECT_UPLOAD, policy) != NULL &&
-	       conductor_site_is_distant(g->c, g->c->o.site) &&
-	       !conductor_site_is_distant(g->c, site);
+	if (policy == NULL || policy_label(r, PROTECT_UPLOAD, policy) == NULL ||
+	    conductor_site_is_distant(g->c, site))
+		return false;
+	return conductor_site_is_distant(g->c, g->c->o.site) ||
+	       (vg_sync_count(&g->view) <= 1 && site == first_primary(r));
 }
 
 bool policy_expiry_find(const struct group *g, struct snapshot_info *ret)
@@ -75,14 +177,12 @@ bool policy_expiry_find(const struct group *g, struct snapshot_info *ret)
 	uint32_t count = replica_labels(r)->count > 0 ? replica_snapshots(r, NULL, 0) : 0;
 
 	for (uint32_t i = 0; i + 1 < count && replica_snapshot_at(r, i, ret); i++) {
-		const char *policy;
+		char policy[NAME_BYTES_MAX + 1];
 
-		if (ret->flags != RECORD_SNAP_SCHEDULED || ship_is_made(ret->flags, ret->name) ||
-		    snapshot_is_needed(ret))
+		if (!policy_of(ret, policy) || snapshot_is_needed(ret) || !has_expired(r, ret))
 			continue;
-		policy = replica_label(r, &ret->uuid, PROTECT_OWNER);
-		if (policy == NULL ||
-		    (is_before_horizon(r, ret, policy) && !is_backup_base(g, i, policy)))
+		if (g->features->space.shortage.is ||
+		    (!is_backup_base(g, i, ret, policy) && !is_last_copy(g, i, ret, policy)))
 			return true;
 	}
 	return false;

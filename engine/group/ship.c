@@ -236,14 +236,17 @@ static bool ship_find_requested(const struct group *g, const struct group_ship *
 {
 	struct replica *r = group_replica(g);
 	struct replica_status st;
+	struct lsn first = s->attach.tail;
 
 	if (replica_labels(r)->count == 0 || s->delivered.v < g->features->handover.ship_until.v ||
 	    vg_is_demoted(&g->view))
 		return false;
 	replica_status(r, &st);
+	if (is_diverged(g, &s->attach)) /* it lacks all of this epoch */
+		first = g->opened_at;
 	for (uint32_t i = 0; replica_snapshot_at(r, i, ret); i++) {
-		if (ret->lsn.v < s->attach.tail.v || ret->lsn.v < s->lost.v ||
-		    ret->lsn.v < st.trim.v || ret->flags != RECORD_SNAP_SCHEDULED || ret->missing)
+		if (ret->lsn.v < first.v || ret->lsn.v < s->lost.v || ret->lsn.v < st.trim.v ||
+		    ret->flags != RECORD_SNAP_SCHEDULED || ret->missing)
 			continue;
 		if (policy_wants_shipped(g, ret, s->site))
 			return true;
@@ -267,7 +270,8 @@ static bool ship_fits(struct group *g, struct group_ship *s)
 
 	if (limit != s->limit && limit != SNAPSHOT_LIMIT_NONE)
 		conductor_event(g->c, EVENT_POLICY, g, "shipping", "stopped", 0, 0,
-				"cannot ship a snapshot to %s: %s", site, snapshot_limit_text(limit));
+				"cannot ship a snapshot to %s: %s", site,
+				snapshot_limit_text(limit));
 	else if (limit != s->limit)
 		conductor_event(g->c, EVENT_POLICY, g, "stopped", "shipping", 0, 0,
 				"snapshot shipping to %s has resumed", site);

@@ -32,6 +32,11 @@ uint64_t ancestry_epoch(const struct ancestry *a)
 	return a->count > 0 ? a->epochs[a->count - 1].epoch.number : 0;
 }
 
+bool ancestry_has_moved(const struct ancestry *a)
+{
+	return a->count > 0 && a->epochs[0].epoch.site != a->epochs[a->count - 1].epoch.site;
+}
+
 /* False if the lists share no epoch, because they hold only the most recent ones. */
 static bool find_divergence(const struct ancestry *a, const struct ancestry *b,
 			    struct divergence *ret)

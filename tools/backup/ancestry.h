@@ -16,6 +16,8 @@ struct ancestry {
 void ancestry_of_archive(const struct archive_begin *begin, struct ancestry *ret);
 /* The epoch in which the snapshot was taken; 0 if it is unknown. */
 uint64_t ancestry_epoch(const struct ancestry *a);
+/* Whether it was taken at another site than the one where its known history begins. */
+bool ancestry_has_moved(const struct ancestry *a);
 /* Whether the history of `later` is known to contain all writes of `earlier`. */
 bool ancestry_contains(const struct ancestry *later, const struct ancestry *earlier);
 /* Whether a forced failover in the history of `winner` has given up writes that `loser` holds. */

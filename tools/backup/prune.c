@@ -152,6 +152,27 @@ static bool is_decided(const struct point *point, struct pass pass)
 	return pass.discarded == (point->info.standing == BACKUP_DISCARDED);
 }
 
+/* The backup from which a replica in snapshot mode would continue after a failback, or NULL. */
+static const struct point *failback_base(const struct prune *p, struct pass pass)
+{
+	const struct catalog *c = &p->catalog;
+	const struct point *own =
+		p->rule->uploaded != NULL ? catalog_point(c, p->rule->uploaded) : NULL;
+
+	if (own == NULL || pass.discarded || !ancestry_has_moved(&own->ancestry))
+		return NULL;
+	for (size_t i = c->point_count; i-- > 0;) {
+		const struct point *point = &c->points[i];
+
+		if (is_counted(p, point, pass) && point_is_complete(point) &&
+		    (point->info.lsn <= p->rule->shipped_lsn ||
+		     (p->rule->shipped_is_unknown &&
+		      strcmp(point->info.site, own->info.site) != 0)))
+			return point;
+	}
+	return NULL;
+}
+
 /* Apply the rule to the `count` points that it covers. */
 static int select_kept(struct prune *p, struct pass pass, struct retention_item *items,
 		       size_t count, struct ts_error *error)
@@ -202,6 +223,7 @@ static int expire_in_pass(struct prune *p, struct pass pass, struct ts_error *er
 	struct catalog *c = &p->catalog;
 	struct retention_item *items = allocate(c->point_count * sizeof(*items));
 	int64_t until_s = p->rule->dry_run ? 0 : lock_deadline(c->repo);
+	const struct point *base = failback_base(p, pass);
 	struct layer *oldest_kept = NULL;
 	size_t count = 0;
 	int rc;
@@ -214,7 +236,7 @@ static int expire_in_pass(struct prune *p, struct pass pass, struct ts_error *er
 
 		if (!is_counted(p, point, pass))
 			continue;
-		if (items[--count].keep) {
+		if (items[--count].keep || point == base) {
 			if (!items[count].broken)
 				oldest_kept = point->layer;
 			if (is_decided(point, pass))

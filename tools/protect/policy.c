@@ -174,7 +174,8 @@ void policy_select_expired(const json_t *labels, const struct policy *p,
 	free(wanted);
 }
 
-uint64_t policy_horizon(const struct policy *p, const struct site_snapshots *own)
+uint64_t policy_horizon(const struct policy *p, const struct site_snapshots *own,
+			int64_t *ret_until_s)
 {
 	struct retention_item *items = allocate((own->count + 1) * sizeof(*items));
 	struct retention_rule rule = {p->keep};
@@ -185,9 +186,14 @@ uint64_t policy_horizon(const struct policy *p, const struct site_snapshots *own
 	for (size_t i = 0; i < own->count; i++)
 		items[i + 1].time_s = own->items[i].time_s;
 	retention_select(&rule, items, own->count + 1, 0);
-	for (size_t i = 0; i < own->count; i++)
-		if (items[i + 1].keep && own->items[i].epoch < epoch)
-			epoch = own->items[i].epoch;
+	*ret_until_s = 0;
+	for (size_t i = 0; i < own->count; i++) {
+		if (!items[i + 1].keep || own->items[i].epoch >= epoch)
+			continue;
+		epoch = own->items[i].epoch;
+		if (p->backup[0] == '\0' && p->keep_deleted_s != 0)
+			*ret_until_s = own->items[i].time_s + p->keep_deleted_s;
+	}
 	epoch = items[0].keep ? 0 : epoch;
 	free(items);
 	return epoch;

@@ -102,8 +102,10 @@ int64_t policy_claim_run(const json_t *labels, const struct policy *p, int64_t n
 /* Take the snapshot that is due, if any, and apply retention.  Can be repeated at any site. */
 MUST_CHECK int policy_run(struct policy_host *h, int64_t now_s, struct ts_error *error);
 MUST_CHECK int policy_retain(struct policy_host *h, struct ts_error *error);
-/* The epoch before which the policy would retain no snapshot, or 0 if there is none. */
-uint64_t policy_horizon(const struct policy *p, const struct site_snapshots *own);
+/* The epoch before which the policy would retain no snapshot, or 0 if there is none.  An earlier
+ * snapshot that is the last with a deleted volume stays until `ret_until_s`. */
+uint64_t policy_horizon(const struct policy *p, const struct site_snapshots *own,
+			int64_t *ret_until_s);
 bool policy_upload_is_due(const json_t *labels, const struct policy *p);
 /* The oldest of the policy's snapshots that still has to be backed up, or NULL. */
 const struct site_snapshot *policy_next_upload(const json_t *labels, const struct policy *p,

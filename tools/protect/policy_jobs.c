@@ -10,6 +10,7 @@
 #include "engine/base/size.h"
 #include "tools/backup/history.h"
 #include "tools/protect/drill.h"
+#include "tools/protect/failback_base.h"
 #include "tools/protect/post_hook.h"
 #include "tools/protect/target_check.h"
 #include "tools/protect/target_review.h"
@@ -186,18 +187,19 @@ static int publish_horizon(struct host *h, struct ts_error *error)
 	struct site_snapshots own = {0};
 	struct outcome taken;
 	uint64_t horizon;
-	char text[32];
+	int64_t until_s = 0;
+	char text[NAME_BYTES];
 	int rc;
 
 	outcome_load(h->base.labels, PROTECT_SNAPSHOT, p->name, &taken);
 	if (taken.epoch <= known)
 		return 0;
 	rc = host_list(&h->base, &own, error);
-	horizon = rc == 0 ? policy_horizon(p, &own) : 0;
+	horizon = rc == 0 ? policy_horizon(p, &own, &until_s) : 0;
 	free(own.items);
 	if (horizon <= (uint64_t)known)
 		return rc;
-	FORMAT(text, "%llu", (unsigned long long)horizon);
+	FORMAT(text, "%llu %lld", (unsigned long long)horizon, (long long)until_s);
 	return view_set_label(h->context, h->group, PROTECT_HORIZON, p->name, text, error);
 }
 
@@ -294,6 +296,7 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 		      "backed up %s@%s to %s: %s uploaded", source.group, s->name, p->backup,
 		      SIZE_SHORT(result.transferred_bytes));
 	if (policy_retain(&h->base, error) == 0 &&
+	    failback_base_update(h->context->client, &rule, error) == 0 &&
 	    (backup_prune(repo, &rule, &deleted, error) == 0 || ts_error_is(error, "busy")))
 		return 0;
 	outcome_set_error(&o, error->message);

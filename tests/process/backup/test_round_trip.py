@@ -1,10 +1,27 @@
 # SPDX-License-Identifier: Apache-2.0
 """Backups across a planned move to a site in snapshot mode and back."""
+import time
+
 import pytest
 
 from cluster import wait_for
-from protection import Protected
+from positions import wait_destaged
+from protection import Protected, SteppedClock
 from snapshots.test_policy import ON_REQUEST, own, run
+
+
+DAY = 86400
+
+
+def move(c, old, new):
+    wait_for("the move", 60, lambda: c.run(old, "switchover", "pg", "--to", new)[0] == 0)
+    c.wait_serving(new)
+
+
+def ship(c, primary, replica):
+    c.do_io(primary, "write -P 1 0 4k")
+    lsn = c.group(primary)["commit_lsn"]
+    wait_for("a shipment", 60, lambda: (c.group(replica) or {}).get("commit_lsn", 0) >= lsn)
 
 
 def back_up(c, site, pattern):
@@ -41,26 +58,83 @@ def test_the_first_backup_after_the_return_is_incremental(stay):
 
 def test_snapshots_that_were_taken_at_the_distant_site_expire():
     with Protected(south="distant") as c:
-        def ship():
-            c.do_io("east", "write -P 1 0 4k")
-            lsn = c.group("east")["commit_lsn"]
-            wait_for("a shipment", 60, lambda: (c.group("south") or {}).get("commit_lsn", 0) >= lsn)
-
-        def move(old, new):
-            wait_for("the move", 60, lambda: c.run(old, "switchover", "pg", "--to", new)[0] == 0)
-            c.wait_serving(new)
         c.create("8MiB")
         c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
         c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "2")
-        ship()
-        move("east", "south")
+        ship(c, "east", "south")
+        move(c, "east", "south")
         held, last = run(c, "south"), run(c, "south")
         c.ctl("south", "snapshot", "hold", f"pg@{held}", "--until", "+1h")
-        move("south", "east")
+        move(c, "south", "east")
         run(c, "east")
-        ship()
-        ship()
+        ship(c, "east", "south")
+        ship(c, "east", "south")
         assert own(c, "south") == [held, last]
         run(c, "east")
-        ship()
+        ship(c, "east", "south")
         wait_for("the snapshot expires", 60, lambda: own(c, "south") == [held])
+
+
+@pytest.mark.parametrize("south, away", [("pair", True), pytest.param("distant", True, marks=pytest.mark.full),
+                                         pytest.param("member", False, marks=pytest.mark.full)])
+def test_a_base_for_the_failback_outlasts_retention(south, away):
+    """East misses the last backups if it is away, and cannot get their snapshots afterwards."""
+    with Protected(south=south) as c:
+        def listed():
+            return {b["name"]: b for b in c.ctl("east", "backup", "list", "pg", "--target", "t")["backups"]}
+
+        c.create_local("32MiB")
+        c.do_io("east", "write -P 9 8M 24M")  # more than any change, so that no prune merges the chain
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
+        wait_for("the first shipment", 60, lambda: (c.group("south") or {}).get("snapshots"))
+        for site in c.sites:
+            c.add_target(site)
+        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "2",
+              "--ship", "south")
+        first = back_up(c, "east", 1)
+        wait_for("south has the snapshot", 60, lambda: first in own(c, "south"))
+        move(c, "east", "south")
+        if away:
+            c.stop("east")
+        for pattern in 2, 3, 4:
+            last = back_up(c, "south", pattern)
+        if away:
+            c.stop("south")
+            c.start("south")
+            c.wait_serving("south")
+            c.outrun_journal("south")
+            wait_destaged(c, "south")
+            c.start("east")
+        else:
+            wait_for("east has the snapshot", 60, lambda: last in own(c, "east"))
+        move(c, "south", "east")
+        name = back_up(c, "east", 5)
+        assert listed()[name]["incremental"]
+        c.expect_restore(f"pg@{name}", c.content("east"), "east")
+        wait_for("the base expires", 60, lambda: own(c, "east") == [name] and list(listed()) == [last, name])
+
+
+@pytest.mark.parametrize("runs", [0, 1], ids=["deleted after the last run", "already a last copy"])
+def test_the_former_primary_keeps_the_last_copy_of_a_deleted_volume_until_its_date(runs):
+    with SteppedClock() as clock, Protected(south="pair") as c:
+        c.create_local()
+        c.ctl("east", "volume", "create", "pg/logs", "--size", "1MiB")
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
+        clock.set(-time.time() % (366 * DAY) + DAY)  # no run is due by itself
+        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "2")
+        older, last_copy = run(c), run(c)
+        c.ctl("east", "volume", "delete", "pg/logs")
+        for _ in range(2 * runs):
+            older = run(c)
+        ship(c, "east", "south")
+        move(c, "east", "south")
+        for _ in range(2):
+            run(c, "south")
+        wait_for("an ordinary snapshot expires", 60, lambda: older not in own(c, "east"))
+        clock.set(clock.offset + 6 * DAY)
+        for _ in range(2):
+            ship(c, "south", "east")
+        assert own(c, "east") == [last_copy]
+        clock.set(clock.offset + 2 * DAY)
+        ship(c, "south", "east")
+        wait_for("the last copy expires", 60, lambda: not own(c, "east"))

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeping a base for the first backup after a failback.
+ *
+ * An incremental backup needs a snapshot that both the site and the target have.  While the role is away,
+ * a home site in snapshot mode keeps its last snapshot that was backed up, even after the primary has
+ * deleted it (engine/group/policy_expiry.c).  The primary keeps the matching backup in the target.  Such a
+ * snapshot has lost its labels, so no policy would delete it after the failback; we do that here.
+ */
+#include "tools/protect/failback_base.h"
+
+#include <sys/param.h>
+
+#include "tools/backup/site.h"
+
+/* A policy names its snapshots POLICY-TIME, and the time has no dash. */
+static bool is_former_base(const struct site_snapshot *s, const char *policy)
+{
+	return s->scheduled && !s->has_labels && !s->discarded && starts_with(s->name, policy) &&
+	       strrchr(s->name, '-') == s->name + strlen(policy);
+}
+
+static void note_replicas(const Adm__Group *g, const struct site_snapshots *list,
+			  struct backup_retention *rule)
+{
+	uint64_t lsn = UINT64_MAX;
+	bool is_unknown = false;
+
+	for (size_t i = 0; i < g->n_peers; i++) {
+		const char *name = g->peers[i]->shipped_name;
+		const struct site_snapshot *s =
+			name[0] != '\0' ? site_snapshot_find(list, name) : NULL;
+
+		if (ts_peer_mode(g->peers[i]) == TS_MODE_SYNC)
+			return;
+		if (ts_peer_mode(g->peers[i]) != TS_MODE_SNAPSHOT)
+			continue;
+		is_unknown |= s == NULL;
+		lsn = s != NULL ? MIN(lsn, s->lsn) : lsn;
+	}
+	rule->shipped_lsn = lsn != UINT64_MAX ? lsn : 0;
+	rule->shipped_is_unknown = is_unknown;
+}
+
+int failback_base_update(struct ts_client *client, struct backup_retention *rule,
+			 struct ts_error *error)
+{
+	Adm__Response *status = site_status(client, rule->group, error);
+	struct site_snapshots list = {0};
+	int rc = status != NULL ? site_snapshots(client, rule->group, &list, error) : -1;
+
+	if (rc == 0)
+		note_replicas(status->status->groups[0], &list, rule);
+	for (size_t i = 0; rc == 0 && i < list.count; i++)
+		if (is_former_base(&list.items[i], rule->policy) &&
+		    site_snapshot_delete(client, rule->group, list.items[i].name, error) < 0 &&
+		    !ts_error_is(error, "in_use"))
+			rc = -1;
+	ts_response_free(status);
+	free(list.items);
+	return rc;
+}
