@@ -7,11 +7,13 @@ usage: recovery_model_test.py BUILD [--seeds A..B] [--steps N] [--events NAME,..
 The model knows the bytes that it wrote, and which of its backups are on the group's current history. It checks that:
 
 - a restore in either cluster, the standby, a drill and a failover have the bytes of the reported recovery point;
+- `app` chooses the same backup, and a snapshot of the current history;
 - a problem is reported when backups no longer reach the standby;
 - each cluster retains what its own policy says, and the last backup of a deleted volume for a week.
 
 With an odd seed, cluster a is a standalone site, which can return to an old image. With an even one it is a pair of
-sites, which can have a forced failover. The clock is stepped between backups, so a time identifies one.
+sites, which can have a forced failover, also away from a primary that keeps running. The clock is stepped between
+backups, so a time identifies one.
 """
 import argparse
 import contextlib
@@ -22,6 +24,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from admin.test_app_commands import TOKEN, Api  # noqa: E402
 from cases import MIB  # noqa: E402
 from cluster import wait_for  # noqa: E402
 from machine_image import restore_image, take_image  # noqa: E402
@@ -55,6 +58,10 @@ class Run:
         self.volumes, self.points, self.serial = {}, [], 0
         self.runs = {"a": [], "b": []}  # the names of the backups that each cluster's policy has made
         self.last_copies = []  # a point, and the clock's offset until which it must stay
+        self.apis = {side: Api(side, side.name, "east") for side in (a, b)}
+        for api in self.apis.values():
+            api.log_in({"token": TOKEN})
+            api.answer("POST", "/api/v1/namespaces", {"kind": "Namespace", "metadata": {"name": "shop"}})
 
     def name(self, prefix):
         self.serial += 1
@@ -99,6 +106,12 @@ class Run:
         expect(f"restoring {source} in {side.name} gives {point.name}", read_group(side, copy) == point.volumes)
         side.do("group", "delete", copy, "--force")
 
+    def expect_app_restore(self, side, point):
+        """A backup with one volume has no claims, and `app` passes over it."""
+        if len(point.volumes) > 1:
+            plan = self.apis[side].app("restore", "shop", "--backup=t", "--group=pg", "--as=copy", "--dry-run")
+            expect(f"app restore in {side.name} chooses {point.name}", plan["recovery_point"] == point.time, plan)
+
     def expect_standby(self, point):
         expect(f"the standby reports {point.name}", self.standby.pairing()["recovery_point"] == point.time)
         expect(f"the standby has {point.name}", read_group(self.standby) == point.volumes)
@@ -116,6 +129,7 @@ class Run:
         db = next(v for v in self.owner.group(self.owner.head())["volumes"] if v["name"] == "db")
         expect("the volume has its options", db["iops"] == 90000 and db["reserve"], db)
         self.expect_restore(self.rng.choice((self.owner, self.standby)), "pg", self.points[-1])
+        self.expect_app_restore(self.rng.choice((self.owner, self.standby)), self.points[-1])
         self.last_copies = [(p, until) for p, until in self.last_copies if until > self.clock.offset]
         wanted = {name for side, names in self.runs.items() for name in names[-KEEP[side]:]}
         lost = (wanted | {p.name for p, _ in self.last_copies}) - set(self.listed())
@@ -139,11 +153,14 @@ class Run:
         wait_for("the policy", 60, lambda: self.owner.do("policy", "list", "pg")["policies"])
         return self.owner.do("policy", "run", "pg", "nightly")["snapshot"]
 
-    def finish_policy(self, name):
+    def wait_upload(self, name):
         def done():
             group, = self.owner.do("label", "list", "pg", "--kind", "group")["objects"]
             return name in group["labels"].get("protect/upload/nightly", "")
         wait_for(f"the backup {name}", 90, done)
+
+    def finish_policy(self, name):
+        self.wait_upload(name)
         self.runs[self.owner.name].append(name)
         self.note_backup(name)
 
@@ -184,6 +201,37 @@ class Run:
         old, new = self.extra_volume(), self.name("v")
         self.owner.do("volume", "rename", f"pg/{old}", new)
         self.volumes[new] = self.volumes.pop(old)
+
+    def rotate_names(self, names):
+        for old, new in zip([*names, "aside"], ["aside", *names]):
+            self.owner.do("volume", "rename", f"pg/{old}", new)
+            self.volumes[new] = self.volumes.pop(old)
+
+    def swap_names(self):
+        """The names go round until db, which has the options, has its own again."""
+        self.extra_volume()
+        names = self.rng.sample(sorted(self.volumes), self.rng.randint(2, min(3, len(self.volumes))))
+        for _ in names if "db" in names else names[1:]:
+            self.rotate_names(names)
+            self.write()
+            self.back_up()
+            self.sync()
+
+    def roll_back_volume(self):
+        snapshot, name = self.name("s"), self.rng.choice(sorted(self.volumes))
+        before = self.volumes[name]
+        self.owner.snapshot(self.owner.head(), snapshot)
+        self.rng.choice((self.grow, self.write))()
+        self.volumes[name] = self.rng.randbytes(BLOCK) + self.volumes[name][BLOCK:]
+        self.owner.put(self.volumes[name][:BLOCK], volume=name)
+        self.back_up()
+        self.sync()
+        self.owner.do("rollback", f"pg/{name}@{snapshot}", "--force")
+        self.volumes[name] = before
+        if self.rng.random() < 0.5:
+            self.rename_volume()
+        self.back_up()
+        self.sync()
 
     def grow(self):
         name = self.rng.choice(sorted(self.volumes))
@@ -329,12 +377,8 @@ class Run:
             self.expect_replacement(self.points[-1])
 
     def branch(self):
-        self.go_home()
-        old = self.a.in_sync()
-        new, known = "west" if old == "east" else "east", set(self.a.branches(old))
-        self.a.kill(new)
-        self.a.wait_state(old, "degraded")
-        self.a.put(self.rng.randbytes(MIB))
+        old, new = self.degrade()
+        known = set(self.a.branches(old))
         self.a.force_failover(old, new)
         self.back_up()
         self.a.start(old)
@@ -342,6 +386,76 @@ class Run:
         self.a.in_sync()
         self.a.ctl(old, "backup", "create", f"pg@{branch}")
         self.sync()
+
+    @contextlib.contextmanager
+    def suspended(self, site):
+        """The site keeps its state, but neither hears nor answers."""
+        self.a.freeze(site)
+        process = self.a.procs.pop(site)
+        try:
+            yield
+        finally:
+            self.a.procs[site] = process
+            self.a.thaw(site)
+
+    def degrade(self):
+        self.go_home()
+        old = self.a.in_sync()
+        new = "west" if old == "east" else "east"
+        self.a.kill(new)
+        self.a.wait_state(old, "degraded")
+        self.a.put(self.rng.randbytes(MIB))
+        return old, new
+
+    def deposed_primary(self):
+        """The old primary misses the failover, and runs its policy while the others are down."""
+        self.go_home()
+        self.extra_volume()
+        old, new = self.degrade()
+        with self.suspended(old):
+            self.a.kill("witness")
+            for member in "witness", new:
+                self.a.start(member)
+            self.a.wait_state(new, "blocked")
+            failover = "failover", "pg", "--to", new, "--fenced", old, "--accept-loss", "unknown"
+            wait_for("the forced failover", 60, lambda: self.a.run(new, *failover)[0] == 0)
+            self.a.wait_state(new, "degraded", role="primary")
+            for _ in range(self.rng.randint(1, 2)):
+                self.write()
+                self.run_policy()
+            for member in new, "witness":
+                self.a.stop(member)
+        for _ in range(self.rng.choice((1, KEEP["a"] + 1))):
+            self.a.put(self.rng.randbytes(BLOCK))
+            self.wait_upload(self.start_policy())
+            self.tick()
+        self.sync()
+        self.expect_app_restore(self.standby, self.points[-1])
+        for member in "witness", new:
+            self.a.start(member)
+        wait_for("the old primary steps down", 60, lambda: self.a.group(old)["role"] != "primary")
+        self.a.in_sync()
+
+    def app_drill(self):
+        """Without a primary, `app` has only the snapshots of a site, of which a discarded one has the highest LSN."""
+        self.go_home()
+        api, lost, present = self.apis[self.a], self.name("lost"), self.name("present")
+        api.app("protect", "shop", "--group=pg")
+        old, new = self.degrade()
+        self.a.snapshot(old, lost)
+        self.a.force_failover(old, new)
+        self.a.snapshot(new, present)
+        self.a.start(old)
+        self.a.in_sync()
+        wait_for("the snapshot", 60, lambda: present in self.a.snapshots(old))
+        for member in "witness", new:
+            self.a.kill(member)
+        plan = api.app("drill", "shop", f"--site={old}", "--dry-run")
+        expect("app drill chooses the current history", plan["source"] == f"snapshot pg@{present}", plan)
+        for member in "witness", new:
+            self.a.start(member)
+        self.a.in_sync()
+        api.app("unprotect", "shop")
 
     def unmount_target(self):
         self.run_policy()
@@ -367,7 +481,8 @@ class Run:
 
     EVENTS = ("run_policy back_up sync full_backup add_volume delete_volume rename_volume grow roll_back days_pass "
               "move move fail_over fail_over_after_a_backup_by_hand drill create_again replace_by_restore "
-              "unmount_target mistype_selector").split()
+              "unmount_target mistype_selector swap_names roll_back_volume").split()
+    PAIR_EVENTS = "branch branch deposed_primary deposed_primary app_drill".split()
 
     def play(self, steps, events):
         self.standby.key = self.a.key
@@ -379,7 +494,7 @@ class Run:
             wait_for("the pairing", 60, lambda: self.pair(side, verb) == 0)
         self.run_policy()
         self.sync()
-        choices = [*self.EVENTS, *["old_image" if self.a.alone else "branch"] * 2]
+        choices = [*self.EVENTS, *(["old_image"] * 2 if self.a.alone else self.PAIR_EVENTS)]
         for event in events or self.rng.sample(choices * (1 + (steps - 1) // len(choices)), steps):
             print(event, "with the owner", self.owner.name, flush=True)
             self.write()
