@@ -14,7 +14,7 @@
 #define PLAIN "-"
 #define UNKNOWN "*"
 
-_Static_assert((WRITER_REPLACED_MAX + 1) * UUID_TEXT_BYTES <= LABEL_VALUE_BYTES_MAX,
+_Static_assert(WRITER_LABEL_BYTES <= LABEL_VALUE_BYTES_MAX,
 	       "the writer and the replaced sessions fit in a label");
 
 static bool is_current(const char *label, const char *writer)
@@ -36,6 +36,20 @@ bool writer_label_refuses(const char *label, const struct uuid *session, bool re
 	uuid_format(session, writer);
 	return strstr(replaced_of(label), writer) != NULL ||
 	       (resumes && !is_current(label, writer) && !is_current(label, UNKNOWN));
+}
+
+bool writer_label_is_known(const char *label)
+{
+	return label != NULL && !is_current(label, UNKNOWN);
+}
+
+bool writer_label_names(const char *label, const struct uuid *session)
+{
+	char writer[UUID_TEXT_BYTES] = PLAIN;
+
+	if (!uuid_is_nil(session))
+		uuid_format(session, writer);
+	return label != NULL && is_current(label, writer);
 }
 
 bool writer_label_next(const char *label, const struct uuid *session, bool exclusive,

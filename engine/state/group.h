@@ -226,12 +226,22 @@ struct group_ping_list {
 struct group_fence {
 	uint64_t labels_version; /* whose deny list has been enforced */
 	bool closing;		 /* fenced clients are still attached */
-	bool writers_wait;	 /* for their admission (volume/writer.c) */
+};
+
+/* The writers of exclusive volumes (volume/writer.c). */
+struct group_writers {
+	bool clients_wait;	     /* for their admission */
+	bool due;		     /* a label may be outdated */
+	bool awaits_upgrade;	     /* a writer cannot be recorded yet */
+	struct lsn checked_catalog;  /* catalog.volumes_last when the labels were last checked */
+	uint64_t previous_epoch;     /* in the group's history; 0: none */
+	struct mono_ns suspended_at; /* when the group was last seen suspended */
 };
 
 /* Client operations and the records that carry them (engine/volume). */
 struct group_io {
 	struct group_fence fence;
+	struct group_writers writers;
 	struct sched_queue queued; /* operations ready for the next record, io_state.entry */
 	struct list held; /* writes that wait for room in a full store (--on-full stop), likewise */
 	uint32_t queued_blocks;

@@ -151,6 +151,7 @@ void fence_volume(struct volume *v)
 {
 	v->fencing = true;
 	v->fenced_token[0] = '\0';
+	v->writer.reserved = false;
 	revoke_clients(v, true);
 }
 
@@ -158,6 +159,7 @@ void fence_holder(struct volume *v, const char *token)
 {
 	v->fencing = true;
 	snprintf(v->fenced_token, sizeof(v->fenced_token), "%s", token);
+	v->writer.reserved = false;
 	if (!SEEDED_BUG(v->g->c->o.mutant, RULES_MUTANT_KEEP_REVOKED))
 		revoke_clients(v, true);
 }

@@ -28,6 +28,14 @@ struct volume_demand {
 	struct mono_ns deep_at, limited_at; /* for status */
 };
 
+/* writer.c; all of it applies to the current epoch */
+struct volume_writer {
+	bool reserved; /* for the recorded writer, which has no connection */
+	struct mono_ns reserved_at;
+	bool unrecorded; /* `session` was admitted while a site was too old for the label */
+	struct uuid session;
+};
+
 struct volume {
 	struct group *g;
 	struct list_link link; /* of group, slot order */
@@ -43,6 +51,7 @@ struct volume {
 	struct volume_options options;
 	struct throttle throttle;
 	struct volume_demand demand;
+	struct volume_writer writer;
 	bool fencing;				 /* a change of its holder is not committed yet */
 	char fenced_token[BDEV_TOKEN_BYTES + 1]; /* while fencing: whom it revokes; "": all */
 	bool writer_changing;			 /* the same for its LABEL_WRITER */
@@ -151,6 +160,6 @@ void volume_revoke(struct volume *v);
 void volume_revoke_all(struct group *g);
 
 /* writer.c */
-void writer_progress(struct group *g); /* wake the clients that wait for their admission */
+void writer_progress(struct group *g); /* update the labels, and wake clients that wait for them */
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "engine/volume/io.h"
 #include "engine/volume/write_turn.h"
+#include "engine/volume/writer.h"
 
 void group_io_open(struct group *g)
 {
@@ -30,6 +31,7 @@ void group_io_start(struct group *g, struct lsn commit)
 {
 	g->io.told_commit = commit;
 	group_refresh_volumes(g);
+	writer_start(g);
 }
 
 void group_io_harvest(struct group *g)

@@ -135,5 +135,6 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 void volume_io_time(struct volume_io *io, enum io_stage stage);
 void volume_io_ended(struct volume_io *io, int rc); /* by group_io.c: answered or aborted */
 bool volume_io_is_open(const struct volume_io *io);
+bool group_is_shut(const struct group *g);
 
 #endif

@@ -28,6 +28,7 @@
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
 #include "engine/volume/standby_lock.h"
+#include "engine/volume/writer.h"
 #include "proto/deleted.h"
 
 #define W_EDGE 1u
@@ -84,7 +85,7 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
 
 /* Suspended for longer than suspend_max: clients are closed and refused, until what was left
  * undecided then is decided (V4).  A rollback lets nobody in, too. */
-static bool group_is_shut(const struct group *g)
+bool group_is_shut(const struct group *g)
 {
 	return g->io.orphans != 0 || group_is_rolling_back(g) || g->eff.demoted ||
 	       (g->suspension.suspended_since.v != 0 &&
@@ -267,7 +268,8 @@ int volume_attach(struct volume *v, struct volume_client *client)
 	client->volume = v;
 	client->epoch = v->g->open_epoch;
 	client->in_flight = 0;
-	client->forsaken = false;
+	client->forsaken = client->interrupted = client->awaits_admission = false;
+	client->attached_bytes = v->bytes;
 	memset(client->done, 0, sizeof(client->done));
 	client->collected_read_bytes = client->collected_written_bytes = 0;
 	client->id = ++v->attachments;
@@ -292,6 +294,7 @@ void volume_detach(struct volume_client *client)
 	assert(client->in_flight == 0);
 	activity_collect(client);
 	list_remove(&client->link);
+	writer_detach(client);
 	client_revoke(client, -ERR_CANCELED);
 	client->volume = NULL;
 	op_wake(&v->g->op); /* a deleted volume may be freed now */

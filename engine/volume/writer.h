@@ -10,4 +10,9 @@ MUST_CHECK int writer_check(const struct volume *v, const struct volume_session 
 			    char *message, uint32_t message_bytes);
 MUST_CHECK int writer_admit(struct volume_client *client, char *message, uint32_t message_bytes);
 
+struct group;
+
+void writer_start(struct group *g);			/* the primary begins to serve */
+void writer_detach(const struct volume_client *client); /* it has just left the volume's list */
+
 #endif

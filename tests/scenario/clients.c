@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/bdev/bdev.h"
 #include "engine/ops/handler.h"
 #include "tests/scenario/force.h"
 #include "tests/scenario/words.h"
@@ -102,6 +103,8 @@ static struct client *add_session(struct sim *s, const char *name)
 	c = client_new(s->w, &o);
 	client_start(c);
 	sim_run(s, 2 * SEC_NS, NULL);
+	if (client_stats(c)->connects == 0) /* it may be reserved for an earlier one */
+		sim_run(s, BDEV_RESERVATION_NS, NULL);
 	if (client_stats(c)->connects != 1)
 		sim_fail(s, "%s was not admitted to a volume without a client", name);
 	return c;

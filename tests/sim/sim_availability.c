@@ -6,12 +6,14 @@
  * command.  A site is lost while single links to voters are cut, and its groups must continue.  Changes
  * of placement are then requested on top of each other, and each one that is accepted must be carried
  * out.  Clients take turns at an exclusive volume while its sites fail and change, and only the last one
- * that was admitted may return.  At last a primary falls sick while a peer is in maintenance.
+ * that was admitted may return.  A second client that keeps trying never takes it from a healthy one.
+ * At last a primary falls sick while a peer is in maintenance.
  * Odd seeds use the built-in quorum, and even ones etcd.
  */
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/bdev/bdev.h"
 #include "engine/quorum/member_state.h"
 #include "engine/quorum/rules.h"
 #include "tests/sim/cluster_run.h"
@@ -25,6 +27,7 @@
 #define MOVE_MS 60000U
 #define SESSIONS 3U
 #define TURNS 8U
+#define CONTESTS 3U
 
 enum { FAILOVERS, REFUSED, BOTH_LOST, SUPERSEDED, KINDS };
 static struct runner_kind kinds[KINDS] = {{"failovers with links to voters cut", 0, true},
@@ -32,14 +35,15 @@ static struct runner_kind kinds[KINDS] = {{"failovers with links to voters cut",
 					  {"losses of both secondaries", 0, true},
 					  {"returns of superseded clients", 0, true}};
 
-static const char *const mutants[] = {
-	"none", "no-relay", "move-displaces", "move-waits", "any-mode", "keep-replaced", NULL};
+static const char *const mutants[] = {"none",	  "no-relay",	   "move-displaces", "move-waits",
+				      "any-mode", "keep-replaced", "no-reservation", NULL};
 static const uint32_t plan_mutants[] = {0,
 					0,
 					PLAN_MUTANT_MOVE_DISPLACES,
 					PLAN_MUTANT_MOVE_WAITS,
 					HEALTH_MUTANT_ANY_MODE,
-					RULES_MUTANT_KEEP_REPLACED};
+					RULES_MUTANT_KEEP_REPLACED,
+					RULES_MUTANT_NO_RESERVATION};
 
 static bool is_voter(const struct cluster_run *r, const struct pool_node *n)
 {
@@ -231,6 +235,8 @@ static bool is_admitted(struct cluster_run *r, const struct run_group *g, struct
 
 	client_set_addresses(c, (const char *const[]){run_primary(r, g)->nbd}, 1);
 	pool_run(&r->pool, 4 * SEC_NS);
+	if (client_stats(c)->connects == before)
+		pool_run(&r->pool, BDEV_RESERVATION_NS);
 	client_set_addresses(c, (const char *const[]){"tcp:s0:1"}, 1);
 	return client_stats(c)->connects > before;
 }
@@ -250,6 +256,42 @@ static void replace_primary(struct cluster_run *r, struct run_group *g)
 		pool_run(&r->pool, run_draw(r, 3000) * MS_NS);
 	}
 	run_heal(r);
+}
+
+static void point_at_group(struct cluster_run *r, const struct run_group *g, struct client *c)
+{
+	const char *addresses[CLIENT_ADDRESSES_MAX];
+	uint32_t count = 0;
+
+	for (; count < g->view.site_count && count < CLIENT_ADDRESSES_MAX; count++)
+		addresses[count] = member_at(r, g, count)->nbd;
+	client_set_addresses(c, addresses, count);
+}
+
+/* The waiting client asks all sites all the time, while the writer needs seconds to find the new primary. */
+static void second_client_waits(struct cluster_run *r, struct run_group *g, struct client *writer)
+{
+	struct client *waiting = start_session(r, g, SESSIONS);
+
+	if (!is_admitted(r, g, writer))
+		pool_fail(&r->pool, "the last writer of %s was refused", g->name);
+	point_at_group(r, g, waiting);
+	for (uint32_t i = 0; i < CONTESTS && !r->pool.failed; i++) {
+		uint64_t connects = client_stats(writer)->connects;
+
+		client_set_addresses(writer, (const char *const[]){"tcp:s0:1"}, 1);
+		pool_crash(run_primary(r, g), WORLD_CRASH_KILL, 0);
+		pool_run(&r->pool, (2000 + run_draw(r, 4000)) * MS_NS);
+		point_at_group(r, g, writer);
+		run_heal(r);
+		pool_run(&r->pool, BDEV_RESERVATION_NS + SEC_NS);
+		if (client_stats(waiting)->connects != 0 ||
+		    client_stats(writer)->connects == connects)
+			pool_fail(&r->pool, "a healthy writer has lost %s to a waiting client",
+				  g->name);
+	}
+	world_crash(client_node(waiting), WORLD_CRASH_KILL);
+	client_free(&waiting);
 }
 
 static void clients_take_turns(struct cluster_run *r, struct run_group *g)
@@ -280,6 +322,8 @@ static void clients_take_turns(struct cluster_run *r, struct run_group *g)
 		}
 		replace_primary(r, g);
 	}
+	if (!r->pool.failed)
+		second_client_waits(r, g, sessions[writer]);
 	for (uint32_t i = 0; i < SESSIONS; i++) {
 		world_crash(client_node(sessions[i]), WORLD_CRASH_KILL);
 		client_free(&sessions[i]);

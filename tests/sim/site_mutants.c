@@ -60,6 +60,7 @@ const char *const sim_mutant_names[] = {"none",
 					"keep-replaced",
 					"sweep-deleted",
 					"no-grants",
+					"no-reservation",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -107,7 +108,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 56u
+#define RULES_MUTANTS 57u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

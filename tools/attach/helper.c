@@ -63,6 +63,7 @@ struct helper {
 	struct uring_signals *signals;
 	struct timer timer;
 	uint64_t find_ns; /* SEEK: left for it */
+	bool was_held;	  /* SEEK: at the previous look */
 	bool extended;	  /* by opts->held_ns */
 	bool denied;	  /* as last saved */
 	bool hurried;	  /* asked to end for the second time */
@@ -163,6 +164,7 @@ static void give_up(struct helper *h, const struct remote_view *view)
 {
 	h->rc = view->state == REMOTE_FAILED		? -ERR_STALE
 		: view->refusal == NBD_REP_ERR_UNKNOWN	? -ERR_NOT_FOUND
+		: view->held && !view->shut_out		? -ERR_TIMEOUT
 		: view->refusal == NBD_REP_ERR_TLS_REQD ? -ERR_PERMISSION
 		: view->denied				? -ERR_PERMISSION
 							: -ERR_TIMEOUT;
@@ -230,6 +232,7 @@ static void look_later(struct helper *h)
 static void step_seek(struct helper *h)
 {
 	struct remote_view view;
+	bool was_held = h->was_held;
 
 	remote_view(h->remote, &view);
 	if (view.known && view.state != REMOTE_FAILED) { /* HP2 */
@@ -242,6 +245,8 @@ static void step_seek(struct helper *h)
 	}
 	if ((h->op.waits & WAIT_TIMER) != 0 && view.state != REMOTE_FAILED)
 		return; /* wait: a site, or the time to look */
+	h->was_held = view.held;
+	view.held |= was_held; /* a handshake that has waited for long is begun again */
 	if (h->find_ns == 0 && view.held && !h->extended) {
 		h->find_ns = h->opts->held_ns;
 		h->extended = true;

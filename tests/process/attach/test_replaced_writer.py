@@ -15,6 +15,7 @@ from operations.client import WRITE, Disconnected
 from releases import release_build
 
 OLD, NEW = 1, 2
+OLDER = "681c9f8"  # 0.5.0
 
 
 class Helper(Attachment):
@@ -131,3 +132,46 @@ def test_a_client_that_an_older_primary_admitted_is_not_refused(cluster):
         c.upgrade("west")
         switch_over(c)
         assert only.client.read(0, 1) == [NEW]
+
+
+@pytest.mark.parametrize("reason", ["set-exclusive", pytest.param("upgraded", marks=pytest.mark.upgrade)])
+def test_a_connected_client_of_0_5_0_is_recorded_as_soon_as_possible(cluster, reason):
+    """Such a client does not say that it resumes a session, so only the record can keep it out."""
+    c = cluster(timers=PATIENT, versions={"west": OLDER} if reason == "upgraded" else {})
+    c.create("8MiB")
+    session = "pg/db?session=00000000-0000-4000-8000-000000000001"
+    if reason == "upgraded":
+        c.ctl("east", "volume", "set", "pg/db", "--exclusive", "on")
+    with contextlib.closing(connect(c, "east", session)) as first:
+        if reason == "upgraded":
+            c.upgrade("west")
+            c.in_sync()
+        else:
+            c.ctl("east", "volume", "set", "pg/db", "--exclusive", "on")
+        write(first, OLD)
+        site = switch_over(c)
+    with plain_client(c, site) as second:
+        write(second, NEW)
+    assert "another client has opened" in refusal(c, site, session + "&gen=1")
+
+
+@pytest.mark.upgrade
+@pytest.mark.parametrize("all_at_once", [False, True])
+def test_a_record_that_an_older_primary_did_not_maintain_admits_its_client(cluster, all_at_once):
+    c = exclusive_pair(cluster, config={"xxh3": "false"})
+    with contextlib.closing(Helper(c, "first")) as first:
+        write(first.start().client, OLD)
+    c.builds["west"] = release_build(OLDER)
+    c.restart("west")
+    switch_over(c)
+    with contextlib.closing(Helper(c, "second")) as second:
+        write(second.start().client, OLD)
+        if all_at_once:  # no process that has met the older primary is left
+            c.kill("east")
+            c.upgrade("west")
+            c.start("east")
+        else:
+            switch_over(c)
+        write(second.client, NEW)
+        switch_over(c)
+        assert second.client.read(0, 1) == [NEW]

@@ -38,7 +38,11 @@ static void setup(void)
 START_TEST(only_a_change_of_the_writer_is_recorded)
 {
 	ck_assert(!admit(1, false) && !refuses(1, true));
+	ck_assert(!writer_label_is_known(label()));
 	ck_assert(admit(1, true) && !admit(1, true) && !admit(1, false));
+	ck_assert(writer_label_is_known(label()));
+	ck_assert(writer_label_names(label(), &(struct uuid){{1}}));
+	ck_assert(!writer_label_names(label(), &(struct uuid){{PLAIN}}));
 	ck_assert(admit(PLAIN, true) && !admit(PLAIN, true));
 	ck_assert(refuses(1, false) && !refuses(PLAIN, false) && !refuses(2, false));
 }
