@@ -151,6 +151,7 @@ struct config {
 	bool auto_switchover;
 	uint64_t journal_max_bytes;
 	uint64_t memory_bytes;
+	bool memory_is_set; /* no key: otherwise the daemon may lower the default */
 	uint32_t threads; /* 0: auto */
 	uint64_t scrub_bytes_s;
 	bool discard, busy_poll, xxh3;

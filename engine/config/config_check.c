@@ -79,6 +79,7 @@ int config_check(struct config *config, const struct config_notes *notes)
 	if (config->kind == CONFIG_SITE && line_of(notes, "journal", 0) != 0 &&
 	    line_of(notes, "journal_max", 0) == 0)
 		config->journal_max_bytes = config_row_find("journal_max", config->kind)->max;
+	config->memory_is_set = config->kind == CONFIG_SITE && line_of(notes, "memory", 0) != 0;
 	return rc < 0 ? rc : check_hang(&config->timers, notes);
 }
 

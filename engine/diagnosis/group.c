@@ -455,6 +455,8 @@ static void check_placement(const struct group_context *x)
 		  .detail = g->relocation_text);
 	REPORT_IF(x, x->o->fixed_helper[0] != '\0', CAUSE_FIXED_HELPER,
 		  .evidence = x->o->fixed_helper);
+	REPORT_IF(x, x->o->excluded_client[0] != '\0', CAUSE_CLIENT_EXCLUDED,
+		  .evidence = x->o->excluded_client);
 	REPORT_IF(x, x->o->same_zone[0] != '\0', CAUSE_SAME_ZONE, .name = x->o->same_zone);
 }
 

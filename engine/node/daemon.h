@@ -48,6 +48,7 @@ struct daemon {
 	struct allow_list allow; /* the NBD server reads it at each handshake */
 	char nbd_addresses[CONFIG_LISTEN_MAX][CONFIG_ADDRESS_BYTES];
 	const char *access_warning;
+	uint64_t memory_limit_bytes; /* of the cgroup, at the start or the last reload */
 	struct log_stderr log;
 	struct uring_loop *loop;
 	struct disk *alone_disk, *own_disk;

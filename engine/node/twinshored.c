@@ -18,6 +18,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/base/size.h"
 #include "engine/event/event_history.h"
 #include "engine/node/advertise.h"
 #include "engine/node/cert_watch.h"
@@ -30,6 +31,7 @@
 #include "engine/node/io_flusher.h"
 #include "engine/node/reload_reply.h"
 #include "engine/config/socket_access.h"
+#include "engine/node/memory_limit.h"
 #include "engine/node/watchdog.h"
 #include "engine/node/webhook.h"
 #include "engine/quorum/authority.h"
@@ -80,6 +82,18 @@ static void usage(FILE *out)
 		"Exit codes: 0 stopped, 1 failed, 2 invalid configuration. See twinshored(8).\n");
 }
 
+static void apply_memory_limit(struct daemon *d)
+{
+	char text[MEMORY_WARNING_BYTES];
+
+	if (memory_limit_apply(&d->config, d->memory_limit_bytes))
+		log_info(&d->log.log, "node",
+			 "lowered 'memory' to %s, because the cgroup's memory limit is %s",
+			 SIZE_SHORT(d->config.memory_bytes), SIZE_SHORT(d->memory_limit_bytes));
+	if (memory_limit_warning(&d->config, d->memory_limit_bytes, text) != NULL)
+		log_warn(&d->log.log, "node", "%s", text);
+}
+
 static int serve(struct daemon *d)
 {
 	int flusher_error = io_flusher_set(true) ? 0 : errno; /* before any thread starts */
@@ -93,6 +107,7 @@ static int serve(struct daemon *d)
 			 "cannot set PR_SET_IO_FLUSHER: %s; grant CAP_SYS_RESOURCE before mounting "
 			 "volumes on this host",
 			 strerror(flusher_error));
+	apply_memory_limit(d);
 	rc = daemon_open(d);
 	if (rc == 0)
 		rc = watchdog_start(d->loop, &d->log.log, d->config.timers.hang_ms, &d->watchdog);
@@ -110,6 +125,7 @@ static int serve(struct daemon *d)
 
 static int run(struct daemon *d, bool check)
 {
+	char text[MEMORY_WARNING_BYTES];
 	struct config_error error;
 
 	if (!check)
@@ -119,8 +135,12 @@ static int run(struct daemon *d, bool check)
 			error.text);
 		return 2;
 	}
+	d->memory_limit_bytes = memory_limit_read();
 	if (!check)
 		return serve(d);
+	(void)memory_limit_apply(&d->config, d->memory_limit_bytes);
+	if (memory_limit_warning(&d->config, d->memory_limit_bytes, text) != NULL)
+		fprintf(stderr, "twinshored: warning: %s\n", text);
 	config_print(&d->config, stdout);
 	if (config_access_warning(&d->config) != NULL)
 		fprintf(stderr, "twinshored: warning: %s\n", config_access_warning(&d->config));
@@ -425,7 +445,12 @@ int daemon_secure_shards(struct daemon *d, const struct config *config)
 
 static void adjust_file(void *owner, struct config *file)
 {
-	site_roster_keep_prefix(&((struct daemon *)owner)->roster, file);
+	struct daemon *d = owner;
+
+	site_roster_keep_prefix(&d->roster, file);
+	d->memory_limit_bytes = memory_limit_read();
+	if (!file->memory_is_set && !d->config.memory_is_set)
+		file->memory_bytes = d->config.memory_bytes; /* the default may have been lowered */
 }
 
 static int daemon_open_site(struct daemon *d)
@@ -518,7 +543,10 @@ static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 			   enum cause *ret_cause)
 {
 	struct daemon *d = arg;
+	char memory[MEMORY_WARNING_BYTES];
 	const struct cause_arguments faults[] = {
+		{CAUSE_MEMORY_OVER_LIMIT,
+		 .evidence = memory_limit_warning(&d->reload.running, d->memory_limit_bytes, memory)},
 		{restart_probe_found_deleted_store(d->restart_probe) ? CAUSE_STORE_DELETED
 								     : CAUSE_RESTART_AT_RISK,
 		 .evidence = restart_probe_warning(d->restart_probe)},

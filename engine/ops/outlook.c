@@ -157,6 +157,9 @@ static void outlook_this_site(const struct group *g, struct group_outlook *o)
 	if (group_may_relocate(g) && clients_describe_fixed(g->c, g->name, clients) != 0)
 		snprintf(o->fixed_helper, sizeof(o->fixed_helper), "%.*s",
 			 (int)sizeof(o->fixed_helper) - 1, clients);
+	if (clients_describe_excluded(g->c, g->name, clients) != 0)
+		snprintf(o->excluded_client, sizeof(o->excluded_client), "%.*s",
+			 (int)sizeof(o->excluded_client) - 1, clients);
 	o->store_timed_out = store_has_timed_out(c->store);
 	snprintf(o->store_error, sizeof(o->store_error), "%s", store_failure_text(c->store));
 	o->branch_failed = g->follow.branch_rc != 0;

@@ -140,6 +140,7 @@ struct group_outlook {
 	bool store_timed_out;
 	char fixed_helper
 		[FACT_TEXT_BYTES]; /* a client that would not find the group after a move */
+	char excluded_client[FACT_TEXT_BYTES]; /* one that the allow list would now refuse */
 	bool branch_failed, beyond_hole, map_corrupt;
 	char corrupt_snapshot[NAME_BYTES_MAX + 1];
 	uint64_t stale_bytes; /* committed writes that the store lacks */

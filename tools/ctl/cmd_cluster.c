@@ -17,6 +17,7 @@
 #include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/columns.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/excluded_clients.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/problem_show.h"
 
@@ -441,8 +442,13 @@ static const char *restart_fault_of(const Adm__ClusterReply *r, const char *site
 	return "";
 }
 
-static void print_stop_warnings(const char *site, const Adm__ClusterReply *r)
+static void print_stop_warnings(const char *site, const Adm__ClusterReply *r,
+				const struct name_list *excluded)
 {
+	if (excluded->count != 0)
+		printf("warning: the allow list excludes %s, which will hang or lose write access "
+		       "when %s stops\n",
+		       excluded->text, site);
 	if (r->voter_fault[0] != '\0')
 		printf("warning: %s\n", r->voter_fault);
 	print_restart_fault(site, restart_fault_of(r, site));
@@ -450,10 +456,12 @@ static void print_stop_warnings(const char *site, const Adm__ClusterReply *r)
 
 static int report_stop(const struct ctl *ctl, const char *site, const Adm__ClusterReply *r)
 {
+	struct excluded_clients excluded;
 	size_t blocking = 0;
 	char message[160];
 	struct json j;
 
+	excluded_clients_find(ctl, site, "", &excluded);
 	for (size_t i = 0; i < r->n_groups; i++)
 		blocking += r->groups[i]->blocks != 0;
 	snprintf(message, sizeof(message), "cannot stop %s now: that would interrupt %zu group%s",
@@ -467,6 +475,7 @@ static int report_stop(const struct ctl *ctl, const char *site, const Adm__Clust
 		json_bool(&j, "loses_quorum", r->loses_quorum);
 		json_text_or_null(&j, "voter_fault", r->voter_fault);
 		json_text_or_null(&j, "restart_fault", restart_fault_of(r, site));
+		json_text_or_null(&j, "excluded_clients", excluded.clients.text);
 		json_array(&j, "groups");
 		for (size_t i = 0; i < r->n_groups; i++)
 			cluster_group_json(&j, r->groups[i]);
@@ -476,7 +485,7 @@ static int report_stop(const struct ctl *ctl, const char *site, const Adm__Clust
 	for (size_t i = 0; i < r->n_groups; i++)
 		if (r->groups[i]->blocks)
 			printf("%s: %s\n", r->groups[i]->name, r->groups[i]->note);
-	print_stop_warnings(site, r);
+	print_stop_warnings(site, r, &excluded.clients);
 	if (blocking != 0) {
 		fflush(stdout);
 		return ctl_fail(ctl, CTL_FAILED, "in_use", "", "%s", message);

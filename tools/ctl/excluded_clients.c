@@ -8,8 +8,8 @@
  */
 #include "tools/ctl/excluded_clients.h"
 
-#include "engine/base/plural.h"
 #include "tools/ctl/cluster_mode.h"
+#include "tools/ctl/cmd_cluster.h"
 
 static void add_excluded(const Adm__Response *response, struct name_list *ret)
 {
@@ -29,29 +29,70 @@ static void add_excluded(const Adm__Response *response, struct name_list *ret)
 	}
 }
 
-void warn_of_excluded_clients(const struct ctl *ctl, const char *group)
+/* Without an admin connection to a site, the cluster's status still has the worst problem of its groups. */
+static void add_reported(const Adm__ClusterReply *reply, const char *site, const char *group,
+			 struct name_list *ret)
 {
-	struct name_list excluded = {0};
+	for (size_t i = 0; i < reply->n_groups; i++) {
+		const Adm__ClusterGroup *g = reply->groups[i];
+		char text[160];
+
+		if (g->problem == NULL || strcmp(g->problem->cause, "client-excluded") != 0 ||
+		    strcmp(g->primary, site) != 0 ||
+		    (group[0] != '\0' && strcmp(g->name, group) != 0))
+			continue;
+		snprintf(text, sizeof(text), "a client of %.63s at %.63s", g->name, site);
+		name_list_add(ret, text);
+	}
+}
+
+void excluded_clients_find(const struct ctl *ctl, const char *only_site, const char *group,
+			   struct excluded_clients *ret)
+{
+	const Adm__ClusterReply *health = NULL;
 	struct ts_cluster *cluster;
 	const struct ts_site *site;
 	struct ctl quiet = *ctl;
 
+	*ret = (struct excluded_clients){0};
 	quiet.quiet = true;
 	if (cluster_ask(&quiet, REQUEST_OF(CLIENT_LIST, client_list, .group = (char *)group),
 			&cluster) != 0) {
-		ctl_note("cannot check whether the change excludes connected clients; see "
-			 "'twinshore status'");
+		name_list_add(&ret->unasked, "any site");
 		return;
 	}
-	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
+	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++) {
+		if (only_site != NULL && strcmp(site->name, only_site) != 0)
+			continue;
 		for (size_t k = 0; k < site->response_count; k++)
-			add_excluded(site->responses[k], &excluded);
-	if (excluded.count != 0)
+			add_excluded(site->responses[k], &ret->clients);
+		if (site->failed && !ts_error_is(&site->error, "not_found"))
+			name_list_add(&ret->unasked, site->name);
+	}
+	quiet.cluster = false;
+	if (ret->unasked.count == 0 ||
+	    cluster_query(&quiet, REQUEST_OF(CLUSTER, cluster, .check_health = true), &health) != 0)
+		return;
+	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
+		if (site->failed && (only_site == NULL || strcmp(site->name, only_site) == 0))
+			add_reported(health, site->name, group, &ret->clients);
+}
+
+void warn_of_excluded_clients(const struct ctl *ctl, const char *group)
+{
+	struct excluded_clients found;
+
+	excluded_clients_find(ctl, NULL, group, &found);
+	if (found.clients.count != 0)
 		ctl_note(
-			"warning: the list excludes %zu open connection%s: %s. Such a client keeps "
-			"working until the next switchover or failover, and then hangs or cannot "
-			"write; detach it or allow it again",
-			excluded.count, plural(excluded.count), excluded.text);
+			"warning: the list excludes %s. Such a client keeps working until the next "
+			"switchover or failover, and then hangs or cannot write; detach it or allow "
+			"it again",
+			found.clients.text);
+	else if (found.unasked.count != 0)
+		ctl_note("cannot list the clients of %s; 'twinshore status --cluster' reports any "
+			 "that the change excludes",
+			 found.unasked.text);
 }
 
 void warn_of_own_allow_lists(const struct ctl *ctl)
@@ -69,7 +110,7 @@ void warn_of_own_allow_lists(const struct ctl *ctl)
 			name_list_add(&own, groups.items[i].name);
 	if (own.count != 0)
 		ctl_note(
-			"the change does not apply to %zu group%s with a list of its own: %s; "
+			"the change does not apply to groups with a list of their own: %s; "
 			"'twinshore group set GROUP --allow off' returns a group to the cluster's list",
-			own.count, plural(own.count), own.text);
+			own.text);
 }

@@ -143,6 +143,7 @@ static const struct group_case groups[] = {
 	{CAUSE_RELOCATING, GROUP_IN_SYNC, .g.relocation = GROUP_RELOCATION_COPYING,
 	 .g.relocation_text = "x"},
 	{CAUSE_FIXED_HELPER, GROUP_IN_SYNC, .o.fixed_helper = "x"},
+	{CAUSE_CLIENT_EXCLUDED, GROUP_IN_SYNC, .o.excluded_client = "x"},
 	{CAUSE_SAME_ZONE, GROUP_IN_SYNC, .o.same_zone = "one"},
 	{CAUSE_SOURCE_IDLE, ASYNC(.fault = ASYNC_SOURCE_IDLE), .secondary = true},
 	{CAUSE_SOURCE_UNREACHABLE, ASYNC(.fault = ASYNC_SOURCE_UNREACHABLE), .secondary = true},
@@ -195,7 +196,7 @@ static const enum cause named_by_daemon[] = {
 	CAUSE_NETWORK_NOT_LISTENING, CAUSE_PROTECTION_STOPPED, CAUSE_STORE_LIMITED,
 	CAUSE_WEBHOOK_FAILING,	     CAUSE_ACCESS_OPEN,	       CAUSE_SETTINGS_FAILING,
 	CAUSE_CRL_FOREIGN,	     CAUSE_ACCESS_CLOSED,      CAUSE_ACCESS_DIFFERS,
-	CAUSE_CLIENT_CERTIFICATE,    CAUSE_STORE_DELETED};
+	CAUSE_MEMORY_OVER_LIMIT,     CAUSE_CLIENT_CERTIFICATE, CAUSE_STORE_DELETED};
 
 static struct diagnosis result;
 static bool produced[CAUSE_COUNT];
