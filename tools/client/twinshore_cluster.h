@@ -75,6 +75,8 @@ bool ts_cluster_entry_has_quorum(const struct ts_cluster *cluster);
  * does not have the object has no responses.  Returns the number of failed sites.
  */
 size_t ts_cluster_ask(struct ts_cluster *cluster, const Adm__Request *request);
+/* For queries that only add to a change: from now on, wait briefly for a site, and only once. */
+void ts_cluster_hurry(struct ts_cluster *cluster);
 /* Each group once.  Afterwards, the responses of each site are its status. */
 int ts_cluster_list(struct ts_cluster *cluster, struct ts_cluster_groups *ret,
 		    struct ts_error *error);

@@ -133,7 +133,8 @@ def test_a_restore_does_not_succeed_at_a_removed_site(cluster, tmp_path):
     c = cluster(**THREE)
     w = Workstation.of(c)
     with MockS3() as s3:
-        w.ok("backup", "target", "add", "s3", *s3.target(tmp_path / "s3"), "--key-file", tmp_path / "key", "--generate-key")
+        w.ok("backup", "target", "add", "s3", *s3.target(tmp_path / "s3"), "--key-file", tmp_path / "key",
+             "--generate-key")
         w.ok("group", "create", "pg", "--primary", "west")
         w.ok("volume", "create", "pg/db", "--size", "1MiB")
         c.do_io("west", "write -P 7 0 64k")
@@ -274,3 +275,5 @@ def test_a_change_waits_once_for_a_silent_replica_whatever_the_timeout(cluster, 
             began = time.monotonic()
             subprocess.run(w.command(scope, *command, "--timeout", "24h"), check=True, timeout=60)
             expect_timing(f"{command} waits once", time.monotonic() - began < 2.9, time.monotonic() - began)
+        subprocess.run(w.command(scope, "group", "set", "pg", "--allow", f"db{number}", "--timeout", "24h"), check=True,
+                       timeout=60)
