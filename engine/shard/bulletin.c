@@ -141,20 +141,23 @@ bool bulletin_read_all(struct conductor *c, bulletin_visitor *visit, void *arg)
 	if (b == NULL)
 		return false;
 	b->wanted = clock_now(c->env->clock);
-	visit(arg, conductor_site_name(c, c->o.site), current_data(c, &b->own), b->own.bytes);
+	visit(arg, conductor_site_name(c, c->o.site), true, current_data(c, &b->own), b->own.bytes);
 	for (const struct peer_site *p = c->peers; p < c->peers + c->peer_count; p++) {
 		const struct bulletin_source *s = source_of(c, b, p);
 		const struct header ask = {BULLETIN_STEP_FETCH, 0, s->complete.digest,
 					   s->complete.bytes};
 		uint32_t shard = 0;
 
-		if (!peer_is_connected(p))
+		if (!peer_is_connected(p)) {
+			visit(arg, conductor_site_name(c, p->site), false, s->complete.data,
+			      s->complete.bytes);
 			continue;
+		}
 		while (shard + 1 < p->link_count && (!p->links[shard].up || p->links[shard].gone))
 			shard++;
 		if (!is_within(c, s->partial.time, TRANSFER_NS))
 			send_step(c, p->links[shard].link, ask, NULL);
-		visit(arg, conductor_site_name(c, p->site), current_data(c, &s->complete),
+		visit(arg, conductor_site_name(c, p->site), true, current_data(c, &s->complete),
 		      s->complete.bytes);
 	}
 	return true;

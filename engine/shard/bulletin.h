@@ -14,8 +14,10 @@ struct link_msg;
 /* A site publishes to all of its shards, and reads at one. */
 bool bulletin_is_wanted(struct conductor *c); /* somebody reads ours, and it is due */
 void bulletin_publish(struct conductor *c, const void *data, uint32_t bytes); /* copied */
-/* Asks for newer ones, and visits this site and each connected one.  `data` is NULL without a recent one. */
-typedef void bulletin_visitor(void *arg, const char *site, const void *data, uint32_t bytes);
+/* Asks for newer ones, and visits every site.  `data` is NULL without a recent one; of a site that is not
+ * connected, it is the last one, however old. */
+typedef void bulletin_visitor(void *arg, const char *site, bool connected, const void *data,
+			      uint32_t bytes);
 bool bulletin_read_all(struct conductor *c, bulletin_visitor *visit, void *arg);
 
 /* Between bulletin.c and settings_exchange.c. */

@@ -71,10 +71,14 @@ static void collect(void *arg)
 {
 	struct overview *o = arg;
 	struct shard_directory *d = admin_options(o->admin)->shards;
+	int emptiest = d != NULL ? d->choose(d, (uint32_t[SHARDS_MAX]){0}) : -1;
 	uint32_t shard = 0;
 
-	while (d != NULL && shard < SHARDS_MAX && !admin_visit(o->admin, shard, collect_shard, o))
-		shard++;
+	/* That store also answers `status --cluster`, so both show the same free space. */
+	if (emptiest < 0 || !admin_visit(o->admin, (uint32_t)emptiest, collect_shard, o))
+		while (d != NULL && shard < SHARDS_MAX &&
+		       !admin_visit(o->admin, shard, collect_shard, o))
+			shard++;
 	o->waits = o->waits && shard < SHARDS_MAX;
 	if (d != NULL && !o->waits && o->store_moves != NULL)
 		d->moves->list(d, add_store_move, o);
@@ -87,12 +91,13 @@ static enum severity severity_of(const Adm__Problem *p)
 
 static json_t *site_to_json(const Adm__ClusterSite *s)
 {
-	return json_pack("{ss so so ss ss sI sI sI sI sI}", "severity",
+	return json_pack("{ss so so ss ss sI sI sI sI sI sI}", "severity",
 			 severity_word(severity_of(s->problem)), "name", text_to_json(s->name),
 			 "zone", text_to_json(s->zone), "state", s->state, "mode", s->mode,
 			 "mode_seconds", (json_int_t)s->mode_seconds, "writable",
-			 (json_int_t)s->writable_total, "primaries", (json_int_t)s->primaries,
-			 "replicas", (json_int_t)s->replicas, "incoming", (json_int_t)s->incoming);
+			 (json_int_t)s->writable, "writable_total", (json_int_t)s->writable_total,
+			 "primaries", (json_int_t)s->primaries, "replicas", (json_int_t)s->replicas,
+			 "incoming", (json_int_t)s->incoming);
 }
 
 static json_t *group_to_json(const Adm__ClusterGroup *g)
@@ -205,7 +210,7 @@ char *dashboard_cluster_json(const struct admin_server *admin, struct call_queue
 		page = json_pack("{so sO so}", "cluster",
 				 reply != NULL ? cluster_to_json(reply, filter) : json_null(),
 				 "store_moves", o.store_moves, "reports",
-				 dashboard_reports_json(admin, engine, timeout_s, filter));
+				 dashboard_reports_json(admin, engine, timeout_s, reply, filter));
 	text = page != NULL ? json_dumps(page, JSON_COMPACT) : NULL;
 	json_decref(page);
 	json_decref(o.store_moves);

@@ -5,6 +5,7 @@
  * Each site writes the public part of its status into a JSON bulletin, which engine/shard/bulletin.c
  * carries to the others.  The page gets the problems of all of them, and the volumes of each group as
  * the site with its newest epoch lists them.  A connected site without a bulletin is named as unknown.
+ * A group that no connected site lists keeps the volumes from the last bulletin of a site that is down.
  */
 #include "engine/web/dashboard_reports.h"
 
@@ -128,16 +129,18 @@ void dashboard_publish(const struct admin_server *admin, struct call_queue *engi
 
 struct reader {
 	const struct admin_server *admin;
-	json_t *texts; /* by site; null if it has sent none */
+	json_t *texts;	    /* by site; null if it has sent none */
+	json_t *last_texts; /* by site that is down */
 	json_t *problems, *groups, *unknown;
 	bool found, failed, incomplete;
 };
 
-static void copy_bulletin(void *arg, const char *site, const void *data, uint32_t bytes)
+static void copy_bulletin(void *arg, const char *site, bool connected, const void *data,
+			  uint32_t bytes)
 {
 	struct reader *r = arg;
 
-	r->failed |= json_object_set_new(r->texts, site,
+	r->failed |= json_object_set_new(connected ? r->texts : r->last_texts, site,
 					 data != NULL ? json_stringn_nocheck(data, bytes)
 						      : json_null()) < 0;
 }
@@ -159,11 +162,16 @@ static json_int_t number_of(const json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
+static json_t *parse_bulletin(const json_t *text)
+{
+	return json_is_string(text)
+		       ? json_loadb(json_string_value(text), json_string_length(text), 0, NULL)
+		       : NULL;
+}
+
 static void merge_bulletin(struct reader *r, const char *site, const json_t *text)
 {
-	json_t *bulletin = json_is_string(text) ? json_loadb(json_string_value(text),
-							     json_string_length(text), 0, NULL)
-						: NULL;
+	json_t *bulletin = parse_bulletin(text);
 	json_t *problems = json_object_get(bulletin, "problems"), *group;
 	const char *name;
 
@@ -184,6 +192,46 @@ static void merge_bulletin(struct reader *r, const char *site, const json_t *tex
 	json_decref(bulletin);
 }
 
+/* Groups that the quorum no longer has are left out.  A distant site cannot tell, and keeps them all. */
+static void merge_last_bulletin(struct reader *r, const json_t *text,
+				const Adm__ClusterReply *cluster)
+{
+	json_t *bulletin = parse_bulletin(text), *groups = json_object_get(bulletin, "groups");
+	json_t *existing = cluster != NULL ? json_object() : json_incref(groups), *group;
+	const char *name;
+
+	for (size_t i = 0; cluster != NULL && groups != NULL && i < cluster->n_groups; i++)
+		if ((group = json_object_get(groups, cluster->groups[i]->name)) != NULL)
+			r->failed |= json_object_set(existing, cluster->groups[i]->name, group) < 0;
+	json_object_foreach(existing, name, group)
+	{
+		const json_t *known = json_object_get(r->groups, name);
+
+		if (known == NULL || (json_object_get(known, "stale") != NULL &&
+				      number_of(group, "rank") > number_of(known, "rank")))
+			r->failed |= json_object_set_new(group, "stale", json_true()) < 0 ||
+				     json_object_set(r->groups, name, group) < 0;
+	}
+	json_decref(existing);
+	json_decref(bulletin);
+}
+
+/* The groups that are not served, and whose volumes no bulletin lists. */
+static json_t *list_unreported(struct reader *r, const Adm__ClusterReply *cluster,
+			       const char *filter)
+{
+	json_t *names = json_array();
+
+	for (size_t i = 0; cluster != NULL && i < cluster->n_groups; i++) {
+		const Adm__ClusterGroup *g = cluster->groups[i];
+
+		if (g->unavailable && json_object_get(r->groups, g->name) == NULL &&
+		    strcasestr(g->name, filter) != NULL && json_array_size(names) <= ROWS_MAX)
+			r->failed |= json_array_append_new(names, text_to_json(g->name)) < 0;
+	}
+	return names;
+}
+
 /* One row more than the page shows tells it that the list goes on. */
 static json_t *list_volumes(struct reader *r, const char *filter)
 {
@@ -200,33 +248,41 @@ static json_t *list_volumes(struct reader *r, const char *filter)
 		     i++) {
 			const json_t *v = json_array_get(volumes, i);
 
-			r->failed |= json_array_append_new(
-					     rows, json_pack("{ss sO? sO? sO? sO? sI}", "group",
-							     name, "name", json_array_get(v, 0),
-							     "size", json_array_get(v, 1), "used",
-							     json_array_get(v, 2), "primary",
-							     json_object_get(group, "primary"),
-							     "last_backup_s",
-							     number_of(group, "backup_s"))) < 0;
+			r->failed |=
+				json_array_append_new(
+					rows, json_pack("{sb ss sO? sO? sO? sO? sI}", "stale",
+							json_object_get(group, "stale") != NULL,
+							"group", name, "name", json_array_get(v, 0),
+							"size", json_array_get(v, 1), "used",
+							json_array_get(v, 2), "primary",
+							json_object_get(group, "primary"),
+							"last_backup_s",
+							number_of(group, "backup_s"))) < 0;
 		}
 	}
 	return rows;
 }
 
 json_t *dashboard_reports_json(const struct admin_server *admin, struct call_queue *engine,
-			       uint32_t timeout_s, const char *filter)
+			       uint32_t timeout_s, const Adm__ClusterReply *cluster,
+			       const char *filter)
 {
-	struct reader r = {admin, json_object(), json_array(), json_object(), json_array()};
+	struct reader r = {admin,	 json_object(), json_object(),
+			   json_array(), json_object(), json_array()};
 	json_t *page = NULL, *text;
 	const char *site;
 
 	if (call_queue_run(engine, read_bulletins, &r, timeout_s) == 0 && r.found) {
 		json_object_foreach(r.texts, site, text) merge_bulletin(&r, site, text);
-		page = json_pack("{sO so sb sO}", "problems", r.problems, "volumes",
-				 list_volumes(&r, filter), "incomplete", r.incomplete, "unknown",
-				 r.unknown);
+		json_object_foreach(r.last_texts, site, text)
+			merge_last_bulletin(&r, text, cluster);
+		page = json_pack("{so sO so sb sO}", "unreported_groups",
+				 list_unreported(&r, cluster, filter), "problems", r.problems,
+				 "volumes", list_volumes(&r, filter), "incomplete", r.incomplete,
+				 "unknown", r.unknown);
 	}
 	json_decref(r.texts);
+	json_decref(r.last_texts);
 	json_decref(r.problems);
 	json_decref(r.groups);
 	json_decref(r.unknown);

@@ -10,6 +10,7 @@ void dashboard_publish(const struct admin_server *admin, struct call_queue *engi
 		       uint32_t timeout_s);
 /* {problems, volumes, incomplete, unknown}, with the volumes of the groups that match `filter`; or null. */
 json_t *dashboard_reports_json(const struct admin_server *admin, struct call_queue *engine,
-			       uint32_t timeout_s, const char *filter);
+			       uint32_t timeout_s, const Adm__ClusterReply *cluster /* or NULL */,
+			       const char *filter);
 
 #endif

@@ -19,7 +19,8 @@ function siteRows({site: self, quorum, links, groups: local = [], store, overvie
     const row = {name, member, zone: "", state: {true: "up", false: "down"}[isUp] ?? "unknown", ...reported.find((site) => site.name === name)};
     const concerns = (problem) => (problem.site || self) === name && (!problem.group || row.state === "down");
     row.severity = severityOf(found.filter(concerns));
-    return name === self ? {...row, writable: store?.usage.writable} : row;
+    const own = store?.usage.writable;
+    return name === self ? {writable: own, ...row, writable_total: own} : row;
   }).sort((a, b) => worstFirst(a, b) || a.zone.localeCompare(b.zone) || byName(a, b));
 }
 
@@ -112,7 +113,7 @@ export function totals(data) {
     cluster ? tile("Groups", `${cluster.total - cluster.unavailable} of ${cluster.total}`, "served", `${cluster.unavailable} unavailable, ${cluster.impaired} impaired`)
       : tile("Groups", local.length, "at this site", `${local.filter((entry) => entry.problems.length).length} with problems`),
     tile("Sites", `${rows.filter((site) => site.state !== "down").length} of ${rows.length}`, "connected", zones(rows)),
-    tile("Capacity", bytes(sum(rows, (site) => site.writable ?? 0)), cluster ? "writable at those sites" : "writable",
+    tile("Capacity", bytes(sum(rows, (site) => site.writable_total ?? 0)), cluster ? "writable at those sites" : "writable",
          `${bytes(cluster?.bytes ?? sum(local, (entry) => entry.usage.live))} of data, before replication`),
     ["alone", "none"].includes(quorum.state) ? ""
       : tile("Quorum", quorum.state, "", `${quorum.members.filter((member) => member.reachable).length} of ${count(quorum.members.length, "member")} reachable`),

@@ -72,6 +72,33 @@ def test_the_page_lists_the_volumes_and_backups_of_other_sites(cluster, tmp_path
     wait_for("the backup", 60, lambda: [v["group"] for v in reports(c)["volumes"] if v["last_backup_s"]] == ["saved"])
 
 
+def test_the_page_keeps_the_volumes_of_a_dead_site(cluster):
+    c, w = with_pages(cluster)
+    for group in ("far", "gone"):
+        w.ok("group", "create", group, "--primary", "west")
+        w.ok("volume", "create", f"{group}/db", "--size", "1MiB")
+    wait_for("the volumes", 30, lambda: [v["stale"] for v in reports(c)["volumes"]] == [False, False])
+    c.kill("west")
+    wait_for("they are from the last report", 30, lambda: [v["stale"] for v in reports(c)["volumes"]] == [True, True])
+    wait_for("one is deleted", 30, lambda: c.run("east", "group", "delete", "gone", "--lost", "--force")[0] == 0)
+    assert [(v["group"], v["name"], v["primary"]) for v in reports(c)["volumes"]] == [("far", "db", "west")]
+    c.restart("east")
+    wait_for("the group is named without a report", 30, lambda: reports(c).get("unreported_groups") == ["far"])
+
+
+def test_the_page_shows_the_writable_space_of_status(cluster):
+    def on_both():
+        with urllib.request.urlopen(f"http://127.0.0.1:{c.metrics_port('east')}/cluster.json", timeout=20) as answer:
+            sources = json.load(answer)["cluster"], c.ctl("east", "status", "--cluster")
+        return [{s["name"]: s["writable"] for s in source["sites"]} for source in sources]
+
+    c, _ = with_pages(cluster)
+    c.create("16MiB")
+    c.do_io("east", "write -P 1 0 8M")
+    wait_for("the page is served", 30, lambda: reports(c)["volumes"])
+    wait_for("both agree", 30, lambda: (both := on_both())[0] == both[1] and all(both[0].values()))
+
+
 def test_expiring_certificates_of_the_witness_a_client_and_the_caller_are_shown(cluster):
     c, w = with_pages(cluster)
     c.create("1MiB", primary="west")
