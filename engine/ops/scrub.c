@@ -6,7 +6,9 @@
  * Invariants.  SB1 One pass at a time, group after group in name order, in any role: the store of a
  *                  secondary rots like a primary's.
  *              SB2 Clients come first: engine/sched/jobs.c sets the rate.
- *              SB3 A request is answered by the pass that does what it asks for, whoever began it.
+ *              SB3 A request is answered by a pass that a request began and that covers it: one of the
+ *                  same scope, or one of all groups that has yet to reach its group.  It interrupts a
+ *                  pass that nobody asked for, which continues afterwards.
  *              SB4 A pass keeps a bookmark in the store, and continues from it after a restart.
  * States.      idle -> running [asked, or SCRUB_EVERY_NS since the last of all groups] -> idle.
  * Ownership.   store_scrub is the store's until done; the conductor is not stopped before.
@@ -36,7 +38,9 @@
 struct scrubs {
 	struct store_scrub scrub; /* of the group under way */
 	bool running, all;
-	bool bookmark_read; /* SB4 */
+	bool bookmark_read; /* SB4; until then the bookmark belongs to a pass that is to continue */
+	bool requested, interrupting; /* SB3 */
+	struct mono_ns resume_at;
 	struct uuid only; /* unless all */
 	char group[NAME_BYTES_MAX + 1];
 	uint64_t pass; /* number of the one under way, or of the last */
@@ -65,6 +69,7 @@ int scrubs_open(struct conductor *c)
 	if (c->scrubs == NULL)
 		return -ERR_NOMEM;
 	c->scrubs->last_full = c->boot;
+	c->scrubs->resume_at.v = c->boot.v + RESUME_NS;
 	return 0;
 }
 
@@ -99,7 +104,8 @@ static void bookmark_update(struct conductor *c)
 
 	x->bookmarked = clock_now(c->env->clock);
 	result_add(&b.result, &x->scrub.result_reached);
-	store_scrub_bookmark_set(c->store, &b);
+	if (x->bookmark_read)
+		store_scrub_bookmark_set(c->store, &b);
 }
 
 /* --- a pass --- */
@@ -133,6 +139,7 @@ static void pass_init(struct conductor *c, const struct uuid *only)
 
 	assert(!x->running);
 	x->running = true;
+	x->requested = x->interrupting = false;
 	x->pass++;
 	x->all = only == NULL;
 	x->only = only != NULL ? *only : (struct uuid){{0}};
@@ -155,7 +162,7 @@ static void pass_resume(struct conductor *c)
 	struct scrub_bookmark b;
 	const struct group *g;
 
-	if (x->bookmark_read || c->stopping || c->store_failed)
+	if (x->bookmark_read || x->running || c->stopping || c->store_failed)
 		return;
 	x->bookmark_read = true;
 	if (!store_scrub_bookmark(c->store, &b))
@@ -237,7 +244,7 @@ static void pass_end(struct conductor *c, int rc)
 	x->ended.pass = x->pass;
 	x->ended.rc = rc;
 	x->ended.sum = x->sum;
-	if (rc == 0)
+	if (rc == 0 && x->bookmark_read)
 		store_scrub_bookmark_set(c->store, NULL);
 	if (rc == 0 && x->all) {
 		x->had_full = true;
@@ -254,19 +261,26 @@ void scrubs_progress(struct conductor *c)
 	int rc = x->scrub.done.rc;
 
 	if (!x->running) {
-		if (now >= c->boot.v + RESUME_NS)
-			pass_resume(c);
+		if (now < x->resume_at.v)
+			return;
+		pass_resume(c);
 		if (!x->running && !c->stopping && !c->store_failed &&
 		    now - x->last_full.v >= (x->had_full ? SCRUB_EVERY_NS : SCRUB_FIRST_NS))
 			pass_begin(c, NULL);
 		return;
 	}
 	if (completion_armed(&x->scrub.done)) {
-		if (c->stopping)
+		if (c->stopping || x->interrupting)
 			store_scrub_stop(c->store);
 		else if (now - x->bookmarked.v >= SEC_NS)
 			bookmark_update(c);
 		return;
+	}
+	if (x->interrupting && !c->stopping) {
+		bookmark_update(c);
+		x->bookmark_read = false;
+		x->resume_at.v = now + RESUME_NS;
+		rc = -ERR_CLOSED;
 	}
 	group_ended(c);
 	if (rc == 0 || rc == -ERR_NOT_FOUND)
@@ -298,6 +312,26 @@ static int pass_answer(struct conductor_request *r)
 	return rc < 0 ? request_fail(r, rc, "cannot complete the scrub: %s", err_text(rc)) : 0;
 }
 
+/* SB3.  `g` is NULL for all groups. */
+static bool pass_covers(const struct scrubs *x, const struct group *g)
+{
+	if (!x->requested || g == NULL)
+		return x->requested && x->all;
+	return x->all ? strcmp(g->name, x->group) > 0 : uuid_equal(&x->only, &g->uuid);
+}
+
+/* It takes the place of an unfinished pass that it includes. */
+static void pass_begin_requested(struct conductor *c, const struct group *g)
+{
+	struct scrubs *x = c->scrubs;
+	struct scrub_bookmark b;
+
+	x->bookmark_read |= g == NULL || !store_scrub_bookmark(c->store, &b) ||
+			    (!b.all_groups && uuid_equal(&b.group, &g->uuid));
+	pass_begin(c, g != NULL ? &g->uuid : NULL);
+	x->requested = true;
+}
+
 static int request_scrub(struct conductor_request *r)
 {
 	struct request_state *s = request_state(r);
@@ -321,13 +355,15 @@ static int request_scrub(struct conductor_request *r)
 			return request_fail(r, -ERR_NOT_FOUND,
 					    "no group named %s has data at this site", r->group);
 	}
-	pass_resume(c);
-	if (x->running && !x->all && (all || !uuid_equal(&x->only, &g->uuid))) {
+	if (x->running && !pass_covers(x, g)) {
+		x->interrupting = !x->requested;
+		if (x->interrupting)
+			store_scrub_stop(c->store);
 		snprintf(r->text, sizeof(r->text), "a scrub of another group is in progress");
 		return -ERR_AGAIN; /* wait: one at a time */
 	}
 	if (!x->running)
-		pass_begin(c, all ? NULL : &g->uuid);
+		pass_begin_requested(c, g);
 	s->pass = x->pass; /* SB3 */
 	s->phase = REQ_ASKED;
 	return x->running ? -ERR_AGAIN : pass_answer(r);

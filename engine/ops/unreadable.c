@@ -5,6 +5,9 @@
  * A pass reads each block of the store's list (engine/store/unreadable.h).  The read asks the peers, and
  * so repairs the block if one of them has it by now.  A block that is readable or gone leaves the list.
  * Passes become rarer while nothing changes, and start again when the list changes or a peer connects.
+ *
+ * A scrub lists a block only for the oldest snapshot that has it.  When that snapshot has been deleted, the
+ * pass therefore reads the block in the others and in the live volume.  The first read that fails lists it again.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,11 +28,35 @@ struct unreadable_repair {
 	bool running;
 	struct unreadable_range at;
 	struct snapshot *snapshot;
+	uint32_t successors; /* that were tried, if the block's snapshot is gone */
 	struct replica_read read;
 	struct mono_ns ended;
 	uint64_t interval_ns;
 	uint64_t stimulus; /* at the start of the last pass */
 };
+
+static bool is_orphaned(const struct replica *r, const struct unreadable_range *at)
+{
+	struct snapshot_info info;
+
+	return r != NULL && !uuid_is_nil(&at->snapshot) &&
+	       replica_snapshot_by_uuid(r, &at->snapshot, &info) < 0;
+}
+
+/* Opens the next snapshot, or leaves none open for the live volume.  -ERR_NOT_FOUND after that. */
+static int open_successor(struct unreadable_repair *x, struct replica *r)
+{
+	struct snapshot_info info;
+	int rc = -ERR_NOT_FOUND;
+
+	if (x->successors == UINT32_MAX)
+		return -ERR_NOT_FOUND;
+	while (rc == -ERR_NOT_FOUND && replica_snapshot_at(r, x->successors++, &info))
+		rc = replica_snapshot_peek(r, &info.uuid, &x->snapshot);
+	if (rc == -ERR_NOT_FOUND)
+		x->successors = UINT32_MAX;
+	return rc == -ERR_NOT_FOUND ? 0 : rc;
+}
 
 /* Returns false if the block needs no read. */
 static bool start_read(struct unreadable_repair *x)
@@ -40,7 +67,9 @@ static bool start_read(struct unreadable_repair *x)
 
 	if (x->at.staged && replica_staging(store, &x->at.group) != NULL)
 		return false;
-	if (rc == 0 && !uuid_is_nil(&x->at.snapshot))
+	if (is_orphaned(r, &x->at))
+		rc = open_successor(x, r);
+	else if (rc == 0 && !uuid_is_nil(&x->at.snapshot))
 		rc = replica_snapshot_peek(r, &x->at.snapshot, &x->snapshot);
 	if (rc == -ERR_NOT_FOUND)
 		store_unreadable_remove(store, &x->at);
@@ -61,7 +90,7 @@ static void continue_pass(struct unreadable_repair *x)
 	struct conductor *c = x->c;
 
 	for (; !c->stopping && !c->store_failed && store_unreadable_seek(c->store, &x->at);
-	     x->at.begin++)
+	     x->at.begin++, x->successors = 0)
 		if (start_read(x))
 			return;
 	x->running = false;
@@ -75,10 +104,16 @@ static void read_done(struct op *op)
 	int rc = x->read.done.rc;
 
 	replica_snapshot_peeked(&x->snapshot);
+	if (x->successors != 0 && (rc == 0 || rc == -ERR_NOT_FOUND || rc == -ERR_RANGE) &&
+	    !x->c->stopping && start_read(x))
+		return;
 	/* The store removes a block that came from a peer once it has rewritten it. */
-	if ((rc == 0 && x->read.repaired == 0) || rc == -ERR_NOT_FOUND || rc == -ERR_RANGE)
+	if (x->successors != 0 ? rc == -ERR_CORRUPT || rc == -ERR_IO
+			       : (rc == 0 && x->read.repaired == 0) || rc == -ERR_NOT_FOUND ||
+					 rc == -ERR_RANGE)
 		store_unreadable_remove(x->c->store, &x->at);
 	x->at.begin++;
+	x->successors = 0;
 	continue_pass(x);
 }
 
@@ -87,6 +122,9 @@ static uint64_t stimulus_of(const struct conductor *c)
 {
 	uint64_t sum = store_unreadable_version(c->store);
 
+	for (struct unreadable_range at = {0}; store_unreadable_seek(c->store, &at);
+	     at.begin = at.end)
+		sum += is_orphaned(replica_find(c->store, &at.group), &at);
 	FOR_EACH_LINK(p, c)
 		sum += p->up ? p->session : 0;
 	return sum;
@@ -145,7 +183,8 @@ void unreadable_free(struct conductor *c)
 	c->unreadable = NULL;
 }
 
-/* Returns false if the volume or snapshot no longer exists. */
+/* Returns false if the volume no longer exists.  Until the pass has followed up a deleted snapshot, the
+ * oldest one stands for it. */
 static bool describe(const struct replica *r, const struct unreadable_range *range,
 		     struct unreadable_status *ret)
 {
@@ -155,8 +194,9 @@ static bool describe(const struct replica *r, const struct unreadable_range *ran
 
 	if (uuid_is_nil(&range->snapshot))
 		count = replica_volumes(r, volumes, VOLUMES_MAX);
-	else if (replica_snapshot_by_uuid(r, &range->snapshot, &snapshot) == 0)
-		count = replica_snapshot_volumes(r, &range->snapshot, volumes, VOLUMES_MAX);
+	else if (replica_snapshot_by_uuid(r, &range->snapshot, &snapshot) == 0 ||
+		 replica_snapshot_at(r, 0, &snapshot))
+		count = replica_snapshot_volumes(r, &snapshot.uuid, volumes, VOLUMES_MAX);
 	for (uint32_t i = 0; i < count; i++) {
 		if (volumes[i].slot != range->volume || volumes[i].deleted)
 			continue;
