@@ -5,7 +5,8 @@
  * libblkid reads the partition table, and each filesystem gets a loop device over its range of the
  * disk.  Kernel partitions would need udev, and would ignore a table whose sector size differs from
  * the volume's.  The devices are writable so that journals can be replayed, and disappear with their
- * mounts.  Several filesystems are mounted side by side in a small tmpfs.
+ * mounts.  Several filesystems are mounted side by side in a small tmpfs.  A type that the kernel lacks
+ * goes to its mount helper, as with mount(8).
  */
 #include <blkid.h>
 #include <errno.h>
@@ -17,11 +18,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tools/common/child.h"
 #include "tools/ctl/ctl.h"
 #include "tools/protect/mount.h"
 
 #define MOUNT_FLAGS (MS_NOSUID | MS_NODEV)
 #define LOOP_ATTEMPTS 64
+#define HELPER_TIMEOUT_MS 300000
 #define DEVICE_HINT "Open it as a device, with 'twinshore attach' or 'backup serve'."
 
 struct filesystem {
@@ -155,6 +158,33 @@ static const char *options_for(const char *type)
 	return starts_with(type, "ext") ? "errors=remount-ro" : NULL;
 }
 
+/* Helpers serve filesystems without owners, and would let every user read them. */
+static int mount_with_helper(const char *device, const char *path, const char *type,
+			     struct ts_error *error)
+{
+	bool is_ntfs = strcmp(type, "ntfs") == 0,
+	     has_owners = !is_ntfs && strcmp(type, "exfat") != 0;
+	char helper[PATH_MAX];
+	const char *argv[] = {helper,
+			      device,
+			      path,
+			      "-o",
+			      has_owners ? "ro,nosuid,nodev" : "ro,nosuid,nodev,umask=077",
+			      NULL};
+
+	FORMAT(helper, "/sbin/mount.%s", type);
+	if (access(helper, X_OK) < 0)
+		FORMAT(helper, "/sbin/mount.%s-fuse", type);
+	if (access(helper, X_OK) == 0)
+		return child_run(&(struct child){.argv = argv, .timeout_ms = HELPER_TIMEOUT_MS},
+				 error);
+	if (is_ntfs && mount(device, path, "ntfs3", MS_RDONLY | MOUNT_FLAGS, "umask=077") == 0)
+		return 0;
+	return FAIL_HINT(error, "unsupported", is_ntfs ? "Install ntfs-3g." : "",
+			 "this kernel does not support %s, and /sbin/mount.%s is not installed",
+			 type, type);
+}
+
 static int mount_one(const struct mount_request *r, const struct filesystem *f, const char *path,
 		     json_t *mounted, struct ts_error *error)
 {
@@ -165,11 +195,10 @@ static int mount_one(const struct mount_request *r, const struct filesystem *f, 
 		return -1;
 	if (mount(name, path, f->type, MS_RDONLY | MOUNT_FLAGS, options_for(f->type)) < 0)
 		rc = errno == ENODEV
-			     ? FAIL(error, "unsupported", "this kernel does not support %s",
-				    f->type)
+			     ? mount_with_helper(name, path, f->type, error)
 			     : FAIL_HINT(error, "io", "Run 'dmesg' for the cause.",
 					 "the kernel rejected its %s filesystem: %m", f->type);
-	else
+	if (rc == 0)
 		json_array_append_new(mounted,
 				      json_pack("{so? ss si so?}", "path", json_string(path),
 						"type", f->type, "partition", (int)f->partition,

@@ -122,6 +122,23 @@ def test_a_boot_partition_is_not_the_whole_disk_and_cannot_panic_the_host():
 
 
 @pytest.mark.full
+def test_ntfs_is_mounted_by_its_helper():
+    with site("16MiB") as c:
+        image, letter = c.root / "ntfs.image", c.root / "letter"
+        run("truncate", "-s", "16M", image)
+        run("mkntfs", "--quiet", "--fast", "--force", image)
+        letter.write_text("ntfs")
+        run("ntfscp", image, letter, "letter")
+        run("nbdcopy", image, c.uri("east"))
+        c.snapshot("east", "monday")
+        with mount_point(c.root / "files") as files:
+            assert c.ctl("east", "mount", "pg/db@monday", str(files))["filesystems"][0]["type"] == "ntfs"
+            assert (files / "letter").read_text() == "ntfs" and (files / "letter").stat().st_mode & 0o077 == 0
+            flags = os.ST_RDONLY | os.ST_NOSUID | os.ST_NODEV
+            assert os.statvfs(files).f_flag & flags == flags
+        wait_for("the unmount ends the helper", 30, lambda: not helpers(c))
+
+
 def test_partitions_are_mounted_side_by_side():
     with site("340MiB") as c:
         images = {1: crashed_filesystem(c, "ext4", 16), 20: crashed_filesystem(c, "xfs", 300)}
