@@ -10,6 +10,7 @@ from marks import needs_root
 
 FAILOVER = "tests/process/failover/failover_test.py BUILD"
 OPERATIONS = "tests/process/operations_test.py BUILD"
+ADVICE = "tests/process/monitoring/advice_model_test.py BUILD"
 PROTECTION = "tests/process/backup/protection_model_test.py BUILD"
 RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
 PROGRAMS = [
@@ -26,6 +27,7 @@ PROGRAMS = [
     ("csi-descriptor", "", "tests/csi/descriptor_test.py BUILD"),
     ("protection-model", "", f"{PROTECTION} --steps 7"),
     ("recovery-model", "", f"{RECOVERY} --events move,fail_over_after_a_backup_by_hand,drill,old_image,create_again"),
+    ("advice", "", f"{ADVICE} --seeds 3"),
     ("install", "install", "tests/install/install_test.py BUILD built"),
     ("clients", "clients", "tests/process/attach/clients_test.py BUILD"),
     ("power-cut-20", "power-cut may_skip", "tests/process/stores/power_cut_test.py BUILD --points 20"),
@@ -42,6 +44,7 @@ PROGRAMS = [
     *((f"recovery-model-{seed}", "full", f"{RECOVERY} --seeds {seed} --steps 21") for seed in (1, 2)),
     *((f"operations-{seed}", "operations", f"{OPERATIONS} --seeds {seed}") for seed in range(2, 10)),
     *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
+    *((f"advice-{seed}", "operations", f"{ADVICE} --seeds {seed}") for seed in (2, 4, 9, 14)),
     ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),
     ("package", "package", "tests/install/install_test.py BUILD package"),
     ("release", "package", "tests/install/release_test.py BUILD"),
@@ -52,6 +55,7 @@ PROGRAMS = [
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
+    ("vm-lvm", "vm", "tests/vm/lvm_test.py BUILD"),
     ("vm-direct", "vm", "tests/vm/direct.py BUILD"),
     ("vm-power-cut", "vm", "tests/vm/power_cut_test.py BUILD"),
     ("pgbench", "pgbench", "tests/vm/pgbench_test.py BUILD"),

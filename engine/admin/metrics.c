@@ -228,6 +228,18 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 	}
 }
 
+static struct metric_samples samples_of(struct metrics_scrape *m, enum metric_id id)
+{
+	return (struct metric_samples){&m->groups[id], metrics[id].name};
+}
+
+static void group_problems(struct metrics_scrape *m, const struct admin_server *s,
+			   const struct group_status *g)
+{
+	problem_samples_of_group(samples_of(m, METRIC_PROBLEM), samples_of(m, METRIC_PROBLEM_ALERT),
+				 s, g);
+}
+
 /* Each group is looked at once, for there may be a thousand; its samples go to one text for each metric. */
 static void groups_collect(const struct admin_server *s, void *arg)
 {
@@ -243,8 +255,8 @@ static void groups_collect(const struct admin_server *s, void *arg)
 		for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups) && !g.deleted;
 		     id++)
 			if (id == METRIC_PROBLEM)
-				problem_samples_of_group(&m->groups[id], metrics[id].name, s, &g);
-			else
+				group_problems(m, s, &g);
+			else if (id != METRIC_PROBLEM_ALERT)
 				group_samples(&m->groups[id], c, &g, (enum metric_id)id);
 	}
 }
@@ -368,7 +380,8 @@ static void budgets_write(const struct admin_server *s, struct text *t)
 	const char *names[BUDGET_METRIC_COUNT];
 	struct text texts[BUDGET_METRIC_COUNT];
 
-	_Static_assert(METRIC_BUDGET_RATE_LIMIT - METRIC_BUDGET_WINDOW == BUDGET_RATE_LIMIT, "order");
+	_Static_assert(METRIC_BUDGET_RATE_LIMIT - METRIC_BUDGET_WINDOW == BUDGET_RATE_LIMIT,
+		       "order");
 	for (uint32_t i = 0; i < BUDGET_METRIC_COUNT; i++) {
 		names[i] = metrics[METRIC_BUDGET_WINDOW + i].name;
 		text_init(&texts[i], METRICS_TEXT_BYTES_MAX);
@@ -381,12 +394,20 @@ static void budgets_write(const struct admin_server *s, struct text *t)
 	}
 }
 
-static void cluster_write(const struct admin_server *s, struct text *t)
+static void cluster_write(const struct admin_server *s, struct metrics_scrape *m)
 {
+	struct text *t = &m->site, sites;
 	int unavailable;
 
+	text_init(&sites, METRICS_TEXT_BYTES_MAX);
+	metric_head(&sites, METRIC_SITE_PROBLEM);
 	metric_head(t, METRIC_CLUSTER_PROBLEM);
-	unavailable = problem_samples_of_cluster(t, metrics[METRIC_CLUSTER_PROBLEM].name, s);
+	unavailable = problem_samples_of_cluster(
+		(struct metric_samples){t, metrics[METRIC_CLUSTER_PROBLEM].name},
+		(struct metric_samples){&sites, metrics[METRIC_SITE_PROBLEM].name},
+		samples_of(m, METRIC_PROBLEM_ALERT), s);
+	text_join(t, &sites);
+	text_fini(&sites);
 	if (unavailable >= 0)
 		metric_number(t, METRIC_CLUSTER_UNAVAILABLE, (uint64_t)unavailable);
 }
@@ -411,7 +432,6 @@ static void site_write(const struct admin_server *s, struct text *t)
 	if (!admin_is_site(&s->o))
 		return;
 	budgets_write(s, t);
-	cluster_write(s, t);
 	protect_write(s, t);
 	metric_head(t, METRIC_LONGEST_STEP);
 	text_add(t, "%s %.6f\n", metrics[METRIC_LONGEST_STEP].name,
@@ -452,13 +472,14 @@ static void scrape_begin(struct metrics_scrape *m, const struct admin_server *s)
 	m->phase = admin_is_site(&s->o) ? SCRAPE_VOLUMES : SCRAPE_DONE;
 	if (m->phase == SCRAPE_DONE)
 		return;
-	metric_head(&m->site, METRIC_IO_SECONDS);
 	for (uint32_t id = METRIC_GROUP_ROLE; id < ARRAY_COUNT(m->groups); id++)
 		metric_head(&m->groups[id], (enum metric_id)id);
-	problem_samples_of_site(&m->groups[METRIC_PROBLEM], metrics[METRIC_PROBLEM].name, s);
+	cluster_write(s, m);
+	metric_head(&m->site, METRIC_IO_SECONDS);
+	problem_samples_of_site(samples_of(m, METRIC_PROBLEM), samples_of(m, METRIC_PROBLEM_ALERT),
+				s);
 	for (uint32_t cursor = 0; admin_stranded(s, &cursor, &g);) {
-		problem_samples_of_group(&m->groups[METRIC_PROBLEM], metrics[METRIC_PROBLEM].name,
-					 s, &g);
+		group_problems(m, s, &g);
 		group_samples(&m->groups[METRIC_GROUP_ROLE], NULL, &g, METRIC_GROUP_ROLE);
 		group_samples(&m->groups[METRIC_GROUP_STATE], NULL, &g, METRIC_GROUP_STATE);
 	}

@@ -19,12 +19,19 @@ bool problems_of_tasks(struct arena *a, const struct admin_server *s, Adm__Group
 void problems_diagnose_tasks(struct arena *a, const struct admin_server *s,
 			     const struct group_status *g, struct diagnosis *d);
 
-/* problem_metrics.c: the samples of the metric with that name. */
-void problem_samples_of_site(struct text *t, const char *name, const struct admin_server *s);
-void problem_samples_of_group(struct text *t, const char *name, const struct admin_server *s,
-			      const struct group_status *g);
+/* problem_metrics.c.  The samples of one metric, with its name. */
+struct metric_samples {
+	struct text *text;
+	const char *name;
+};
+/* Each problem also adds its dedicated alerts to `alerts`. */
+void problem_samples_of_site(struct metric_samples problems, struct metric_samples alerts,
+			     const struct admin_server *s);
+void problem_samples_of_group(struct metric_samples problems, struct metric_samples alerts,
+			      const struct admin_server *s, const struct group_status *g);
 /* Returns the number of groups that are not served, or -1 if this site does not know the cluster. */
-int problem_samples_of_cluster(struct text *t, const char *name, const struct admin_server *s);
+int problem_samples_of_cluster(struct metric_samples groups, struct metric_samples sites,
+			       struct metric_samples alerts, const struct admin_server *s);
 
 /* Adds the tasks to `m`, and their findings to `d`.  False: out of memory. */
 bool diagnose_reported_tasks(struct arena *a, const struct admin_server *s, Adm__Group *m,

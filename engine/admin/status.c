@@ -74,6 +74,7 @@ static void member_fill(const struct authority_member *from, uint64_t now, Adm__
 	to->address = (char *)(uintptr_t)from->address;
 	to->note = (char *)(uintptr_t)from->note;
 	to->joining = from->joining;
+	to->state_lost = from->needs_replacing && !from->reachable;
 	to->disk_fault = (char *)(uintptr_t)disk_fault_text(from->disk_fault);
 	to->restart_fault = (char *)(uintptr_t)restart_fault_text(from->restart_fault);
 	to->heard = from->heard.v != 0;

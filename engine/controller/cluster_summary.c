@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/diagnosis/diagnosis.h"
 #include "proto/repl.h"
 
 #define OUTSTANDING_MAX 16U
@@ -250,6 +251,14 @@ const struct group_health *summary_health(const struct conductor *c, const struc
 	return &e->summary.health;
 }
 
+bool summary_is_served_elsewhere(const struct conductor *c, const struct vg_view *v)
+{
+	const struct entry *e = find_answer(c, v, HEALTH_NS);
+
+	return e != NULL && e->site == v->primary && e->summary.cfg == 0 &&
+	       e->summary.health.serves;
+}
+
 bool summary_is_pending(const struct conductor *c)
 {
 	return c->cluster->summaries != NULL && c->cluster->summaries->outstanding_count != 0;
@@ -317,6 +326,18 @@ static void send_answer(struct conductor *c, const struct uuid *group,
 	cluster_message_send(c, &out, link);
 }
 
+/* The quorum does not record a promotion outside it, so its other sites keep asking the former primary. */
+static void answer_as_former_primary(struct conductor *c, struct group *g, uint32_t link)
+{
+	const struct peer_site *primary = conductor_peer(c, g->view.primary);
+	struct group_summary s = {.bytes = cluster_group_bytes(g), .flags = SUMMARY_HEALTH};
+
+	c->o.ops->health(g, &s.health);
+	s.health.serves =
+		primary != NULL && peer_is_connected(primary) && s.health.severity < SEVERITY_ERROR;
+	send_answer(c, &g->uuid, &s, link, true);
+}
+
 void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor *in)
 {
 	const struct vg_view *v;
@@ -334,7 +355,12 @@ void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor 
 	if (v->primary == m->site && !relayed)
 		enqueue(c, &group, m->site, repl_link(m->site, m->shard), wants_health);
 	g = conductor_group(c, &group);
-	if (v->primary != c->o.site || g == NULL || !shard_may_act(c, &group))
+	if (g == NULL || !shard_may_act(c, &group))
+		return;
+	if (v->primary != c->o.site && v->primary != m->site && wants_health &&
+	    (v->flags & VG_FLAG_TAKEN) != 0)
+		answer_as_former_primary(c, g, repl_link(m->site, m->shard));
+	if (v->primary != c->o.site)
 		return;
 	s.cfg = g->open_phase == OPEN_DONE ? g->view.cfg : 0;
 	s.bytes = cluster_group_bytes(g);

@@ -30,6 +30,8 @@ MUST_CHECK int summary_await(const struct conductor *c, struct mono_ns since,
 const struct group_summary *summary_of(const struct conductor *c, const struct vg_view *v);
 /* NULL unless the primary has just sent its diagnosis. */
 const struct group_health *summary_health(const struct conductor *c, const struct vg_view *v);
+/* The site that the view names as primary has just said that it follows one that was promoted outside the quorum. */
+bool summary_is_served_elsewhere(const struct conductor *c, const struct vg_view *v);
 bool summary_is_pending(const struct conductor *c); /* any question */
 /* The primary can be asked, but is not known to accept clients in this view. */
 bool summary_is_opening(struct conductor *c, const struct vg_view *v);

@@ -56,7 +56,8 @@ bool diagnose_remote_group(const struct remote_group_facts *facts, struct diagno
 			pass_on(&x, facts->reported);
 		return facts->reported->serves;
 	}
-	REPORT_IF(&x, facts->demoted, CAUSE_DEMOTED, .name = facts->primary);
+	REPORT_IF(&x, facts->demoted, CAUSE_DEMOTED,
+		  .name = facts->primary_down ? facts->peer : facts->primary);
 	REPORT_IF(&x, facts->primary_down, CAUSE_NO_PRIMARY, .site = facts->peer);
 	REPORT_IF(&x, stops && !facts->primary_down, CAUSE_POLICY_NEEDS_PEER, .name = policy.name,
 		  .option = policy.option);

@@ -32,6 +32,17 @@ static const struct cause_info causes[CAUSE_COUNT] = {
 #include "engine/diagnosis/causes.tbl"
 };
 
+const char *cause_alerts(const char *name)
+{
+	for (const struct cause_info *c = causes; c < causes + CAUSE_COUNT; c++)
+		if (strcmp(c->name, name) == 0)
+			return c->alerts != NULL	 ? c->alerts
+			       : (c->flags & ROOT) != 0	 ? ROOT_ALERTS
+			       : (c->flags & STATE) != 0 ? STATE_ALERTS
+							 : "";
+	return "";
+}
+
 const struct cause_info *cause_info(enum cause cause)
 {
 	assert(cause < CAUSE_COUNT);
@@ -121,7 +132,9 @@ static void finding_init(struct finding *f, const struct cause_subject *subject,
 	snprintf(f->evidence, sizeof(f->evidence), "%s",
 		 arguments->evidence != NULL ? arguments->evidence : "");
 	cause_expand(info->text, subject, arguments, f->text);
-	cause_expand(info->advice, subject, arguments, f->advice);
+	cause_expand(info->with_peer != NULL && subject->peer_lacks_quorum ? info->with_peer
+									   : info->advice,
+		     subject, arguments, f->advice);
 	f->remedy_bytes = (uint32_t)strlen(f->advice);
 	f->last_resort[0] = '\0';
 	if (info->last_resort == NULL)

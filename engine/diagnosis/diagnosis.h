@@ -39,6 +39,8 @@ struct cause_info {
 	unsigned flags;
 	const char *text, *advice, *next; /* templates; `next` may be NULL */
 	const char *last_resort;	  /* a template for advice that gives up data, or NULL */
+	const char *with_peer; /* replaces `advice` if the subject's `peer_lacks_quorum`; or NULL */
+	const char *alerts;    /* see cause_alerts */
 };
 
 /* The values of the placeholders that all causes of a group share.  Any may be NULL. */
@@ -50,6 +52,7 @@ struct cause_subject {
 	const struct uuid *uuid; /* of the group */
 	const char *best;	 /* the site whose copy should be promoted; NULL: this one */
 	const char *best_bypass; /* the option that a failover needs there */
+	bool peer_lacks_quorum;	 /* a synchronous peer is connected, but there is no majority */
 };
 
 /* The values of the placeholders of one cause. */
@@ -79,6 +82,8 @@ struct diagnosis {
 };
 
 const struct cause_info *cause_info(enum cause cause);
+/* The dedicated alerts that can report the cause of that name: words without their prefix, or "". */
+const char *cause_alerts(const char *name);
 const char *severity_word(enum severity severity);
 /* Fill in a template.  Without `subject`, placeholders become their names in capitals. */
 void cause_expand(const char *template, const struct cause_subject *subject,

@@ -65,6 +65,16 @@ static bool policy_needs(const struct group_status *g, const struct group_peer_s
 	       (g->config.on_peer_loss == VG_PEER_LOSS_STOP && peer != NULL);
 }
 
+/* A promotion without the quorum is refused while such a peer runs, but a recovery keeps both copies. */
+static bool should_recover_quorum(const struct group_context *x)
+{
+	for (const struct group_peer_status *p = x->g->peers; p < x->g->peers + x->g->peer_count;
+	     p++)
+		if (p->connected && !p->is_async)
+			return !x->quorum && !x->q->foreign && !x->o->no_quorum_role;
+	return false;
+}
+
 void group_context_init(struct group_context *x, const struct group_facts *facts,
 			struct diagnosis *result)
 {
@@ -91,6 +101,7 @@ void group_context_init(struct group_context *x, const struct group_facts *facts
 		.peer = x->peer != NULL ? name_of(x, x->peer->site) : "a replica",
 		.voters = x->voters[0] != '\0' ? x->voters : "the members of the quorum",
 		.bypass = bypasses ? WITHOUT_QUORUM : "",
+		.peer_lacks_quorum = should_recover_quorum(x),
 		.effect = g->config.on_full == VG_FULL_STOP ? "wait" : "fail with ENOSPC"};
 	/* An outdated primary is offered both histories. */
 	if (g->outlook.best_copy == 0 || (g->role == GROUP_ROLE_PRIMARY &&
@@ -250,8 +261,8 @@ static void check_role(const struct group_context *x)
 		  .site = name_of(x, o->switching_to));
 	REPORT_IF(x, o->undrained && cut_off, CAUSE_DEMOTED_PRIMARY_LOST,
 		  .site = x->subject.primary);
-	REPORT_IF(x, x->g->demoted && !o->outsider && !o->forgotten, CAUSE_DEMOTED,
-		  .name = x->subject.self);
+	REPORT_IF(x, x->g->demoted && !o->outsider && !o->forgotten,
+		  x->quorum ? CAUSE_DEMOTED : CAUSE_DEMOTED_NO_QUORUM, .name = x->subject.self);
 	REPORT_IF(x, o->split == SPLIT_LOST, CAUSE_SPLIT_BRAIN_LOST, .site = name_of(x, o->rival),
 		  .name = o->branch);
 	REPORT_IF(x, o->split == SPLIT_WON, CAUSE_SPLIT_BRAIN, .site = name_of(x, o->rival));

@@ -12,6 +12,8 @@
 		  " to see the data loss of a forced failover"
 #define RESTORE_QUORUM \
 	"restart or reconnect one of {voters}; if they are permanently lost, run " FAILOVER_ALONE
+#define RECOVER_QUORUM \
+	"restart or reconnect one of {voters}; if they are permanently lost, run 'twinshore quorum recover --on {self}'"
 #define START_ALL                                                                                                         \
 	"start every site of the cluster; if one is permanently lost and {best} has the newest data, run " FAILOVER_ALONE \
 	" to see the data loss of a forced failover"
@@ -40,5 +42,11 @@
 #define UNTIL_QUORUM "no change until a majority of the quorum is reachable"
 #define UNTIL_REGISTERED \
 	"{primary} will register the group with the quorum again once every synchronous site has reported its state"
+
+/* Alerts of tools/monitoring/alerts.yaml.  The first two lists go with the flags. */
+#define STATE_ALERTS "GroupUnavailable GroupDegraded NoPrimary"
+#define ROOT_ALERTS "GroupUnavailable GroupDegraded NoPrimary LinkDown RpoMissed ReplicaLagging"
+#define QUORUM_ALERTS "MemberUnreachable QuorumLost"
+#define SPACE_ALERTS "SpaceLow StoreFull"
 
 #endif

@@ -38,6 +38,20 @@ static void check_readiness(const struct context *x, const Adm__Quorum *q)
 	REPORT_IF(x, is_set(q->weak_zone), CAUSE_QUORUM_WEAK_ZONE, .name = q->weak_zone);
 }
 
+static enum cause lost_quorum_cause(const Adm__Quorum *q)
+{
+	size_t voters = 0, lost = 0;
+
+	for (size_t i = 0; i < q->n_members; i++) {
+		voters += !q->members[i]->joining;
+		lost += !q->members[i]->joining && q->members[i]->state_lost;
+	}
+	if (lost != 0 && q->state_code == QUORUM(FORMING))
+		return CAUSE_QUORUM_OWN_STATE_LOST;
+	return lost != 0 && voters - lost <= voters / 2 ? CAUSE_QUORUM_STATE_LOST
+							: CAUSE_QUORUM_LOST;
+}
+
 static void check_quorum(const struct context *x, const Adm__Quorum *q)
 {
 	bool failed = q->state_code == QUORUM(FAILED);
@@ -45,13 +59,17 @@ static void check_quorum(const struct context *x, const Adm__Quorum *q)
 	if (q->state_code == QUORUM(ALONE) || q->state_code == QUORUM(NONE))
 		return;
 	REPORT_IF(x, failed, CAUSE_QUORUM_FAILED, .evidence = q->error);
-	REPORT_IF(x, !failed && q->state_code != QUORUM(OK), CAUSE_QUORUM_LOST, .detail = q->state);
+	REPORT_IF(x, !failed && q->state_code != QUORUM(OK), lost_quorum_cause(q),
+		  .detail = q->state);
 	REPORT_IF(x, q->n_members == 2 && strcmp(q->authority, "etcd") != 0,
 		  CAUSE_QUORUM_TWO_VOTERS);
 	check_readiness(x, q);
 	REPORT_IF(x, q->notice[0] != '\0', CAUSE_QUORUM_NOTICE, .evidence = q->notice);
 	for (size_t i = 0; i < q->n_members; i++)
-		REPORT_IF(x, !q->members[i]->reachable, CAUSE_QUORUM_MEMBER_DOWN,
+		REPORT_IF(x, !q->members[i]->reachable,
+			  q->members[i]->state_lost && q->state_code == QUORUM(OK)
+				  ? CAUSE_QUORUM_MEMBER_EMPTY
+				  : CAUSE_QUORUM_MEMBER_DOWN,
 			  .site = q->members[i]->name, .evidence = q->members[i]->note);
 	for (size_t i = 0; i < q->n_followers; i++)
 		REPORT_IF(x, q->followers[i]->linked && !q->followers[i]->reachable,

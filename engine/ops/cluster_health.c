@@ -76,6 +76,7 @@ bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const
 		}
 	}
 	facts.available = m->in_sync;
+	facts.primary_down &= !(asked && summary_is_served_elsewhere(c, v));
 	if ((facts.primary_down || m->awaits_recovery) && lost_group_facts(c, v, &loss))
 		facts.loss = &loss;
 	if (asked && v->primary == c->o.site && g != NULL && shard_may_act(c, &v->vg)) {

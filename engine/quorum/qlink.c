@@ -505,8 +505,9 @@ static void conn_tick(struct qconn *c)
 /* Some bytes came. false: end. */
 static bool conn_received(struct qconn *c)
 {
-	uint32_t limit = c->state == CONN_OPEN || (c->call && c->in_summary) ? QUORUM_PAYLOAD_BYTES_MAX
-									: EARLY_PAYLOAD_MAX;
+	uint32_t limit = c->state == CONN_OPEN || (c->call && c->in_summary)
+				 ? QUORUM_PAYLOAD_BYTES_MAX
+				 : EARLY_PAYLOAD_MAX;
 
 	if (c->recv.done.rc <= 0) {
 		char why[91];
@@ -772,8 +773,12 @@ static const char *hello_fault(const struct qlinks *l, const struct quorum_hello
 	    l->name[h->id][0] == '\0')
 		return "it is not a quorum member";
 	if (strcmp(h->name, l->name[h->id]) != 0 ||
-	    (h->members_hash != me->members_hash && !(we_formed && it_formed)))
+	    (h->members_hash != me->members_hash && !we_formed && !it_formed))
 		return "the configured members differ";
+	/* Once the members have changed, the first day's file no longer matches them. */
+	if (h->members_hash != me->members_hash && we_formed != it_formed)
+		return "the configured members differ; after a reinstallation, run 'twinshore quorum "
+		       "replace'";
 	if (we_formed && it_formed && !uuid_equal(&me->cluster, cluster))
 		return "it belongs to another cluster";
 	if (me->peer[h->id].known && !uuid_equal(&me->peer[h->id].disk, &h->disk))

@@ -2,8 +2,10 @@
 """Finds a cause in the status of a site, and does what its advice says."""
 import os
 import re
+import shutil
 import zlib
 
+from alerting import alerts_for
 from cluster import Failed, wait_for
 from workstation import Workstation
 
@@ -17,11 +19,21 @@ def problems(c, site, *options):
             for p in part.get("problems", [])}
 
 
+def check_alert(c, site, cause):
+    """Unless the problem has ended meanwhile, the site's metrics show it, and it would raise an alert."""
+    metrics = wait_for(f"the metrics of {site} have {cause}", 30, lambda: (
+        text if f'cause="{cause}",level=' in (text := c.metrics(site)) else cause not in problems(c, site)))
+    assert metrics is True or alerts_for(cause, site, metrics), f"{cause} raises no alert"
+
+
 def find(c, site, cause, *options):
     try:
-        return wait_for(f"{site} reports {cause}", 40, lambda: problems(c, site, *options).get(cause))
+        problem = wait_for(f"{site} reports {cause}", 40, lambda: problems(c, site, *options).get(cause))
     except Failed as error:
         raise Failed(f"{error}; it reports {list(problems(c, site, *options))}") from None
+    if problem["severity"] != "notice" and not options and shutil.which("promtool"):
+        check_alert(c, site, cause)
+    return problem
 
 
 def wait_gone(c, site, cause, *options):

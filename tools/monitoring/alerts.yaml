@@ -165,3 +165,35 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within 30 days"
           description: "Renew it and send SIGHUP to the daemon."
+      # These report every other warning and error of docs/reference/problems.md. They read the alerts
+      # above, so they must come last in the group.
+      - alert: TwinshoreSevereProblem
+        expr: |-
+          twinshore_problem{level="error"} unless on (job, instance, group, cause) (
+            twinshore_problem_alert and on (job, cluster, group, alertname) ALERTS{severity="critical"}
+            or twinshore_problem_alert and on (job, cluster, alertname) ALERTS{group="", severity="critical"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.cause }}{{ with $labels.group }} for group {{ . }}{{ end }}"
+          description: "Run twinshore {{ with $labels.group }}explain {{ . }}{{ else }}status{{ end }} at that site."
+      - alert: TwinshoreProblem
+        expr: |-
+          twinshore_problem{level="warning"} unless on (job, instance, group, cause) (
+            twinshore_problem_alert and on (job, cluster, group, alertname) ALERTS
+            or twinshore_problem_alert and on (job, cluster, alertname) ALERTS{group=""})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.cause }}{{ with $labels.group }} for group {{ . }}{{ end }}"
+          description: "Run twinshore {{ with $labels.group }}explain {{ . }}{{ else }}status{{ end }} at that site."
+      - alert: TwinshoreSiteProblem
+        expr: |-
+          max by (job, cluster, site, cause) (twinshore_site_problem) unless on (job, cluster, cause) (
+            twinshore_problem_alert and on (job, cluster, group, alertname) ALERTS
+            or twinshore_problem_alert and on (job, cluster, alertname) ALERTS{group=""})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Other sites report {{ $labels.cause }} for {{ $labels.site }}"
+          description: "Run twinshore status --cluster."

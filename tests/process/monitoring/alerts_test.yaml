@@ -251,3 +251,39 @@ tests:
         exp_alerts:
           - exp_labels: {job: twinshore, severity: critical}
             exp_annotations: {summary: "Some groups are not served by any site", description: "Run twinshore status --cluster."}
+  - interval: 1m
+    input_series:
+      - {series: 'twinshore_problem{job="twinshore",instance="east",group="pg",cause="split-brain",level="error"}', values: _x11 1x10}
+      - {series: 'twinshore_problem_alert{job="twinshore",instance="east",group="pg",cause="split-brain",alertname="TwinshoreGroupDegraded"}', values: _x11 1x10}
+      - {series: 'twinshore_group_state{job="twinshore",instance="east",group="pg",state="degraded"}', values: 0x10 1x10}
+    alert_rule_test:
+      - {alertname: TwinshoreSevereProblem, eval_time: 12m}
+      - alertname: TwinshoreSevereProblem # a warning does not stand for an error
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {job: twinshore, instance: east, group: pg, cause: split-brain, level: error, severity: critical}
+            exp_annotations: {summary: "east reports split-brain for group pg", description: "Run twinshore explain pg at that site."}
+  - interval: 1m
+    input_series:
+      - {series: 'twinshore_problem{job="twinshore",instance="east",cause="webhook-failing",level="warning"}', values: _x11 1x10}
+      - {series: 'twinshore_problem{job="twinshore",instance="east",group="pg",cause="peer-down",level="warning"}', values: _x11 1x10}
+      - {series: 'twinshore_problem_alert{job="twinshore",instance="east",group="pg",cause="peer-down",alertname="TwinshoreGroupDegraded"}', values: _x11 1x10}
+      - {series: 'twinshore_group_state{job="twinshore",instance="east",group="pg",state="degraded"}', values: 0x10 1x10}
+    alert_rule_test:
+      - {alertname: TwinshoreProblem, eval_time: 15m}
+      - alertname: TwinshoreProblem
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: twinshore, instance: east, cause: webhook-failing, level: warning, severity: warning}
+            exp_annotations: {summary: "east reports webhook-failing", description: "Run twinshore status at that site."}
+  - interval: 1m
+    input_series:
+      - {series: 'twinshore_site_problem{job="twinshore",instance="east",site="north",cause="site-full",level="warning"}', values: _x11 1x10}
+      - {series: 'twinshore_site_problem{job="twinshore",instance="west",site="north",cause="site-full",level="warning"}', values: _x11 1x10}
+    alert_rule_test:
+      - {alertname: TwinshoreSiteProblem, eval_time: 15m}
+      - alertname: TwinshoreSiteProblem
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: twinshore, site: north, cause: site-full, severity: warning}
+            exp_annotations: {summary: "Other sites report site-full for north", description: "Run twinshore status --cluster."}

@@ -80,6 +80,19 @@ class PoolRun(PoolData):
         expect("a site in maintenance keeps its replicas", self.fleet.groups_at(site) == before)
         self.fleet.ctl(site, "site", "maintenance", "--cancel")
 
+    def stop_if_safe(self):
+        """Any site is asked during a move. After a yes, no writer may wait for the stopped site to return."""
+        self.start_move()
+        time.sleep(self.rng.uniform(0, 2))
+        site = self.site()
+        if self.fleet.run(*self.fleet.admin(self.site()), "site", "safe-to-stop", site)[0] != 0:
+            return
+        self.fleet.kill(site)
+        for client in self.fleet.clients:
+            client.progress()
+        self.fleet.start(site)
+        self.counts["approved stops"] += 1
+
     def rebalance(self):
         self.fleet.ctl(self.site(), "--timeout", f"{PATIENCE_S}s", "rebalance", "--wait")
 
@@ -199,7 +212,7 @@ OPERATIONS = (PoolRun.kill, PoolRun.freeze, PoolRun.snapshot, PoolRun.snapshot, 
               PoolRun.delete_snapshots, PoolRun.missed_deletions, PoolRun.recover_a_time, PoolRun.bad_block,
               PoolRun.change_setting, PoolRun.change_copies,
               PoolRun.lost_write, PoolRun.restore_machine, PoolRun.change_voters, PoolRun.recover_quorum,
-              PoolRun.overlapping_moves, PoolRun.recover_at_lagging_site)
+              PoolRun.overlapping_moves, PoolRun.recover_at_lagging_site, PoolRun.stop_if_safe)
 
 
 def run_pool_seed(build, seed, steps):

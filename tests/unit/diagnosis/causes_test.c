@@ -68,6 +68,7 @@ static const struct group_case groups[] = {
 	{CAUSE_SWITCHING_OVER, GROUP_SUSPENDED, .o.switching_to = WEST, .g.demoted = true},
 	{CAUSE_DEMOTED_PRIMARY_LOST, GROUP_SUSPENDED, .o.undrained = true, .g.demoted = true,
 	 .secondary = true},
+	{CAUSE_DEMOTED_NO_QUORUM, GROUP_SUSPENDED, .g.demoted = true, .no_quorum = true},
 	{CAUSE_DEMOTED, GROUP_SUSPENDED, .g.demoted = true},
 	{CAUSE_SPLIT_BRAIN_LOST, GROUP_ASYNC, .o.split = SPLIT_LOST, .o.branch = "b"},
 	{CAUSE_SPLIT_BRAIN, GROUP_ASYNC, .o.split = SPLIT_WON},
@@ -334,6 +335,25 @@ static void produce_site_causes(void)
 	expect_of_task("ownership", ADM__TASK_STATE__CODE__FAILING, CAUSE_OWNERSHIP_UNKNOWN);
 }
 
+static void expect_with_lost_state(Adm__QuorumState__Code state, enum cause cause)
+{
+	Adm__Member self = ADM__MEMBER__INIT, empty = ADM__MEMBER__INIT;
+	Adm__StatusReply status = ADM__STATUS_REPLY__INIT;
+	Adm__Quorum quorum = ADM__QUORUM__INIT;
+
+	self.reachable = empty.state_lost = true;
+	status.site = self.name = (char *)"east";
+	empty.name = (char *)"west";
+	quorum.state = (char *)"lost";
+	quorum.state_code = state;
+	quorum.n_members = 3;
+	quorum.members = (Adm__Member *[]){&self, &empty, &empty};
+	status.quorum = &quorum;
+	diagnosis_init(&result);
+	diagnose_site(&status, (struct wall_ns){1}, &result);
+	expect(cause);
+}
+
 START_TEST(every_cause_has_facts_that_produce_it)
 {
 	for (size_t i = 0; i < ARRAY_COUNT(groups); i++) {
@@ -355,6 +375,9 @@ START_TEST(every_cause_has_facts_that_produce_it)
 			      &(struct cause_arguments){named_by_daemon[i]});
 		expect(named_by_daemon[i]);
 	}
+	expect_with_lost_state(ADM__QUORUM_STATE__CODE__OK, CAUSE_QUORUM_MEMBER_EMPTY);
+	expect_with_lost_state(ADM__QUORUM_STATE__CODE__LOST, CAUSE_QUORUM_STATE_LOST);
+	expect_with_lost_state(ADM__QUORUM_STATE__CODE__FORMING, CAUSE_QUORUM_OWN_STATE_LOST);
 	for (enum cause cause = 0; cause < CAUSE_COUNT; cause++) {
 		ck_assert_msg(produced[cause], "nothing produces %s", cause_info(cause)->name);
 		ck_assert_uint_lt(strlen(cause_info(cause)->name), CAUSE_NAME_BYTES);
@@ -450,6 +473,7 @@ START_TEST(advice_names_its_site_and_keeps_data)
 	for (enum cause cause = 0; cause < CAUSE_COUNT; cause++) {
 		check_commands(cause_info(cause)->text, false);
 		check_commands(cause_info(cause)->advice, false);
+		check_commands(cause_info(cause)->with_peer, false);
 		check_commands(cause_info(cause)->last_resort, true);
 	}
 }
