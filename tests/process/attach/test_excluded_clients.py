@@ -37,7 +37,7 @@ def test_the_commands_and_status_name_an_excluded_client(cluster):
             assert "client-excluded" in problems(c, "east")
             assert "(db1)" in notes(c, "east", "site", "safe-to-stop", "east")
             assert "(db1)" not in notes(c, "east", "site", "safe-to-stop", "west")
-            assert [client["excluded"] for client in c.ctl("east", "clients", "--interval", "10ms")["clients"]] == [True]
+            assert [row["excluded"] for row in c.ctl("east", "clients", "--interval", "10ms")["clients"]] == [True]
             assert "(db1)" not in notes(c, "east", *admit.split())
             assert "client-excluded" not in problems(c, "east")
 
