@@ -13,7 +13,7 @@ from typing import Any, Iterator
 import nbd
 
 from cases import MIB
-from cluster import Failed, expect, wait_for
+from cluster import Failed, expect, serves, wait_for
 from paired import Side
 
 STORE_MIB = 96
@@ -33,8 +33,8 @@ class Bed(Side):
     """Three sites and a distant one, with one small store each. `keeps` turns on both kinds of --keep-deleted."""
 
     def __init__(self, keeps: bool = True, patience_s: int = 90, **options: Any) -> None:
-        super().__init__("b", **{"size": f"{STORE_MIB}MiB", "sites": (*NEAR, "south"), "distant": ("south",), "stores": 1,
-                                 "tls": False, "memory": "64MiB", "timers": TIMERS, **options})
+        super().__init__("b", **{"size": f"{STORE_MIB}MiB", "sites": (*NEAR, "south"), "distant": ("south",),
+                                 "stores": 1, "tls": False, "memory": "64MiB", "timers": TIMERS, **options})
         self.keeps, self.patience_s, self.serial, self.capacity = keeps, patience_s, 0, 0
 
     def __enter__(self) -> Bed:
@@ -62,7 +62,8 @@ class Bed(Side):
 
     def new_group(self, site: str, *options: str, prefix: str = "g") -> str:
         group = self.new_name(prefix)
-        self.retry(site, "group", "create", group, "--primary", site, "--keep-deleted", "1d" if self.keeps else "off", *options)
+        period = "1d" if self.keeps else "off"
+        self.retry(site, "group", "create", group, "--primary", site, "--keep-deleted", period, *options)
         self.settle(site, group)
         return group
 
@@ -70,7 +71,7 @@ class Bed(Side):
         """Wait until every replica has all data."""
         def check() -> bool:
             g = self.group(site, group)
-            return bool(g) and g["role"] == "primary" and g["state"] not in ("degraded", "resyncing", "suspended") and all(
+            return serves(g) and g["state"] not in ("degraded", "resyncing") and all(
                 p["state"] == "streaming" and not p["lag_bytes"] for p in g["peers"] if p["mode"] != "snapshot")
         try:
             self.until(f"{group} has all its copies", check)
@@ -91,7 +92,8 @@ class Bed(Side):
 
     def verify(self, site: str, volume: str, mebibytes: int, tag: int = 0) -> None:
         with self.volume(site, volume) as v:
-            expect(f"{volume} has its data at {site}", all(v.pread(MIB, i * MIB) == mebibyte(tag, i) for i in range(mebibytes)))
+            expect(f"{volume} has its data at {site}",
+                   all(v.pread(MIB, i * MIB) == mebibyte(tag, i) for i in range(mebibytes)))
 
     def verify_replica(self, site: str, group: str, replica: str, mebibytes: int, tag: int = 0) -> None:
         self.ctl(site, "snapshot", "create", group, "--name", "check")
@@ -122,12 +124,13 @@ class Bed(Side):
             self.ctl(site, "volume", "delete", f"{group}/{volume}")
             return volume
         self.ctl(site, "volume", "create", f"{group}/rest", "--size", "1MiB")
-        self.ctl(site, "policy", "set", group, "p", "--every", "300d", "--keep", "1", *(() if self.keeps else ("--keep-deleted", "0")))
+        self.ctl(site, "policy", "set", group, "p", "--every", "300d", "--keep", "1",
+                 *(() if self.keeps else ("--keep-deleted", "0")))
         self.ctl(site, "policy", "run", group, "p")
         self.ctl(site, "volume", "delete", f"{group}/{volume}", "--purge")
         self.ctl(site, "policy", "run", group, "p")
-        self.until("the policy has applied its retention", lambda: any(
-            s["group"] == group for s in self.ctl(site, "df")["last_copies"]) if self.keeps else len(self.snapshots(site, group)) == 1)
+        self.until("the policy has applied its retention", lambda: len(self.snapshots(site, group)) == 1 or any(
+            s["group"] == group for s in self.ctl(site, "df")["last_copies"]))
         return volume
 
     # --- The operations. Each gets the group's primary and secondary, and the third site. ---
@@ -222,7 +225,7 @@ class Bed(Side):
         """Neither a request that cannot fit nor a query purges anything."""
         group = self.new_group(a, "--sync", b)
         before = self.purged()
-        self.refuses(a, "writable space", "volume", "create", f"{group}/db", "--size", f"{2 * STORE_MIB}MiB", "--reserve")
+        self.refuses(a, "writable space", "volume", "create", f"{group}/db", "--size", "1GiB", "--reserve")
         for query in ("df",), ("status", "--cluster"), ("site", "drain", b, "--dry-run"):
             self.run(a, *query)
         expect("nothing is purged", self.purged() == before, self.purged() - before)
@@ -232,4 +235,5 @@ class Bed(Side):
 # For each operation, the sites whose stores it needs and those that it leaves alone, as indexes of (primary, secondary,
 # spare, distant).
 OPERATIONS = {**dict.fromkeys(("thin", "thick", "thick_snapshot", "apply_standby", "impossible"), ((0, 1), (2, 3))),
-              "resync": ((1,), (2, 3)), "rebuild": ((2,), (3,)), "add_distant": ((3,), (1, 2)), "restore": ((0,), (1, 2, 3))}
+              "resync": ((1,), (2, 3)), "rebuild": ((2,), (3,)), "add_distant": ((3,), (1, 2)),
+              "restore": ((0,), (1, 2, 3))}

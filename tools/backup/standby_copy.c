@@ -59,7 +59,8 @@ static int read_space(const struct standby *s, uint64_t *ret_writable, uint64_t 
 	if (response == NULL)
 		return -1;
 	store = site_store_of(response->status);
-	*ret_writable = store != NULL ? store->free : 0;
+	*ret_writable =
+		store != NULL ? store->free + store->reclaimable : 0; /* writes purge that */
 	*ret_size = store != NULL ? store->size : 0;
 	ts_response_free(response);
 	return 0;

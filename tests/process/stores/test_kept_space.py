@@ -15,6 +15,7 @@ def pair():
 @pytest.mark.parametrize("operation, site, replica, kind", [
     ("resync", "east", "west", "volume"),
     ("rebuild", "north", "south", "volume"),
+    ("apply_standby", "east", "north", "volume"),
     ("thick_snapshot", "north", "west", "last copy"),
     pytest.param("resync", "north", "west", "group", marks=full),
     pytest.param("thick", "north", "east", "group", marks=full),
@@ -29,7 +30,7 @@ def test_kept_data_yields(operation, site, replica, kind):
 
 def test_only_the_oldest_entries_that_are_needed_yield():
     with pair() as bed:
-        names = [bed.litter(*sites, 20) for sites in (("west", "east"), ("east", "west"), ("west", "east"), ("east", "west"))]
+        names = [bed.litter(*sites, 20) for sites in [("west", "east"), ("east", "west")] * 2]
         group = bed.new_group("east", "--sync", "west")
         bed.refuses("east", "writable space", "volume", "create", f"{group}/huge", "--size", "1GiB", "--reserve")
         assert not bed.purged()
@@ -45,7 +46,8 @@ def test_nothing_is_purged_for_space_that_a_snapshot_still_has():
         bed.fill("east", f"{group}/db", bed.share(60))
         bed.snapshot("east", "monday", group)
         bed.ctl("east", "volume", "delete", f"{group}/db")
-        bed.refuses("east", "writable space", "volume", "create", f"{group}/new", "--size", f"{bed.share(60)}MiB", "--reserve")
+        bed.refuses("east", "writable space",
+                    "volume", "create", f"{group}/new", "--size", f"{bed.share(60)}MiB", "--reserve")
         assert bed.entries("east") == ["db"]
 
 
@@ -70,7 +72,8 @@ def test_the_undelete_of_a_thick_volume_purges_nothing():
         bed.ctl("east", "volume", "undelete", f"{group}/db")
         assert [v["reserve"] for v in bed.group("east", group)["volumes"]] == [True]
         for site in bed.sites:
-            wait_for("the volume is counted once", 60, lambda s=site: bed.ctl(s, "df")["writable"] >> 20 > bed.share(30))
+            wait_for("the volume is counted once", 60,
+                     lambda s=site: bed.ctl(s, "df")["writable"] >> 20 > bed.share(30))
         bed.ctl("east", "volume", "undelete", f"{group}/log")
         for volume, size in sizes.items():
             bed.verify("east", f"{group}/{volume}", size)
@@ -101,8 +104,8 @@ def test_a_rebuild_does_without_the_entries_that_do_not_fit():
         bed.fill("east", f"{group}/db", 10)
         bed.ctl("east", "volume", "delete", f"{group}/old")
         bed.reboot("west")
-        bed.until("the rebuild", lambda: [(g["peer"], g["move"]) for g in bed.ctl("east", "status", "--cluster")["groups"]]
-                  == [("north", None)])
+        bed.until("the rebuild", lambda: [("north", None)] == [
+            (g["peer"], g["move"]) for g in bed.ctl("east", "status", "--cluster")["groups"]])
         bed.verify_replica("east", group, "north", 10)
 
 
@@ -129,3 +132,45 @@ def test_explain_names_the_entry_whose_primary_is_down():
         bed.until("the advice", lambda: f"deleted purge old1/{name}" in str(bed.run("south", "explain", group)[1]))
         bed.resume("north")
         bed.settle("east", group)
+
+
+@full
+def test_entries_from_before_a_forced_failover_yield_last():
+    with pair() as bed:
+        bed.retry("east", "group", "create", "pg", "--sync", "west", "--keep-deleted", "1d")
+        bed.fill("east", "pg/before", bed.share(30))
+        bed.ctl("east", "volume", "delete", "pg/before")
+        bed.settle("east", "pg")
+        bed.kill("west")
+        bed.fill("east", "pg/lost", 1)
+        bed.force_failover("east", "west")
+        bed.fill("west", "pg/after", bed.share(30))
+        bed.ctl("west", "volume", "delete", "pg/after")
+        bed.ctl("west", "volume", "create", "pg/db", "--size", f"{bed.share(55)}MiB", "--reserve")
+        assert bed.entries("west") == ["before"]
+
+
+@full
+def test_a_restore_that_cannot_fit_purges_nothing():
+    with pair() as bed:
+        bed.fill("east", bed.new_group("east") + "/live", bed.share(60), tag=3)
+        name = bed.litter("east", "west", 10)
+        with bed.backup_of("east", bed.share(90)) as (owner, group):
+            owner.ctl("east", "backup", "create", group, "--target", "t")
+        bed.refuses("east", "cannot import", "backup", "restore", group, "--target", "t", "--as", "copy")
+        assert bed.entries("east") == [name]
+
+
+@full
+def test_a_move_to_another_store_purges_there():
+    with Bed(sites=("east",), distant=(), stores={"east": ["one", "two"]}) as bed:
+        one, two = bed.store_paths("east")
+        old, new, size = bed.new_group("east"), bed.new_group("east"), bed.share(30)  # of both stores
+        assert {bed.store_of("east", old), bed.store_of("east", new)} == {one, two}
+        target = bed.store_of("east", old)
+        bed.fill("east", f"{old}/db", size * 5 // 4)
+        bed.fill("east", f"{new}/db", size)
+        bed.ctl("east", "volume", "delete", f"{old}/db")
+        bed.retry("east", "group", "move", new, "--store", target)
+        bed.until("the move", lambda: bed.store_of("east", new) == target)
+        bed.verify("east", f"{new}/db", size)
