@@ -14,6 +14,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/ops/deleted.h"
 #include "engine/ops/request_volume.h"
 #include "engine/store/snapshot_catalog.h"
@@ -56,7 +57,7 @@ struct reclaim {
 	} round;
 	struct mono_ns claimed_since, claimed_at, grew_at, almost_full_since;
 	uint64_t writable_bytes;
-	/* Entries whose primary has declined or has not answered. */
+	/* Entries whose primary has declined or has not answered, and whole groups. */
 	struct exclusion {
 		struct uuid id;
 		struct mono_ns until;
@@ -112,7 +113,7 @@ static bool is_excluded(const struct conductor *c, const struct uuid *id)
 static bool can_yield(const struct group *g, const struct kept *k)
 {
 	return !k->absent && k->obstacle == KEPT_FREE && !is_excluded(g->c, &k->id) &&
-	       primary_can_purge(g);
+	       !is_excluded(g->c, &g->uuid) && primary_can_purge(g);
 }
 
 static bool find_first(const struct group *g, struct kept *ret)
@@ -164,6 +165,7 @@ static void survey_store(struct conductor *c)
 {
 	struct reclaim *x = c->reclaim;
 	uint64_t snapshots = 0, groups = 0, total;
+	struct store_status store;
 	bool pending = false;
 
 	x->has_entries = false;
@@ -181,8 +183,10 @@ static void survey_store(struct conductor *c)
 		if (s->can_yield)
 			room_note_reclaimable(c);
 	}
-	if (!pending)
-		snapshots = min_u64(snapshots, store_shared_bytes(c->store));
+	store_status_brief(c->store, &store);
+	snapshots = min_u64(snapshots,
+			    pending ? sub_or_zero(store.bytes, store_writable_bytes(c->store))
+				    : store_shared_bytes(c->store));
 	total = add_or_max(snapshots, groups);
 	if (x->round.active)
 		total = max_u64(total, min_u64(add_or_max(total, x->round.purged_bytes),
@@ -279,7 +283,9 @@ static void purge_asked(struct group *g, const struct link_msg *m, const struct 
 	if (!kept_find(g, id, &k) || k.absent) {
 		if (replica_tombstone(group_replica(g), id) != NULL)
 			answer = PURGE_DONE;
-	} else if (k.obstacle == KEPT_FREE && sweep_may_write(g)) {
+	} else if ((k.obstacle == KEPT_FREE ||
+		    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_PURGE_UNCHECKED)) &&
+		   sweep_may_write(g)) {
 		(void)purge(g, &k, cause);
 		return;
 	} else if (k.obstacle == KEPT_FREE && k.kind != KEPT_GROUP && !g->eff.admit &&
@@ -291,12 +297,13 @@ static void purge_asked(struct group *g, const struct link_msg *m, const struct 
 
 /* --- at the store that needs the space --- */
 
+/* If one purge has not reached this replica, neither would that of the group's next entry. */
 static void exclude_victim(struct conductor *c)
 {
 	struct reclaim *x = c->reclaim;
 
-	x->exclusions[x->exclusion_count++ % EXCLUSIONS_MAX] =
-		(struct exclusion){x->victim.id, {now_ns(c) + EXCLUDE_NS}};
+	x->exclusions[x->exclusion_count++ % EXCLUSIONS_MAX] = (struct exclusion){
+		x->victim.answered ? x->victim.group : x->victim.id, {now_ns(c) + EXCLUDE_NS}};
 	x->victim.id = (struct uuid){0};
 }
 
@@ -635,7 +642,8 @@ static const char *obstacle_text(const struct group *g, const struct kept *k)
 		return "its group is promoted";
 	if (p != NULL && p->up && !site_purges(g, p->site))
 		return "its primary is upgraded";
-	return primary_can_purge(g) ? "its primary agrees" : "a reachable primary serves its group";
+	return primary_can_purge(g) ? "its primary's purges reach this site"
+				    : "a reachable primary serves its group";
 }
 
 bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
@@ -664,12 +672,13 @@ bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
 				 : k.kind == KEPT_VOLUME ? "/"
 							 : "@",
 				 k.name);
-			snprintf(
-				ret, KEPT_OBSTACLE_BYTES,
-				"%s is kept after a deletion, and cannot be purged ('twinshore %s %s') until %s",
-				name,
-				k.kind == KEPT_LAST_COPY ? "snapshot delete" : "deleted purge",
-				name, obstacle_text(g, &k));
+			if (snprintf(
+				    ret, KEPT_OBSTACLE_BYTES,
+				    "%s is kept after a deletion, and cannot be purged ('twinshore %s %s') until %s",
+				    name,
+				    k.kind == KEPT_LAST_COPY ? "snapshot delete" : "deleted purge",
+				    name, obstacle_text(g, &k)) < 0)
+				return false;
 		}
 	}
 	return most != 0;

@@ -22,6 +22,7 @@
 #include "tests/scenario/frozen.h"
 #include "tests/scenario/heal.h"
 #include "tests/scenario/holders.h"
+#include "tests/scenario/kept.h"
 #include "tests/scenario/members.h"
 #include "tests/scenario/older.h"
 #include "tests/scenario/policy.h"
@@ -634,6 +635,7 @@ static const struct scenario scenarios[] = {
 	{"async-site-is-away-for-long", async_site_is_away_for_long, .third = true},
 	{"failover-with-an-async-site", failover_with_an_async_site, .third = true},
 	{"relayed-requests", relayed_requests_survive_faults, .third = true},
+	{"primary-decides-on-a-purge", primary_decides_on_a_purge, false},
 	{"deferred-deletion-waits-for-a-record", deferred_deletion_waits_for_a_record, false},
 	{"policy-snapshots-are-shipped", policy_snapshots_are_shipped, .third = true,
 	 .ships = true},

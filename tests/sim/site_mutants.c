@@ -61,6 +61,7 @@ const char *const sim_mutant_names[] = {"none",
 					"sweep-deleted",
 					"no-grants",
 					"no-reservation",
+					"purge-unchecked",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -108,7 +109,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 57u
+#define RULES_MUTANTS 58u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 
