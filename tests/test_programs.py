@@ -13,6 +13,7 @@ OPERATIONS = "tests/process/operations_test.py BUILD"
 ADVICE = "tests/process/monitoring/advice_model_test.py BUILD"
 PROTECTION = "tests/process/backup/protection_model_test.py BUILD"
 RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
+KEPT_SPACE = "tests/process/stores/kept_space_test.py BUILD"
 PROGRAMS = [
     ("lint", "lint", "tools/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
@@ -28,6 +29,7 @@ PROGRAMS = [
     ("protection-model", "", f"{PROTECTION} --steps 7"),
     ("recovery-model", "", f"{RECOVERY} --events move,fail_over_after_a_backup_by_hand,drill,old_image,create_again"),
     ("advice", "", f"{ADVICE} --seeds 3"),
+    ("kept-space", "", f"{KEPT_SPACE} --seeds 1 --steps 2"),
     ("install", "install", "tests/install/install_test.py BUILD built"),
     ("clients", "clients", "tests/process/attach/clients_test.py BUILD"),
     ("power-cut-20", "power-cut may_skip", "tests/process/stores/power_cut_test.py BUILD --points 20"),
@@ -43,6 +45,7 @@ PROGRAMS = [
     *((f"protection-model-{seed}", "full", f"{PROTECTION} --seeds {seed}..{seed} --steps 22") for seed in (2, 3, 4)),
     *((f"recovery-model-{seed}", "full", f"{RECOVERY} --seeds {seed} --steps 21") for seed in (1, 2)),
     *((f"operations-{seed}", "operations", f"{OPERATIONS} --seeds {seed}") for seed in range(2, 10)),
+    *((f"kept-space-{seed}", "operations", f"{KEPT_SPACE} --seeds {seed}") for seed in range(2, 10)),
     *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
     *((f"advice-{seed}", "operations", f"{ADVICE} --seeds {seed}") for seed in (2, 4, 9, 14)),
     ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),
