@@ -171,9 +171,14 @@ static void add_holders(struct listing *l, Adm__Object *m, const struct uuid *vo
 	m->holders = arena_take(&l->arena, count * sizeof(Adm__Holder *));
 	for (uint32_t slot = 0; m->holders != NULL && holders_next(set, volume, &slot, &holder);) {
 		Adm__Holder *added = holder_message(l, &holder);
+		uint64_t silent_ns = 0;
 
-		if (added != NULL)
-			m->holders[m->n_holders++] = added;
+		if (added == NULL)
+			continue;
+		added->silence_known =
+			catalog_holder_silence(&l->catalog, volume, holder.token, &silent_ns);
+		added->silent_ms = silent_ns / MS_NS;
+		m->holders[m->n_holders++] = added;
 	}
 	m->holder = m->holders != NULL && m->n_holders > 0 ? m->holders[0] : NULL;
 }

@@ -73,6 +73,7 @@ struct volume_client {
 	struct volume_session session;	   /* set before attach */
 	struct mono_ns replies_delayed_at; /* kept by the server: they waited for the network */
 	bool interrupted; /* set by the server: the connection broke, or ended with requests in flight */
+	bool awaits_server; /* kept by the server: it does not read for lack of its own buffers */
 	/* Set before attach; may be NULL.  Whether the allow list would now deny what the client has. */
 	bool (*is_excluded)(struct volume_client *client);
 	/* fields below are private to volume */
@@ -80,6 +81,7 @@ struct volume_client {
 	struct list_link link;
 	uint64_t epoch;
 	uint64_t attached_bytes; /* the volume's size at that time */
+	uint64_t heard_ns;
 	uint32_t in_flight;
 	bool forsaken, awaits_admission;
 	struct {
@@ -207,6 +209,8 @@ struct bdev_ops {
 	uint64_t (*buffer_bytes)(const struct volume *v);
 	/* The client's replies_delayed_at has advanced.  May be NULL. */
 	void (*replies_delayed)(struct volume_client *client);
+	/* Bytes have arrived from the client, or the network has taken replies.  May be NULL. */
+	void (*heard)(struct volume_client *client);
 	/* The sites at which a client can look for an export; false if unknown.  May be NULL. */
 	bool (*sites)(void *context, const char *name, uint32_t name_bytes,
 		      struct endpoint_list *ret);

@@ -25,6 +25,7 @@
 #include "engine/state/move_record.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/snapshot_catalog.h"
+#include "engine/volume/silence.h"
 
 #define W_TIMER 1u
 #define W_FLOOR 2u
@@ -250,6 +251,7 @@ static void group_step(struct op *op)
 	group_reap_volumes(g);
 	export_reap(g);
 	group_track_suspension(g);
+	silence_note(g);
 	(void)fence_progress(g);
 	writer_progress(g);
 	g->c->o.ops->sweep(g);

@@ -142,6 +142,12 @@ void nbd_conn_ask_close(struct nbd_conn *c)
 		op_wake(&c->op);
 }
 
+void nbd_conn_heard(struct nbd_conn *c)
+{
+	if (c->attached && c->world->bdev.ops->heard != NULL)
+		c->world->bdev.ops->heard(&c->client);
+}
+
 static void conn_step(struct op *op)
 {
 	struct nbd_conn *c = container_of(op, struct nbd_conn, op);
@@ -160,6 +166,7 @@ static void conn_step(struct op *op)
 		case NBD_CONN_TRANSMIT:
 			nbd_intake_run(c);
 			nbd_reply_run(c);
+			c->client.awaits_server = c->buf_waiting && !c->send_busy;
 			if (c->state == NBD_CONN_TRANSMIT)
 				return; /* wait: requests, results, bufs, a reply to be sent */
 			continue;

@@ -60,6 +60,7 @@ void nbd_intake_reap(struct nbd_conn *c)
 		c->net_failed |= c->recv.done.rc < 0;
 		return;
 	}
+	nbd_conn_heard(c);
 	n = (uint32_t)c->recv.done.rc;
 	payload = n < c->recv_payload_bytes ? n : c->recv_payload_bytes;
 	c->fill_bytes += payload;

@@ -65,6 +65,8 @@ void nbd_reply_reap(struct nbd_conn *c)
 	if (!c->send_busy || (c->op.waits & NBD_CONN_WAIT_SEND) != 0)
 		return;
 	c->net_failed |= c->send.done.rc < 0;
+	if (!c->net_failed)
+		nbd_conn_heard(c);
 	if (c->unsent_bytes > 0 && !c->net_failed) {
 		send_part(c);
 		return;

@@ -19,6 +19,9 @@ struct snapshot_status snapshot_status_of(const struct snapshot_info *info);
 
 /* These require a group that has data at this site. */
 const struct label_set *catalog_labels(const struct group_catalog *catalog);
+/* False unless this site serves the group. */
+bool catalog_holder_silence(const struct group_catalog *catalog, const struct uuid *volume,
+			    const char *token, uint64_t *ret_ns);
 uint32_t catalog_snapshot_count(const struct group_catalog *catalog, bool with_deferred);
 /* The snapshot of that name, or for "" all in name order; free *ret.  Their number, or -ERR_NOMEM. */
 MUST_CHECK int catalog_snapshots(const struct group_catalog *catalog, const char *name,

@@ -8,7 +8,9 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/ops/catalog.h"
 #include "engine/ops/deleted.h"
+#include "engine/volume/silence.h"
 
 bool conductor_catalog_is_complete(const struct conductor *c)
 {
@@ -46,6 +48,20 @@ uint64_t catalog_deadline_s(const struct group_catalog *catalog, const struct uu
 			    const struct deletion *d)
 {
 	return deleted_deadline_s(catalog->group, owner, d);
+}
+
+bool catalog_holder_silence(const struct group_catalog *catalog, const struct uuid *volume,
+			    const char *token, uint64_t *ret_ns)
+{
+	LIST_FOR_EACH(link, &catalog->group->catalog.volumes) {
+		const struct volume *v = container_of(link, struct volume, link);
+
+		if (v->gone || !uuid_equal(&v->uuid, volume))
+			continue;
+		*ret_ns = silence_ns(v, token);
+		return silence_is_known(v->g);
+	}
+	return false;
 }
 
 int catalog_volumes(const struct group_catalog *catalog, struct volume_status *ret)

@@ -9,6 +9,8 @@
 #include "engine/ops/private.h"
 #include "engine/ops/request.h"
 #include "engine/store/failure.h"
+#include "engine/volume/silence.h"
+#include "proto/holders.h"
 
 static uint64_t left_ms(uint64_t now, uint64_t until)
 {
@@ -149,6 +151,23 @@ static void outlook_pair(struct group *g, struct group_outlook *o)
 	o->lacks_snapshots = earlier_stalled_site(g);
 }
 
+static void find_silent_holder(const struct group *g, struct group_outlook *o)
+{
+	const struct replica *r = silence_is_known(g) ? group_replica(g) : NULL;
+	struct holder holder;
+
+	LIST_FOR_EACH(link, &g->catalog.volumes) {
+		const struct volume *v = container_of(link, struct volume, link);
+
+		for (uint32_t slot = 0;
+		     r != NULL && holders_next(replica_labels(r), &v->uuid, &slot, &holder);)
+			if (o->silent_holder[0] == '\0' &&
+			    silence_ns(v, holder.token) >= 60 * SEC_NS)
+				snprintf(o->silent_holder, sizeof(o->silent_holder),
+					 "%.64s, held by %.80s", v->name, holder.node);
+	}
+}
+
 static void outlook_this_site(const struct group *g, struct group_outlook *o)
 {
 	const struct conductor *c = g->c;
@@ -160,6 +179,7 @@ static void outlook_this_site(const struct group *g, struct group_outlook *o)
 	if (clients_describe_excluded(g->c, g->name, clients) != 0)
 		snprintf(o->excluded_client, sizeof(o->excluded_client), "%.*s",
 			 (int)sizeof(o->excluded_client) - 1, clients);
+	find_silent_holder(g, o);
 	o->store_timed_out = store_has_timed_out(c->store);
 	snprintf(o->store_error, sizeof(o->store_error), "%s", store_failure_text(c->store));
 	o->branch_failed = g->follow.branch_rc != 0;

@@ -5,15 +5,18 @@
  * Each one examines the committed holders and appends one LABEL record, as in request_label.c.  In the
  * same step it fences the clients that lose their access.  Holders that remain are not disturbed, so a
  * live migration is an add followed by a release, and either node may fail at any point between them.
+ * A release can depend on the holder's silence (engine/volume/silence.c), which is checked in that step too.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/base/size.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_label.h"
 #include "engine/ops/request_object.h"
 #include "engine/port/random.h"
+#include "engine/volume/silence.h"
 #include "proto/holders.h"
 #include "proto/repl.h"
 
@@ -23,13 +26,14 @@ static const struct label_set *labels_of(const struct volume *v)
 }
 
 /* Random, because a counter would repeat a token after a failover that lost its record. */
-static const struct holder *issue_token(struct conductor_request *r)
+static const struct holder *issue_token(struct conductor_request *r, struct volume *v)
 {
 	struct holder *holder = &label_args(r)->holder;
 	uint64_t token;
 
 	r->c->env->random->fill(r->c->env->random, &token, sizeof(token));
 	snprintf(holder->token, sizeof(holder->token), "%016" PRIx64, token);
+	silence_granted(v, holder->token);
 	return holder;
 }
 
@@ -71,7 +75,7 @@ static int set_holder(struct conductor_request *r, struct volume *v, struct reco
 				r->group, r->name, now.node);
 	if (!r->force && holder_get(labels_of(v), &v->uuid, &now))
 		return keep_holder(r, &now);
-	return replace_all(r, v, d, issue_token(r));
+	return replace_all(r, v, d, issue_token(r, v));
 }
 
 static int check_sharing(struct conductor_request *r, const struct volume *v)
@@ -119,12 +123,34 @@ static int add_holder(struct conductor_request *r, struct volume *v, struct reco
 	if (holders_find_node(labels_of(v), &v->uuid, label_args(r)->holder.node, &now) >= 0)
 		return keep_holder(r, &now);
 	if (!holder_get(labels_of(v), &v->uuid, &now))
-		return replace_all(r, v, d, issue_token(r));
+		return replace_all(r, v, d, issue_token(r, v));
 	rc = check_sharing(r, v);
 	if (rc < 0)
 		return rc;
-	holders_put_add(&d->cursor, labels_of(v), &v->uuid, issue_token(r));
+	holders_put_add(&d->cursor, labels_of(v), &v->uuid, issue_token(r, v));
 	return draft_finish(r, v->g, d, REQ_WRITTEN);
+}
+
+static int check_silence(struct conductor_request *r, const struct volume *v)
+{
+	const struct label_args *a = label_args(r);
+	struct holder holder;
+
+	for (uint32_t slot = 0; holders_next(labels_of(v), &v->uuid, &slot, &holder);) {
+		uint64_t silent_ms = silence_ns(v, holder.token) / MS_NS;
+
+		if (silent_ms >= a->silent_ms ||
+		    (a->holder.node[0] != '\0' && strcmp(holder.node, a->holder.node) != 0))
+			continue;
+		r->hint =
+			"See 'twinshore holder list'. Without --if-silent, the command fences it anyway.";
+		return request_fail(
+			r, -ERR_IN_USE,
+			"cannot release %s/%s: its holder %s has been silent for %.1f s, which is less than %s",
+			r->group, r->name, holder.node, (double)silent_ms / 1000,
+			DURATION_TEXT(a->silent_ms * MS_NS));
+	}
+	return 0;
 }
 
 static int release_holder(struct conductor_request *r, struct volume *v, struct record_draft *d)
@@ -136,6 +162,9 @@ static int release_holder(struct conductor_request *r, struct volume *v, struct 
 
 	if (count == 0 || (node[0] != '\0' && slot < 0))
 		return 0;
+	rc = check_silence(r, v);
+	if (rc < 0)
+		return rc;
 	if (count == 1 || node[0] == '\0')
 		return replace_all(r, v, d, NULL);
 	holders_put_remove(&d->cursor, labels_of(v), &v->uuid, (uint32_t)slot);
@@ -179,4 +208,18 @@ bool command_holder_change(struct conductor_request *r, const Adm__HolderChange 
 			       "invalid others_mode_prefix: use at most 63 bytes") &&
 	       request_require(r, !m->add || !(m->force || m->release),
 			       "add cannot be combined with force or release");
+}
+
+bool command_holder_release_silent(struct conductor_request *r, const Adm__HolderReleaseSilent *m)
+{
+	Adm__HolderChange change = ADM__HOLDER_CHANGE__INIT;
+	bool accepted;
+
+	change.volume = m->volume;
+	change.node = m->node;
+	change.release = true;
+	accepted = command_holder_change(r, &change);
+	label_args(r)->silent_ms = m->silent_ms;
+	return accepted &&
+	       request_require(r, m->silent_ms != 0, "the silence must be at least 1 ms");
 }

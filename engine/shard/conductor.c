@@ -18,6 +18,7 @@
 #include "engine/base/log.h"
 #include "engine/shard/private.h"
 #include "engine/shard/settings_exchange.h"
+#include "engine/volume/silence.h"
 
 #define W_FAILURE 2u
 
@@ -192,6 +193,7 @@ static void conductor_step(struct op *op)
 		conductor_stop_unstarted(c);
 		return; /* wait: start */
 	}
+	silence_poll(c);
 	conductor_failure(c);
 	repairs_tell(c);
 	older_progress(c);

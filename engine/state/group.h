@@ -266,6 +266,10 @@ struct group_io {
 	struct commit_delay commit_delay;
 	struct lsn told_commit;
 	struct lsn acknowledged; /* R13: nothing beyond it may be reported as done */
+	struct {
+		uint64_t epoch;	   /* that was being served at the last step; 0: none */
+		uint64_t since_ns; /* on the clock of conductor.silence */
+	} silence;
 };
 
 /* Volumes and snapshots. */

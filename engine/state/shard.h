@@ -168,6 +168,10 @@ struct conductor {
 	struct shard_batch batch;
 	/* Written by engine/volume. */
 	struct room room;
+	struct {
+		struct mono_ns polled;
+		uint64_t running_ns; /* the time up to then, less that by which steps were late */
+	} silence;
 	/* Written by engine/group. */
 	struct list dropped; /* those that are being deleted */
 	struct {

@@ -141,6 +141,7 @@ struct group_outlook {
 	char fixed_helper
 		[FACT_TEXT_BYTES]; /* a client that would not find the group after a move */
 	char excluded_client[FACT_TEXT_BYTES]; /* one that the allow list would now refuse */
+	char silent_holder[FACT_TEXT_BYTES];   /* the first that has been silent for a minute */
 	bool branch_failed, beyond_hole, map_corrupt;
 	char corrupt_snapshot[NAME_BYTES_MAX + 1];
 	uint64_t stale_bytes; /* committed writes that the store lacks */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The site's volumes as a back end of the NBD server.  The context is the conductor. */
 #include "engine/volume/group_io.h"
+#include "engine/volume/silence.h"
 #include "engine/volume/writer.h"
 
 static int find(void *context, const char *name, uint32_t name_bytes, struct volume **ret_volume,
@@ -48,6 +49,7 @@ struct bdev volume_bdev(struct conductor *c)
 		.submit = volume_submit,
 		.buffer_bytes = buffer_bytes,
 		.replies_delayed = replies_delayed,
+		.heard = silence_heard,
 	};
 
 	return (struct bdev){&ops, c};

@@ -26,6 +26,7 @@
 #include "engine/store/watermark.h"
 #include "engine/volume/batch.h"
 #include "engine/volume/io.h"
+#include "engine/volume/silence.h"
 
 #define W_SPACE 8u
 #define W_PACE 64u
@@ -645,6 +646,7 @@ void group_reap_volumes(struct group *g)
 			list_remove(&v->link);
 			throttle_fini(&v->throttle);
 			demand_fini(v);
+			silence_free(v);
 			free(v);
 		} else {
 			volume_revoke(v);

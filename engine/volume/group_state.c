@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "engine/volume/io.h"
+#include "engine/volume/silence.h"
 #include "engine/volume/write_turn.h"
 #include "engine/volume/writer.h"
 
@@ -65,6 +66,7 @@ void group_io_free(struct group *g)
 
 		throttle_fini(&v->throttle);
 		demand_fini(v);
+		silence_free(v);
 		free(v);
 	}
 }

@@ -27,6 +27,7 @@
 #include "engine/volume/activity.h"
 #include "engine/volume/export.h"
 #include "engine/volume/io.h"
+#include "engine/volume/silence.h"
 #include "engine/volume/standby_lock.h"
 #include "engine/volume/writer.h"
 #include "proto/deleted.h"
@@ -273,6 +274,8 @@ int volume_attach(struct volume *v, struct volume_client *client)
 	memset(client->done, 0, sizeof(client->done));
 	client->collected_read_bytes = client->collected_written_bytes = 0;
 	client->id = ++v->attachments;
+	client->awaits_server = false;
+	silence_heard(client);
 	client->since = clock_wall(v->g->c->env->clock);
 	list_link_init(&client->link);
 	list_push_back(&v->clients, &client->link);
@@ -293,6 +296,7 @@ void volume_detach(struct volume_client *client)
 
 	assert(client->in_flight == 0);
 	activity_collect(client);
+	silence_detach(client);
 	list_remove(&client->link);
 	writer_detach(client);
 	client_revoke(client, -ERR_CANCELED);

@@ -50,6 +50,10 @@ sim_stop = executable('sim_stop', 'sim_stop.c', 'cluster_run.c', 'runner.c', lin
                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-stop', sim_stop, args: ['--seeds', '1..4'], suite: ['sim', 'ci'], timeout: 240)
 test('sim-stop-2', sim_stop, args: ['--seeds', '5..40', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
+sim_silence = executable('sim_silence', 'sim_silence.c', 'cluster_run.c', 'runner.c', link_with: simsite,
+                         dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-silence', sim_silence, args: ['--seeds', '1..2'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-silence-2', sim_silence, args: ['--seeds', '3..30', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
 sim_bad_blocks = executable('sim_bad_blocks', 'sim_bad_blocks.c', 'runner.c', link_with: simsite,
                             dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-bad-blocks', sim_bad_blocks, args: ['--seeds', '1..4'], suite: 'sim', timeout: 240)

@@ -4,6 +4,7 @@
  * It continues past a group that refuses, because a partial fence is better than none, and then fails.
  */
 #include "engine/base/allow.h"
+#include "engine/base/quantity.h"
 #include "engine/base/utf8.h"
 #include "tools/client/holder_list.h"
 #include "tools/ctl/client.h"
@@ -12,6 +13,8 @@
 #include "tools/ctl/objects.h"
 #include <stdlib.h>
 #include <string.h>
+
+#define SILENCE_MAX_NS (SEC_NS * 86400 * 30)
 
 static void print_token(const Adm__Object *m)
 {
@@ -49,7 +52,9 @@ static void note_unknown_holder(const struct ctl *ctl, const Adm__HolderChange *
 	}
 }
 
-static int change_holder(struct ctl *ctl, const char *const args[2], Adm__HolderChange m)
+/* `silent_ms` is 0 unless the change is a release that depends on it. */
+static int change_holder(struct ctl *ctl, const char *const args[2], Adm__HolderChange m,
+			 uint32_t silent_ms)
 {
 	struct object_name name;
 	int rc = ctl_split(ctl, args[0], name.group, name.volume);
@@ -62,6 +67,12 @@ static int change_holder(struct ctl *ctl, const char *const args[2], Adm__Holder
 	m.node = (char *)args[1];
 	if (rc == 0 && m.release && m.node != NULL && !ctl->json)
 		note_unknown_holder(ctl, &m);
+	if (rc == 0 && silent_ms != 0)
+		return object_change(ctl,
+				     REQUEST_OF(HOLDER_RELEASE_SILENT, holder_release_silent,
+						.group = m.group, .volume = m.volume,
+						.node = m.node, .silent_ms = silent_ms),
+				     print_released);
 	return rc != 0 ? rc
 		       : object_change(ctl, REQUEST(HOLDER_CHANGE, holder_change, &m),
 				       m.release ? print_released : print_token);
@@ -79,7 +90,7 @@ int cmd_holder_set(struct ctl *ctl, int argc, char **argv)
 
 	m.force = force;
 	m.read_only = read_only;
-	return rc != 0 ? rc : change_holder(ctl, args, m);
+	return rc != 0 ? rc : change_holder(ctl, args, m, 0);
 }
 
 int cmd_holder_add(struct ctl *ctl, int argc, char **argv)
@@ -92,17 +103,23 @@ int cmd_holder_add(struct ctl *ctl, int argc, char **argv)
 
 	m.add = true;
 	m.read_only = read_only;
-	return rc != 0 ? rc : change_holder(ctl, args, m);
+	return rc != 0 ? rc : change_holder(ctl, args, m, 0);
 }
 
 int cmd_holder_release(struct ctl *ctl, int argc, char **argv)
 {
 	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
-	const char *args[2] = {NULL};
-	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 2, args);
+	const char *args[2] = {NULL}, *silence = NULL;
+	const struct opt opts[] = {{"--if-silent", &silence}, {NULL}};
+	uint64_t ns = 0;
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 2, args);
 
+	if (rc == 0 && silence != NULL &&
+	    ((rc = duration_parse(silence, &ns)) < 0 || ns < MS_NS || ns > SILENCE_MAX_NS))
+		return ctl_invalid(ctl, "--if-silent", silence, rc,
+				   "a duration of up to 30d, such as 30s");
 	m.release = true;
-	return rc != 0 ? rc : change_holder(ctl, args, m);
+	return rc != 0 ? rc : change_holder(ctl, args, m, (uint32_t)(ns / MS_NS));
 }
 
 static void print_fences(const Adm__Object *m)
@@ -112,8 +129,12 @@ static void print_fences(const Adm__Object *m)
 
 	for (size_t i = 0; (holder = object_holder(m, i)) != NULL; i++) {
 		utf8_escape(holder->node, text, sizeof(text));
-		printf("%s/%s\t%s\t%s\t%s\n", m->group, m->name, text,
+		printf("%s/%s\t%s\t%s\t%s\t", m->group, m->name, text,
 		       holder->read_only ? "ro" : "rw", holder->token);
+		if (holder->silence_known)
+			printf("silent for %llus\n", (unsigned long long)holder->silent_ms / 1000);
+		else
+			puts("-");
 	}
 	for (size_t i = 0; i < m->n_denied; i++) {
 		utf8_escape(m->denied[i], text, sizeof(text));

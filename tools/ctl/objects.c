@@ -161,6 +161,10 @@ static void holder_json(struct json *j, const char *key, const Adm__Holder *hold
 {
 	json_object(j, key);
 	json_fields(j, &holder->base, "node token read_only mode");
+	if (holder->silence_known)
+		json_real(j, "silent_seconds", (double)holder->silent_ms / 1000);
+	else
+		json_null(j, "silent_seconds");
 	json_close_object(j);
 }
 

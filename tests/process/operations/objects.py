@@ -43,6 +43,7 @@ def change_holders(run, group):
     volume = f"{group.name}/{name}"
     old, new = (run.command(group, "holder", "set", volume, node, "--force")["holder"]["token"] for node in "ab")
     released, added = (run.command(group, "holder", "add", volume, node, refusals={"full"}) for node in "cd")
+    assert not run.command(group, "holder", "release", volume, "b", "--if-silent", "1h", refusals={"in_use"})
     run.command(group, "holder", "release", volume, "c")
     if added and run.rng.random() < 0.5:
         run.command(group, "holder", "release", volume, "b")

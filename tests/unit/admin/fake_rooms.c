@@ -447,6 +447,12 @@ bool conductor_catalog_is_complete(const struct conductor *c)
 	return true;
 }
 
+bool catalog_holder_silence(const struct group_catalog *catalog, const struct uuid *volume,
+			    const char *token, uint64_t *ret_ns)
+{
+	return false;
+}
+
 int catalog_volumes(const struct group_catalog *catalog, struct volume_status *ret)
 {
 	return 0;

@@ -143,6 +143,7 @@ static const struct group_case groups[] = {
 	 .g.relocation_text = "x"},
 	{CAUSE_RELOCATING, GROUP_IN_SYNC, .g.relocation = GROUP_RELOCATION_COPYING,
 	 .g.relocation_text = "x"},
+	{CAUSE_HOLDER_SILENT, GROUP_IN_SYNC, .o.silent_holder = "x"},
 	{CAUSE_FIXED_HELPER, GROUP_IN_SYNC, .o.fixed_helper = "x"},
 	{CAUSE_CLIENT_EXCLUDED, GROUP_IN_SYNC, .o.excluded_client = "x"},
 	{CAUSE_SAME_ZONE, GROUP_IN_SYNC, .o.same_zone = "one"},

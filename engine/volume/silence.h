@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How long each holder of a volume has been silent; see silence.c. */
+#ifndef TS_VOLUME_SILENCE_H
+#define TS_VOLUME_SILENCE_H
+
+#include "engine/bdev/bdev.h"
+
+struct conductor;
+struct group;
+
+/* A seeded bug, which shares its selector with enum rules_mutant. */
+enum { SILENCE_MUTANT_INHERIT = 7000 }; /* a new primary's clock does not start again */
+
+void silence_poll(struct conductor *c); /* in each step of the shard */
+void silence_note(struct group *g);	/* in each step of a group */
+
+void silence_granted(struct volume *v, const char *token);
+void silence_heard(struct volume_client *client);
+void silence_detach(struct volume_client *client); /* before it leaves the volume's list */
+void silence_free(struct volume *v);
+
+/* Whether this site serves the group, and so can tell. */
+bool silence_is_known(const struct group *g);
+/* 0 unless that is so. */
+uint64_t silence_ns(const struct volume *v, const char *token);
+
+#endif
