@@ -23,11 +23,11 @@ from machines import ROOT, SERVERS, Machines, inside, isolate, offline_system
 from boot_mount_test import SECONDS, printed, until
 from cluster import unwind_on_sigterm
 from machine import Skipped, kernel, outcome, sh
-from releases import RELEASES, release_packages
+from releases import release_packages
 from scenes import expect, play
 
 MOST_COMMANDS = 15
-OLD = RELEASES[-1]
+OLD = "681c9f8"  # the last release with a lower package version
 OPTIONAL = "twinshore-client twinshore-csi libtwinshore-dev"
 SITES = ("east", "west")
 UNITS = {"east": "twinshored", "west": "twinshored", "witness": "twinshore-witness"}

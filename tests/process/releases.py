@@ -12,7 +12,7 @@ import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8")  # rolling upgrades from each of these must work
+RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8", "b897dd4")  # rolling upgrades from each of these must work
 PROGRAMS = ("engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore")
 
 

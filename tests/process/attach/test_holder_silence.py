@@ -103,7 +103,7 @@ def test_bad_durations_change_nothing(cluster):
 
 
 def test_an_earlier_primary_refuses_instead_of_fencing(cluster):
-    c = cluster(sites=("east",), versions={"east": "681c9f8"})
+    c = cluster(sites=("east",), versions={"east": "b897dd4"})
     c.create_local()
     hold(c)
     assert release(c)[0] != 0 and nodes(c, "east") == ["a"]
