@@ -112,6 +112,15 @@ void writer_start(struct group *g)
 	}
 }
 
+static bool has_done_io(const struct volume_client *client)
+{
+	for (size_t i = 0; i < ARRAY_COUNT(client->done); i++)
+		if (client->done[i].count != 0)
+			return true;
+	return false;
+}
+
+/* While it looks for the primary, `attach` may open a connection and close it unused.  That is no detach. */
 void writer_detach(const struct volume_client *client)
 {
 	struct volume *v = client->volume;
@@ -126,6 +135,16 @@ void writer_detach(const struct volume_client *client)
 	if (revoked ? client->revoked.rc == -ERR_CLOSED && !group_is_rolling_back(v->g)
 		    : client->interrupted || client->attached_bytes != v->bytes)
 		reserve(v); /* `attach` reconnects to learn a new size */
+	else if (has_done_io(client))
+		v->writer.reserved = false;
+}
+
+static bool has_writer(const struct volume *v)
+{
+	LIST_FOR_EACH(n, &v->clients)
+		if (!container_of(n, struct volume_client, link)->read_only)
+			return true;
+	return false;
 }
 
 /* The time for which the group is suspended does not count, because the writer may be refused then. */
@@ -134,7 +153,7 @@ static bool must_wait(const struct volume *v, const struct volume_session *sessi
 	const struct group *g = v->g;
 	uint64_t since_ns = max_u64(v->writer.reserved_at.v, g->io.writers.suspended_at.v);
 
-	return v->writer.reserved && v->options.exclusive &&
+	return v->writer.reserved && v->options.exclusive && !has_writer(v) &&
 	       clock_now(g->c->env->clock).v < since_ns + BDEV_RESERVATION_NS &&
 	       !writer_label_names(label_of(v, LABEL_WRITER), &session->uuid) &&
 	       !session->resumes && /* the label has not refused it, so it may be the writer */
@@ -248,7 +267,9 @@ int writer_admit(struct volume_client *client, char *message, uint32_t message_b
 
 	if (v->export != NULL || client->read_only)
 		return 0;
-	v->writer.reserved = false; /* the client has passed writer_check */
+	if (uuid_is_nil(&client->session.uuid) ||
+	    !writer_label_names(label_of(v, LABEL_WRITER), &client->session.uuid))
+		v->writer.reserved = false;
 	if (!v->writer_changing) {
 		rc = writer_check(v, &client->session, message, message_bytes);
 		if (rc == 0)

@@ -56,6 +56,17 @@ def test_the_writer_keeps_the_volume_whenever_it_has_to_reconnect(cluster):
                 assert not admitted
 
 
+def test_an_unused_connection_of_the_writer_does_not_end_the_reservation(cluster):
+    c = exclusive_pair(cluster)
+    session = "pg/db?session=00000000-0000-4000-8000-000000000001"
+    connect(c, "east", session).close()
+    site = switch_over(c)
+    connect(c, site, session + "&gen=1").close()
+    assert Helper(c, "second").attach("--timeout", "1s")[0] != 0
+    with contextlib.closing(connect(c, site, session + "&gen=2")) as first:
+        write(first, NEW)
+
+
 def test_a_detached_volume_can_be_attached_elsewhere_after_a_switchover(cluster):
     c = exclusive_pair(cluster)
     with contextlib.closing(Helper(c, "first")) as first:
