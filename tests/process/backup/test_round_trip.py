@@ -138,3 +138,31 @@ def test_the_former_primary_keeps_the_last_copy_of_a_deleted_volume_until_its_da
         clock.set(clock.offset + 2 * DAY)
         ship(c, "south", "east")
         wait_for("the last copy expires", 60, lambda: not own(c, "east"))
+
+
+@pytest.mark.full
+def test_a_deposed_primary_receives_a_base_although_its_lsn_is_higher():
+    with Protected(south="pair") as c:
+        c.create_local("32MiB")
+        c.do_io("east", "write -P 9 8M 24M")
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
+        for site in c.sites:
+            c.add_target(site)
+        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t")
+        ship(c, "east", "south")
+        c.stop("south")
+        c.do_io("east", "write -P 8 4M 4M")
+        back_up(c, "east", 1)
+        c.kill("east")
+        c.start("south")
+        wait_for("the failover", 60, lambda: c.run("south", "failover", "pg", "--to", "south", "--without-quorum",
+                                                   "--accept-loss", "unknown", "--fenced", "east")[0] == 0)
+        c.wait_serving("south")
+        base = back_up(c, "south", 2)
+        c.start("east")
+        wait_for("east has the base", 60, lambda: c.group("east") and base in own(c, "east"))
+        move(c, "south", "east")
+        name = back_up(c, "east", 3)
+        newest = c.ctl("east", "backup", "list", "pg", "--target", "t")["backups"][-1]
+        assert newest["name"] == name and newest["incremental"]
+        c.expect_restore("pg", c.content("east"), "east")
