@@ -47,6 +47,8 @@ static int check_labels(struct conductor_request *r, const struct group *g,
 {
 	const struct label_set *set = replica_labels(group_replica(g));
 
+	if (r->standby_token[0] != '\0')
+		return 0; /* a standby follows its owner, and still has that one's earlier labels */
 	for (uint32_t i = 0; i < set->count; i++) {
 		const struct label *l = set->items[i];
 

@@ -455,7 +455,9 @@ class Run:
         for member in "witness", new:
             self.a.start(member)
         self.a.in_sync()
-        api.app("unprotect", "shop")
+        api.app("unprotect", "shop")  # it leaves labels that would prevent renames
+        group, = self.a.do("label", "list", "pg", "--kind", "group")["objects"]
+        self.a.do("label", "delete", "pg", *(key for key in group["labels"] if key.startswith(("app/", "csi/"))))
 
     def unmount_target(self):
         self.run_policy()

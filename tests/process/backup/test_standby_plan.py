@@ -40,7 +40,9 @@ def test_volumes_exchange_their_names():
     with standalone_pair(1) as (a, b):
         fill(a, 1)
         add_volumes(a, "x", "y")
+        a.do("label", "set", "pg", "csi/closed=true")  # the standby still has it when it renames
         follow(a, b)
+        a.do("label", "delete", "pg", "csi/closed")
         written = []
         for names in ("db", "x"), ("db", "x"), ("db", "x", "y"):
             rotate(a, *names)
