@@ -43,7 +43,8 @@ PROGRAMS = [
     ("csi-encryption", "vm", "tests/csi/encryption_test.py BUILD"),
     ("operations-stores", "full asan tsan", f"{OPERATIONS} --seeds 3 --steps 30 --stores 2"),
     *((f"protection-model-{seed}", "full", f"{PROTECTION} --seeds {seed}..{seed} --steps 22") for seed in (2, 3, 4)),
-    *((f"recovery-model-{seed}", "full", f"{RECOVERY} --seeds {seed} --steps 21") for seed in (1, 2)),
+    *((f"recovery-model-{seed}", "full", f"{RECOVERY} --seeds {seed} --steps {steps}")
+      for seed, steps in ((1, 23), (2, 26))),
     *((f"operations-{seed}", "operations", f"{OPERATIONS} --seeds {seed}") for seed in range(2, 10)),
     *((f"kept-space-{seed}", "operations", f"{KEPT_SPACE} --seeds {seed}") for seed in range(2, 10)),
     *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
