@@ -115,6 +115,14 @@ static uint32_t find_hidden_site(struct conductor *c, const struct stop_check *c
 	return 0;
 }
 
+/* An earlier version reports a deleted store as missing. */
+static bool has_deleted_store(struct conductor *c, uint32_t site)
+{
+	return cluster_restart_fault(c, site) == (site_links_unsupported(c, site)
+							  ? RESTART_FAULT_STORE
+							  : RESTART_FAULT_STORE_DELETED);
+}
+
 int stop_check_await(struct conductor_request *r, struct stop_check *check)
 {
 	struct conductor *c = r->c;
@@ -138,10 +146,7 @@ int stop_check_await(struct conductor_request *r, struct stop_check *check)
 				    conductor_site_name(c, hidden));
 	}
 	check->keeps_majority = any_site_keeps_quorum(c, check);
-	/* An earlier version reports a deleted store as missing. */
-	check->loses_store = cluster_restart_fault(c, check->site) ==
-			     (site_links_unsupported(c, check->site) ? RESTART_FAULT_STORE
-								     : RESTART_FAULT_STORE_DELETED);
+	check->loses_store = has_deleted_store(c, check->site);
 	return 0;
 }
 
@@ -175,12 +180,14 @@ enum plan_stop stop_check_group(struct conductor *c, const struct stop_check *ch
 	struct plan_stop_facts f = {.site = check->site,
 				    .available = available_members(c, check, v),
 				    .keeps_majority = check->keeps_majority,
-				    .loses_store = check->loses_store};
+				    .loses_store = check->loses_store,
+				    .peers_lose_stores = true};
 	const uint16_t *end = f.available.ids + f.available.count;
 	enum plan_stop stop;
 
 	f.peer_lacks_snapshots = summary_is_incomplete(c, v, vg_peers(v, check->site).ids[0]);
 	for (const uint16_t *a = f.available.ids; a < end; a++) {
+		f.peers_lose_stores &= *a == check->site || has_deleted_store(c, *a);
 		f.member_loses_quorum |= *a != check->site && has_answered(c, check, *a) &&
 					 !keeps_quorum(c, check, *a);
 		for (const uint16_t *b = f.available.ids; b < a; b++)

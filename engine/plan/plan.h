@@ -272,6 +272,7 @@ enum plan_stop {
 	PLAN_STOP_MEMBER_CUT_OFF,
 	PLAN_STOP_MEMBERS_DISCONNECTED,
 	PLAN_STOP_LOSES_COPY,
+	PLAN_STOP_LEAVES_DELETED_STORE,
 };
 
 struct plan_stop_facts {
@@ -282,6 +283,7 @@ struct plan_stop_facts {
 	bool member_loses_quorum;  /* a remaining in-sync site reaches a majority only through it */
 	bool members_disconnected; /* two available in-sync sites have no session */
 	bool loses_store;	   /* a store of that site will be gone when its daemon ends */
+	bool peers_lose_stores;	   /* the same is true of each remaining in-sync site */
 };
 enum plan_stop plan_stop(const struct vg_view *v, const struct plan_stop_facts *f);
 

@@ -7,6 +7,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/size.h"
 #include "engine/plan/plan.h"
+#include "engine/quorum/move.h"
 
 PRINTF_LIKE(3, 4)
 static void append(char *text, size_t bytes, const char *format, ...)
@@ -218,6 +219,19 @@ const char *plan_missing_copy_text(const struct plan_placement *p)
 			       : "the third copy";
 }
 
+/* The only synchronous copy of a group that 'group move' refuses. */
+static void describe_immovable(const struct plan_cluster *c, const struct vg_view *v, uint32_t site,
+			       char *text, size_t bytes)
+{
+	append(text, bytes, "it has no other synchronous replica; ");
+	if (v->site_count < 2 || vg_is_demoted(v))
+		append(text, bytes, "see 'twinshore explain %s'", v->name);
+	else
+		append(text, bytes, "run 'twinshore switchover %s --to %s --on %s'", v->name,
+		       plan_site_name(c, v->site[v->site[0].id == site].id),
+		       plan_site_name(c, site));
+}
+
 void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, uint32_t site,
 			enum plan_stop stop, char *text, size_t bytes)
 {
@@ -232,6 +246,8 @@ void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, u
 		append(text, bytes, "it will fail over to %s", peer);
 	else if (stop == PLAN_STOP_ONLY_COPY && vg_sync_count(v) > 1)
 		append(text, bytes, "%s is not in sync; wait for it", peer);
+	else if (stop == PLAN_STOP_ONLY_COPY && plan_is_left_alone(v))
+		describe_immovable(c, v, site, text, bytes);
 	else if (stop == PLAN_STOP_ONLY_COPY)
 		append(text, bytes,
 		       "it has no other synchronous replica; add one, or run 'twinshore group move %s'",
@@ -266,4 +282,9 @@ void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, u
 		       "a store file of %s has been deleted, and its copies will be lost when the "
 		       "daemon stops; see 'twinshore status --on %s'",
 		       plan_site_name(c, site), plan_site_name(c, site));
+	else if (stop == PLAN_STOP_LEAVES_DELETED_STORE)
+		append(text, bytes,
+		       "a store file of %s has been deleted, so new writes may have no lasting copy; "
+		       "repair that site first",
+		       peer);
 }

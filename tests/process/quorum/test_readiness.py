@@ -2,6 +2,7 @@
 """What the next failover or restart depends on is checked beforehand, and reported by `status` and `safe-to-stop`."""
 import contextlib
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -99,6 +100,8 @@ def test_a_site_whose_store_file_was_deleted_is_not_safe_to_stop(cluster, stores
     for site in c.sites:
         status, verdict = c.run(site, "site", "safe-to-stop", "west")
         assert status == 1 and not verdict["safe"] and "has been deleted" in verdict["groups"][0]["note"]
+        status, verdict = c.run(site, "site", "safe-to-stop", "east")
+        assert status == 1 and "no lasting copy" in verdict["groups"][0]["note"]
     c.restart("west")  # as advised
     wait_for("both sites can be stopped", 60, lambda: all(stop_verdict(c, "west", s).get("safe") for s in c.sites))
     c.kill("east")
@@ -131,6 +134,17 @@ def test_a_site_that_cannot_hear_a_survivor_leaves_the_answer_to_the_site_that_s
     wait_for("north cannot tell", 60, lambda: "north does not reach west" in str(stop_verdict(c, "north", "east")))
     for site in ("east", "west"):
         wait_for(f"{site} approves", 60, lambda at=site: stop_verdict(c, at, "east").get("safe"))
+
+
+def test_the_advice_lets_a_distant_primary_stop(cluster):
+    c = cluster(size="64MiB", sites=("east", "west", "south"), distant=("south",))
+    c.create("1MiB")
+    c.ctl("east", "group", "set", "pg", "--async", "south")
+    wait_for("south takes over", 60, lambda: c.run("east", "switchover", "pg", "--to", "south")[0] == 0)
+    c.wait_serving("south")
+    advice = re.search("'twinshore (.*)'", stop_verdict(c, "south", "south")["groups"][0]["note"])[1].split()
+    wait_for(f"{advice} succeeds", 60, lambda: c.run("south", *advice)[0] == 0)
+    wait_for("south can be stopped", 60, lambda: stop_verdict(c, "south", "south").get("safe"))
 
 
 def test_a_witness_whose_state_was_deleted_is_reported_by_the_sites(cluster):

@@ -504,6 +504,8 @@ START_TEST(a_stop_is_refused_for_cut_links_and_deleted_stores)
 	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_MEMBER_CUT_OFF);
 	f = (struct plan_stop_facts){1, {2, {1, 2}}, true, .members_disconnected = true};
 	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_MEMBERS_DISCONNECTED);
+	f = (struct plan_stop_facts){1, {2, {1, 2}}, true, .peers_lose_stores = true};
+	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_LEAVES_DELETED_STORE);
 	f = (struct plan_stop_facts){2, {2, {1, 2}}, true, .loses_store = true};
 	view.isr = 1;
 	ck_assert_int_eq(plan_stop(&view, &f), PLAN_STOP_LOSES_COPY);
