@@ -272,20 +272,15 @@ struct ts_site *ts_cluster_site_named(struct ts_cluster *cluster, const char *na
 	return NULL;
 }
 
-void ts_cluster_hurry(struct ts_cluster *cluster)
-{
-	cluster->table.patience_ms = cluster->table.connect_ms = TSI_PATIENCE_MS;
-	FOR_EACH_SITE(s, &cluster->table)
-		s->hurried = false;
-}
-
 size_t ts_cluster_ask(struct ts_cluster *cluster, const Adm__Request *request)
 {
 	size_t failed = 0;
 
 	if (!cluster->surveyed)
-		survey_members(cluster, TSI_SURVEY_PATIENT);
+		survey_members(cluster, TSI_SURVEY_LISTING);
 	cluster->surveyed = true;
+	FOR_EACH_SITE(s, &cluster->table)
+		s->hurried = false; /* the query does not wait for a silent site again */
 	for (size_t i = 0; i < cluster->count; i++)
 		if (cluster->members[i]->info.request == NULL)
 			cluster->members[i]->info.request = request;

@@ -44,7 +44,8 @@ static void ask_site(struct tsi_site *s, void *arg)
 	s->surveyed = !s->info.failed;
 	if (s->surveyed && survey->wait == TSI_SURVEY_BRIEF)
 		tsi_sites_hurry(s->table, s->has_quorum ? TSI_BRIEF_MS : TSI_PATIENCE_MS);
-	else if (s->surveyed && survey->wait == TSI_SURVEY_QUORUM && s->has_quorum)
+	else if (s->surveyed && (survey->wait == TSI_SURVEY_LISTING ||
+				 (survey->wait == TSI_SURVEY_QUORUM && s->has_quorum)))
 		tsi_sites_hurry(s->table, TSI_PATIENCE_MS);
 }
 
@@ -115,9 +116,14 @@ static bool is_reached_as_given(struct tsi_site *listed)
 	return !tsi_site_is_distinct(listed);
 }
 
+static bool is_brief(enum tsi_survey_wait wait)
+{
+	return wait == TSI_SURVEY_BRIEF || wait == TSI_SURVEY_LISTING;
+}
+
 static bool is_due(struct tsi_site *s, enum tsi_survey_wait wait)
 {
-	if (s->info.failed ? !s->hurried || wait == TSI_SURVEY_BRIEF : s->surveyed)
+	if (s->info.failed ? !s->hurried || is_brief(wait) : s->surveyed)
 		return false;
 	return tsi_site_is_given(s) ||
 	       (!s->table->given_only && s->listed.admin[0] != '\0' && !is_reached_as_given(s));
@@ -145,7 +151,7 @@ void tsi_survey(struct tsi_sites *t, enum tsi_survey_wait wait)
 			s->info.failed &= !due[i];
 		}
 		tsi_sites_run(t, due,
-			      (wait == TSI_SURVEY_BRIEF && answered) ||
+			      (is_brief(wait) && answered) ||
 					      (wait == TSI_SURVEY_QUORUM && has_quorum)
 				      ? TSI_PATIENCE_MS
 				      : 0,

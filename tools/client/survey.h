@@ -8,6 +8,7 @@
 /* How long a survey waits for silent sites.  It never exceeds the handle's patience. */
 enum tsi_survey_wait {
 	TSI_SURVEY_BRIEF,   /* until shortly after the first answer */
+	TSI_SURVEY_LISTING, /* a little longer, but not for a site that has been silent before */
 	TSI_SURVEY_QUORUM,  /* until shortly after the first answer of a site with a quorum */
 	TSI_SURVEY_PATIENT, /* whoever answers */
 };

@@ -5,6 +5,7 @@
  * The first site that answers and has a quorum is the entry.  It lists the others, and the library contacts each of
  * them with the caller's own certificate; daemons never forward a request.  A site that does not
  * accept a connection within 2 s (or 1/15 of a longer timeout) is skipped until ts_cluster_refresh.
+ * Once a site has answered, a query to all sites waits only 2 s for a silent one, whatever the timeout.
  * The handle learns the cluster's revocation lists, and saves them in the file `tls_ca` + ".crl", which
  * all handles read.  The conventions of twinshore.h apply.  Threads are used only while a function runs.
  */
@@ -75,8 +76,6 @@ bool ts_cluster_entry_has_quorum(const struct ts_cluster *cluster);
  * does not have the object has no responses.  Returns the number of failed sites.
  */
 size_t ts_cluster_ask(struct ts_cluster *cluster, const Adm__Request *request);
-/* For queries that only add to a change: from now on, wait briefly for a site, and only once. */
-void ts_cluster_hurry(struct ts_cluster *cluster);
 /* Each group once.  Afterwards, the responses of each site are its status. */
 int ts_cluster_list(struct ts_cluster *cluster, struct ts_cluster_groups *ret,
 		    struct ts_error *error);

@@ -184,14 +184,6 @@ void cluster_forget(void)
 		       ts_cluster_site(shared.handle, 0)->failed;
 }
 
-void cluster_hurry(const struct ctl *ctl)
-{
-	struct ts_error ignored; /* the query reports it */
-
-	if (cluster_handle(ctl, &ignored) != NULL)
-		ts_cluster_hurry(shared.handle);
-}
-
 void cluster_expire(void)
 {
 	shared.stale = shared.handle != NULL;

@@ -17,8 +17,7 @@ bool cluster_entry_is_arbitrary(const struct ctl *ctl);
 /* The handle of this process, until the next client_forget.  NULL after an error. */
 struct ts_cluster *cluster_handle(const struct ctl *ctl, struct ts_error *error);
 void cluster_forget(void);
-void cluster_hurry(const struct ctl *ctl); /* as ts_cluster_hurry */
-void cluster_expire(void);		   /* the next use finds the sites again */
+void cluster_expire(void); /* the next use finds the sites again */
 /*
  * The name of a site that is neither revoked nor removed, as by ts_cluster_confirm, or NULL if the command
  * has only the socket of this machine.  It lasts as long as the handle.  0, or -1 and an error.

@@ -82,7 +82,6 @@ void warn_of_excluded_clients(const struct ctl *ctl, const char *group)
 {
 	struct excluded_clients found;
 
-	cluster_hurry(ctl);
 	excluded_clients_find(ctl, NULL, group, &found);
 	if (found.clients.count != 0)
 		ctl_note(

@@ -277,3 +277,19 @@ def test_a_change_waits_once_for_a_silent_replica_whatever_the_timeout(cluster, 
             expect_timing(f"{command} waits once", time.monotonic() - began < 2.9, time.monotonic() - began)
         subprocess.run(w.command(scope, "group", "set", "pg", "--allow", f"db{number}", "--timeout", "24h"), check=True,
                        timeout=60)
+
+
+@pytest.mark.parametrize("silent", [("west",), pytest.param(("east", "witness"), marks=pytest.mark.full)], ids="-".join)
+def test_commands_for_all_groups_wait_briefly_for_a_silent_site_whatever_the_timeout(cluster, silent):
+    c = cluster(size="64MiB", admin_tcp=True)
+    w = Workstation.of(c)
+    c.create("1MiB")
+    for member in silent:
+        c.freeze(member)
+    commands = [("status",), ("df",), ("volume", "list"), ("clients",)]
+    if "witness" not in silent:
+        c.wait_state("east", "degraded")
+        commands += [("deny", "add", "--all", "10.0.0.1"), ("site", "safe-to-stop", "west")]
+    for command in commands:
+        done = subprocess.run(w.command(*command, "--timeout", "24h"), capture_output=True, timeout=60, check=False)
+        assert done.returncode == 0, (command, done)
