@@ -388,7 +388,7 @@ static int open_pass(struct helper *h)
 
 	if (h->a->certs[0] == '\0')
 		return 0;
-	rc = pass_open(h->env, h->a->certs, &h->pass, &fault);
+	rc = pass_open(h->env, h->a->certs, h->opts->learned_crl, &h->pass, &fault);
 	if (rc < 0)
 		snprintf(h->a->reason, sizeof(h->a->reason), "%s", fault.text);
 	return rc;

@@ -11,6 +11,7 @@ struct log;
 struct helper_opts {
 	const char *folder;	  /* of attachments; the caller holds the lock */
 	const char *site_cache;	  /* a directory that keeps the learned sites, or NULL */
+	const char *learned_crl;  /* as for pass_open */
 	uint64_t find_ns;	  /* how long the first search for a primary may take */
 	uint64_t held_ns;	  /* and how much longer, if the volume is reserved by then */
 	bool no_busy_poll;	  /* always sleep while waiting for I/O */

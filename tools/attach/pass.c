@@ -32,7 +32,8 @@ struct pass {
 	struct tls *tls;
 	char paths[IDENTITY_PARTS][PATH_MAX];
 	char crl_path[PATH_MAX]; /* optional, as for qemu and libnbd */
-	struct cert_poll poll;
+	char learned_path[PATH_MAX];
+	struct cert_poll poll, learned_poll;
 	struct timer timer;
 	struct mono_ns warn_at; /* of the expiry */
 	bool stopping;
@@ -44,12 +45,14 @@ static int load(const struct pass *p, struct identity **ret_identity, struct ide
 {
 	const char *const paths[IDENTITY_PARTS] = {p->paths[IDENTITY_CA], p->paths[IDENTITY_CERT],
 						   p->paths[IDENTITY_KEY]};
+	const char *const lists[IDENTITY_CRLS] = {
+		[IDENTITY_CRL_OWN] = access(p->crl_path, F_OK) == 0 ? p->crl_path : NULL,
+		[IDENTITY_CRL_CLUSTER] = access(p->learned_path, R_OK) == 0 ? p->learned_path : NULL};
 
-	return certs_read(paths, access(p->crl_path, F_OK) == 0 ? p->crl_path : NULL, IDENTITY_USER,
-			  NULL, ret_identity, f);
+	return certs_read_lists(paths, lists, IDENTITY_USER, NULL, ret_identity, f);
 }
 
-int pass_open(struct env *env, const char *folder, struct pass **ret_pass,
+int pass_open(struct env *env, const char *folder, const char *learned_crl, struct pass **ret_pass,
 	      struct identity_fault *ret_fault)
 {
 	static const char *const names[IDENTITY_PARTS] = {[IDENTITY_CA] = "ca-cert.pem",
@@ -69,6 +72,9 @@ int pass_open(struct env *env, const char *folder, struct pass **ret_pass,
 	p->poll = (struct cert_poll){.paths = {p->paths[IDENTITY_CA], p->paths[IDENTITY_CERT],
 					       p->paths[IDENTITY_KEY], p->crl_path}};
 	cert_poll_start(&p->poll);
+	snprintf(p->learned_path, sizeof(p->learned_path), "%s", learned_crl);
+	p->learned_poll = (struct cert_poll){.paths = {p->learned_path, "", "", ""}};
+	cert_poll_start(&p->learned_poll);
 	p->env = env;
 	op_init(&p->op, env->ready, pass_step);
 	rc = load(p, &identity, ret_fault);
@@ -96,6 +102,7 @@ void pass_renew(struct pass *p)
 	int rc = load(p, &identity, &fault);
 
 	cert_poll_loaded(&p->poll, rc == 0);
+	cert_poll_loaded(&p->learned_poll, true); /* the other poll retries */
 	if (rc < 0) {
 		log_error(p->env->log, "attach", "%s; keeping the old certificate", fault.text);
 		return;
@@ -131,7 +138,7 @@ static void pass_step(struct op *op)
 		log_warn(p->env->log, "attach", "%s", text);
 	if (p->stopping || (op->waits & WAIT_POLL) != 0)
 		return; /* wait: a refusal, the next poll */
-	if (cert_poll_is_due(&p->poll))
+	if (cert_poll_is_due(&p->poll) || cert_poll_is_due(&p->learned_poll))
 		pass_renew(p);
 	if (now >= p->warn_at.v) {
 		tell_end(p);

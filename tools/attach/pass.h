@@ -15,9 +15,10 @@ struct env;
 struct pass;
 struct tls;
 
-/* -ERR_CONFIG: a file is not good, fault.text names it; -ERR_NOMEM.  env is borrowed. */
-MUST_CHECK int pass_open(struct env *env, const char *folder, struct pass **ret_pass,
-			 struct identity_fault *ret_fault);
+/* -ERR_CONFIG: a file is not good, fault.text names it; -ERR_NOMEM.  env is borrowed.
+ * `learned_crl` is the file in which commands save the cluster's revocation lists.  It need not exist. */
+MUST_CHECK int pass_open(struct env *env, const char *folder, const char *learned_crl,
+			 struct pass **ret_pass, struct identity_fault *ret_fault);
 struct tls *pass_tls(struct pass *p);
 
 /* The files are others now: new connections use them, unless they are not good, which is told. */

@@ -237,7 +237,7 @@ int tsi_fail_revoked(const struct tsi_connection *c, const struct ts_options *op
 
 	snprintf(
 		hint, sizeof(hint),
-		"Use another site. The cluster's revocation lists are saved in %.160s" TSI_REVOCATIONS_SUFFIX
+		"Use another site. The cluster's revocation lists are saved in %.160s" TS_REVOCATIONS_SUFFIX
 		".",
 		options->tls_ca);
 	return tsi_fail(error, "permission", hint,

@@ -93,8 +93,8 @@ static bool add_list(struct tsi_revocations *r, const char *ca_path, struct pem_
 
 static bool file_path(const char *ca_path, const char *suffix, char ret[PATH_MAX])
 {
-	return ca_path != NULL && snprintf(ret, PATH_MAX, "%s" TSI_REVOCATIONS_SUFFIX "%s", ca_path,
-					   suffix) < PATH_MAX;
+	return ca_path != NULL &&
+	       snprintf(ret, PATH_MAX, "%s" TS_REVOCATIONS_SUFFIX "%s", ca_path, suffix) < PATH_MAX;
 }
 
 void tsi_revocations_load(struct tsi_revocations *r, const char *ca_path)
@@ -187,10 +187,9 @@ int ts_revocations_learn(const char *tls_ca, const Adm__Settings *settings, stru
 		changed |= tsi_revocations_withdraw(&r, settings->settings[i]);
 	result = changed ? tsi_revocations_save(&r, tls_ca) : 0;
 	tsi_revocations_free(&r);
-	return result == 0
-		       ? 0
-		       : tsi_fail(error, "io", "",
-				  "cannot save the revocation lists in %s" TSI_REVOCATIONS_SUFFIX
-				  ": %s",
-				  tls_ca, strerror_r(result, text, sizeof(text)));
+	return result == 0 ? 0
+			   : tsi_fail(error, "io", "",
+				      "cannot save the revocation lists in %s" TS_REVOCATIONS_SUFFIX
+				      ": %s",
+				      tls_ca, strerror_r(result, text, sizeof(text)));
 }

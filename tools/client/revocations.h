@@ -4,9 +4,8 @@
 #define TS_CLIENT_REVOCATIONS_H
 
 #include "engine/tls/crl.h"
-#include "tools/client/twinshore.h"
+#include "tools/client/twinshore_cluster.h"
 
-#define TSI_REVOCATIONS_SUFFIX ".crl" /* after the path of the CA file */
 #define TSI_ISSUERS_MAX 16
 
 /* It starts zeroed.  Every list in it is signed by a certificate in the CA file. */

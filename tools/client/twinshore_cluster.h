@@ -113,6 +113,7 @@ int ts_cluster_connect(const struct ts_cluster *cluster, const struct ts_site *s
 /* The next request of such a handle has just been routed to its site, and need not wait for others. */
 void ts_cluster_rebind(const struct ts_cluster *cluster, struct ts_client *client);
 
+#define TS_REVOCATIONS_SUFFIX ".crl" /* after `tls_ca`, the file of the saved lists */
 /* Saves the revocation lists and withdrawals among the settings of a trusted site, for all later handles. */
 int ts_revocations_learn(const char *tls_ca, const Adm__Settings *settings, struct ts_error *error);
 

@@ -9,27 +9,19 @@
  */
 #include "tools/ctl/attach_sites.h"
 
-#include <unistd.h>
-
 #include "tools/common/site_cache.h"
 #include "tools/common/util.h"
+#include "tools/ctl/client.h"
 
 #define UNIT_CACHE "/var/lib/twinshore-attach" /* as in twinshore-attach@.service */
 
-static void resolve_path(const char *path, char ret[PATH_MAX])
+void attach_sites_init(struct attach_sites *s, const struct ctl *ctl)
 {
-	char directory[PATH_MAX];
+	const struct client_config *config = ctl->config;
 
-	if (path[0] == '/' || path[0] == '\0' || getcwd(directory, sizeof(directory)) == NULL)
-		format_into(ret, PATH_MAX, "%s", path);
-	else
-		format_into(ret, PATH_MAX, "%s/%s", directory, path);
-}
-
-void attach_sites_init(struct attach_sites *s, const struct client_config *config)
-{
 	memset(s, 0, sizeof(*s));
-	resolve_path(config->path, s->configs[0].path);
+	client_revocations_path(ctl, NULL, s->learned_crl);
+	path_make_absolute(config->path, s->configs[0].path);
 	if (!config->is_named && strcmp(config->path, CLIENT_CONFIG_SYSTEM) != 0)
 		COPY(s->configs[1].path, CLIENT_CONFIG_SYSTEM);
 }
@@ -73,17 +65,21 @@ static void add_attachments(const char *folder, struct attachment *a)
 	}
 }
 
-void attach_sites_recall(struct attach_sites *s, const char *source, const char *folder,
-			 struct attachment *a)
+void attach_sites_recall(struct attach_sites *s, const struct ctl *ctl, bool sites_are_given,
+			 const char *folder, struct attachment *a)
 {
+	const char *source =
+		!sites_are_given && ctl->config->nbd_sites != NULL ? ctl->config->path : NULL;
 	char source_path[PATH_MAX];
 	struct site_cache cache;
 
+	if (s->learned_crl[0] == '\0')
+		client_revocations_path(ctl, a->certs, s->learned_crl);
 	if (a->no_follow) {
-		memset(s, 0, sizeof(*s));
+		memset(s->configs, 0, sizeof(s->configs));
 		return;
 	}
-	resolve_path(source != NULL ? source : "", source_path);
+	path_make_absolute(source != NULL ? source : "", source_path);
 	for (uint32_t i = 0; i < a->site_count; i++)
 		format_into(s->addresses + strlen(s->addresses),
 			    sizeof(s->addresses) - strlen(s->addresses), "%s,", a->sites[i]);

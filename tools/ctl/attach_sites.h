@@ -7,6 +7,7 @@
 
 #include "tools/attach/attachment.h"
 #include "tools/ctl/client_config.h"
+#include "tools/ctl/ctl.h"
 
 struct attach_sites {
 	struct {
@@ -14,16 +15,14 @@ struct attach_sites {
 		bool has_sites;	     /* the attachment's sites are its nbd_sites */
 	} configs[2];
 	char addresses[REMOTE_SITES_MAX * ATTACHMENT_SITE_BYTES];
+	char learned_crl[PATH_MAX]; /* see client_revocations_path */
 };
 
-/* `config` is the caller's own file, before client_config_for_attach has replaced it. */
-void attach_sites_init(struct attach_sites *s, const struct client_config *config);
-/*
- * Fills the free entries of `a->learned`.  `source` is the file that the sites of `a` are from, or NULL.  `folder` has
- * the machine's attachments.
- */
-void attach_sites_recall(struct attach_sites *s, const char *source, const char *folder,
-			 struct attachment *a);
+/* Call this before client_config_for_attach replaces the caller's own configuration. */
+void attach_sites_init(struct attach_sites *s, const struct ctl *ctl);
+/* Fills the free entries of `a->learned`.  `sites_are_given`: by --site.  `folder` has the machine's attachments. */
+void attach_sites_recall(struct attach_sites *s, const struct ctl *ctl, bool sites_are_given,
+			 const char *folder, struct attachment *a);
 void attach_sites_remember(const struct attach_sites *s, const struct endpoint_list *learned);
 
 #endif

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "tools/common/error.h"
 #include "tools/ctl/client_config.h"
 #include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/json.h"
@@ -101,6 +102,18 @@ struct ts_options client_options(const struct ctl *ctl)
 		.tls_crl = first_of(ctl->admin_crl, "TWINSHORE_ADMIN_CRL", file->crl),
 		.program = "twinshore " CTL_VERSION,
 		.timeout_ms = ctl->timeout_ms};
+}
+
+void client_revocations_path(const struct ctl *ctl, const char *certs, char ret[PATH_MAX])
+{
+	const char *ca = client_options(ctl).tls_ca;
+	char path[PATH_MAX] = "";
+
+	if (ca != NULL)
+		FORMAT(path, "%s" TS_REVOCATIONS_SUFFIX, ca);
+	else if (certs != NULL)
+		FORMAT(path, "%s/ca-cert.pem" TS_REVOCATIONS_SUFFIX, certs);
+	path_make_absolute(path, ret);
 }
 
 /* Points the handle at the site of --on, or else at the one that must run the request. */

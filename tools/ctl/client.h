@@ -3,6 +3,8 @@
 #ifndef TS_CTL_CLIENT_H
 #define TS_CTL_CLIENT_H
 
+#include <limits.h>
+
 #include "engine/admin/arena.h"
 #include "tools/client/request.h"
 #include "tools/ctl/ctl.h"
@@ -16,6 +18,11 @@ struct client {
 
 /* The library's options from the command line and the environment.  They borrow from `ctl`. */
 struct ts_options client_options(const struct ctl *ctl);
+/*
+ * The absolute path at which commands save the revocation lists: beside the administrator's CA file, or else
+ * beside that in the NBD certificate directory `certs`.  Empty if there is neither.
+ */
+void client_revocations_path(const struct ctl *ctl, const char *certs, char ret[PATH_MAX]);
 /* 0, or -1 and the error in the client configuration file. */
 int client_check_config(const struct ctl *ctl, struct ts_error *error);
 /* Prints an error of the library and returns its exit code. */

@@ -19,6 +19,7 @@
 #include "engine/base/suggest.h"
 #include "engine/config/config_yaml.h"
 #include "engine/uring/address_input.h"
+#include "tools/common/error.h"
 #include "tools/common/yaml_file.h"
 
 enum key {
@@ -240,4 +241,14 @@ const struct client_config *client_config_for_attach(const struct client_config 
 	return loaded->has_nbd_keys || loaded->is_named || access(CLIENT_CONFIG_SYSTEM, F_OK) < 0
 		       ? loaded
 		       : client_config_load(CLIENT_CONFIG_SYSTEM);
+}
+
+void path_make_absolute(const char *path, char ret[PATH_MAX])
+{
+	char directory[PATH_MAX];
+
+	if (path[0] == '/' || path[0] == '\0' || getcwd(directory, sizeof(directory)) == NULL)
+		format_into(ret, PATH_MAX, "%s", path);
+	else
+		format_into(ret, PATH_MAX, "%s/%s", directory, path);
 }

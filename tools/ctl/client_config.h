@@ -3,6 +3,8 @@
 #ifndef TS_CTL_CLIENT_CONFIG_H
 #define TS_CTL_CLIENT_CONFIG_H
 
+#include <limits.h>
+
 #include "tools/client/twinshore.h"
 
 #define CLIENT_CONFIG_SYSTEM "/etc/twinshore/client.yaml"
@@ -24,5 +26,7 @@ struct client_config {
 const struct client_config *client_config_load(const char *path);
 /* The one for `attach`: the machine's, if `loaded` is the user's and has no keys for it.  It replaces `loaded`. */
 const struct client_config *client_config_for_attach(const struct client_config *loaded);
+/* For a process that leaves its directory.  Symbolic links stay, because what we remember is kept beside them. */
+void path_make_absolute(const char *path, char ret[PATH_MAX]);
 
 #endif

@@ -753,7 +753,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		return ctl_usage(ctl, "--at-boot cannot be combined with --foreground, --state or --site-cache");
 	boot = (struct boot_options){at_boot && socket == NULL && device == NULL ? DEVICE_AUTO : device,
 				     s.socket_group, s.socket_mode, no_busy_poll};
-	attach_sites_init(&s.known, ctl->config);
+	attach_sites_init(&s.known, ctl);
 	if (site == NULL &&
 	    (rc = take_config(ctl, socket != NULL || device != NULL, &certs, &s.a, &boot)) != 0)
 		return rc;
@@ -774,12 +774,12 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (cache != NULL)
 		take_cached_sites(cache, &s.a);
-	attach_sites_recall(&s.known, site == NULL && ctl->config->nbd_sites != NULL ? ctl->config->path : NULL,
-			    folder, &s.a);
+	attach_sites_recall(&s.known, ctl, site != NULL, folder, &s.a);
 	if (!foreground)
 		log.level = LOG_WARN; /* until it is there; then everything, to syslog */
 	s.opts = (struct helper_opts){.folder = folder,
 				      .site_cache = cache != NULL ? absolute(cache, full_cache) : NULL,
+				      .learned_crl = s.known.learned_crl,
 				      .find_ns = s.a.silent_ms * MS_NS,
 				      .held_ns = ctl->timeout_given ? 0 : BDEV_RESERVATION_NS,
 				      .no_busy_poll = no_busy_poll,

@@ -9,6 +9,7 @@
  * superblock and journal.  A thread keeps the list of sites current while the mount is idle.
  */
 #include <pthread.h>
+#include <unistd.h>
 
 #include "engine/base/crc.h"
 #include "engine/uring/address_input.h"
@@ -30,6 +31,7 @@ struct snapshot_source {
 	const char *export, *certs;
 	bool direct;		/* --site */
 	const char *configs[2]; /* whose site caches it uses then; each may be NULL */
+	char learned_crl[PATH_MAX];
 	struct nbd_link link;
 	uint64_t bytes;
 	char uuid[UUID_TEXT_BYTES];
@@ -42,6 +44,11 @@ struct snapshot_source {
 	pthread_mutex_t mutex;	  /* of `v` */
 };
 
+static int open_at(struct snapshot_source *s, const char *address, struct ts_error *error)
+{
+	return sites_open_address(address, s->export, s->certs, s->learned_crl, &s->link, error);
+}
+
 /* The failure at the caller's sites says more than one at these. */
 static int open_at_cached_site(struct snapshot_source *s, const char *given)
 {
@@ -53,7 +60,7 @@ static int open_at_cached_site(struct snapshot_source *s, const char *given)
 		for (const struct site_endpoints *site = cache.sites;
 		     site < cache.sites + cache.count; site++)
 			if (site->nbd[0] != '\0' && strstr(given, site->nbd) == NULL &&
-			    nbd_link_open(&s->link, site->nbd, s->export, s->certs, &ignored) == 0)
+			    open_at(s, site->nbd, &ignored) == 0)
 				return 0;
 	}
 	return -1;
@@ -72,7 +79,7 @@ static int open_at_given_site(struct snapshot_source *s)
 				&v->error, "usage",
 				"invalid --site '%.80s': expected HOST, HOST:PORT or unix:/PATH",
 				site);
-		if (nbd_link_open(&s->link, address, s->export, s->certs, &v->error) == 0)
+		if (open_at(s, address, &v->error) == 0)
 			return 0;
 		format_into(given + strlen(given), sizeof(given) - strlen(given), "%s,", address);
 	}
@@ -204,8 +211,10 @@ static void make_absolute(const char **to, const char *path)
 	static char paths[7][PATH_MAX];
 	static size_t count;
 
-	if (path != NULL && count < ARRAY_COUNT(paths) && realpath(path, paths[count]) != NULL)
-		*to = paths[count++];
+	if (path == NULL || count == ARRAY_COUNT(paths) || access(path, F_OK) < 0)
+		return;
+	path_make_absolute(path, paths[count]);
+	*to = paths[count++];
 }
 
 static struct snapshot_source source = {.link.silence_ms = SILENCE_MS,
@@ -228,6 +237,7 @@ int snapshot_source_open(struct invocation *v, const char *export, const char *c
 		    strcmp(v->ctl.config->path, CLIENT_CONFIG_SYSTEM) != 0)
 			s->configs[1] = CLIENT_CONFIG_SYSTEM;
 	}
+	client_revocations_path(&v->ctl, certs, s->learned_crl);
 	make_absolute(&s->certs, certs);
 	make_absolute(&v->ctl.admin, v->ctl.admin);
 	make_absolute(&v->ctl.admin_ca, options.tls_ca);

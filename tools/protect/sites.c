@@ -129,13 +129,45 @@ void sites_add_omissions(json_t *document)
 }
 
 /* libnbd reads fixed names from one directory during the handshake. */
-static int open_as_admin(const struct context *c, const char *export, struct nbd_link *ret,
-			 struct ts_error *error)
+static const char *const tls_names[] = {"ca-cert.pem", "client-cert.pem", "client-key.pem",
+					"ca-crl.pem"};
+enum { TLS_CRL = 3, TLS_FILES };
+
+static int append_file(FILE *out, const char *path, struct ts_error *error)
 {
-	const char *const files[][2] = {{"ca-cert.pem", c->options.tls_ca},
-					{"client-cert.pem", c->options.tls_cert},
-					{"client-key.pem", c->options.tls_key},
-					{"ca-crl.pem", c->options.tls_crl}};
+	FILE *in = fopen(path, "re");
+	char buffer[4096];
+	int rc;
+
+	if (in == NULL)
+		return FAIL_ERRNO(error, "use", path);
+	for (size_t bytes; (bytes = fread(buffer, 1, sizeof(buffer), in)) != 0;)
+		fwrite(buffer, 1, bytes, out);
+	fputc('\n', out);
+	rc = ferror(in) ? FAIL_ERRNO(error, "read", path) : 0;
+	fclose(in);
+	return rc;
+}
+
+static int join_lists(const char *path, const char *own, const char *learned,
+		      struct ts_error *error)
+{
+	FILE *out = fopen(path, "we");
+	int rc;
+
+	if (out == NULL)
+		return FAIL_ERRNO(error, "create", path);
+	rc = own != NULL ? append_file(out, own, error) : 0;
+	if (rc == 0)
+		rc = append_file(out, learned, error);
+	return fclose(out) != 0 && rc == 0 ? FAIL_ERRNO(error, "write", path) : rc;
+}
+
+/* An element of `files` may be NULL, and so may `learned_crl`. */
+static int open_with_files(const char *address, const char *export,
+			   const char *const files[TLS_FILES], const char *learned_crl,
+			   struct nbd_link *ret, struct ts_error *error)
+{
 	char directory[PATH_BYTES], link[PATH_MAX], real[PATH_MAX];
 	int rc = 0;
 
@@ -143,25 +175,54 @@ static int open_as_admin(const struct context *c, const char *export, struct nbd
 	       getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
 	if (mkdtemp(directory) == NULL)
 		return FAIL_ERRNO(error, "create", directory);
-	for (size_t i = 0; rc == 0 && i < ARRAY_COUNT(files); i++) {
-		FORMAT(link, "%s/%s", directory, files[i][0]);
-		if (files[i][1] != NULL &&
-		    (realpath(files[i][1], real) == NULL || symlink(real, link) < 0))
-			rc = FAIL_ERRNO(error, "use", files[i][1]);
+	for (size_t i = 0; rc == 0 && i < TLS_FILES; i++) {
+		FORMAT(link, "%s/%s", directory, tls_names[i]);
+		if (i == TLS_CRL && learned_crl != NULL)
+			rc = join_lists(link, files[i], learned_crl, error);
+		else if (files[i] != NULL &&
+			 (realpath(files[i], real) == NULL || symlink(real, link) < 0))
+			rc = FAIL_ERRNO(error, "use", files[i]);
 	}
-	if (rc == 0 && nbd_link_open(ret, c->nbd_address, export, directory, error) < 0)
-		rc = FAIL_HINT(
-			error, error->code,
-			ts_error_is(error, "not_found")
-				? ""
-				: "The site must offer NBD with TLS, and the allow list must admit your certificate.",
-			"site %s at %s: %s", c->site, c->nbd_address, error->message);
-	for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
-		FORMAT(link, "%s/%s", directory, files[i][0]);
+	if (rc == 0)
+		rc = nbd_link_open(ret, address, export, directory, error);
+	for (size_t i = 0; i < TLS_FILES; i++) {
+		FORMAT(link, "%s/%s", directory, tls_names[i]);
 		unlink(link);
 	}
 	rmdir(directory);
 	return rc;
+}
+
+int sites_open_address(const char *address, const char *export, const char *certs,
+		       const char *learned_crl, struct nbd_link *ret, struct ts_error *error)
+{
+	char paths[TLS_FILES][PATH_MAX];
+	const char *files[TLS_FILES];
+
+	if (certs == NULL || access(learned_crl, R_OK) < 0)
+		return nbd_link_open(ret, address, export, certs, error);
+	for (size_t i = 0; i < TLS_FILES; i++) {
+		FORMAT(paths[i], "%s/%s", certs, tls_names[i]);
+		files[i] = access(paths[i], F_OK) == 0 ? paths[i] : NULL;
+	}
+	return open_with_files(address, export, files, learned_crl, ret, error);
+}
+
+/* The admin connection has already checked the site against the learned revocation lists. */
+static int open_as_admin(const struct context *c, const char *export, struct nbd_link *ret,
+			 struct ts_error *error)
+{
+	const char *const files[TLS_FILES] = {c->options.tls_ca, c->options.tls_cert,
+					      c->options.tls_key, c->options.tls_crl};
+
+	if (open_with_files(c->nbd_address, export, files, NULL, ret, error) == 0)
+		return 0;
+	return FAIL_HINT(
+		error, error->code,
+		ts_error_is(error, "not_found")
+			? ""
+			: "The site must offer NBD with TLS, and the allow list must admit your certificate.",
+		"site %s at %s: %s", c->site, c->nbd_address, error->message);
 }
 
 int sites_open_export(const struct context *c, const char *export, const char *certs,

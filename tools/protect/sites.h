@@ -25,5 +25,9 @@ void sites_add_omissions(json_t *document);
 /* Opens an export of the context's site.  Without `certs`, TCP uses the caller's admin certificate. */
 MUST_CHECK int sites_open_export(const struct context *c, const char *export, const char *certs,
 				 struct nbd_link *ret, struct ts_error *error);
+/* As nbd_link_open, but also refuses a site that the file `learned_crl` revokes, if that exists. */
+MUST_CHECK int sites_open_address(const char *address, const char *export, const char *certs,
+				  const char *learned_crl, struct nbd_link *ret,
+				  struct ts_error *error);
 
 #endif

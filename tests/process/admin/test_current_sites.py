@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from admin.test_router import depose_east, knowing_only
-from attach.test_follow import Attachment, nbd
+from attach.test_follow import Attachment, client_certs, nbd
 from attach.test_mount import mount_point, run
 from cluster import wait_for
 from marks import needs_root
@@ -203,6 +203,62 @@ def test_a_mount_finds_the_cluster_without_its_given_site(cluster, tmp_path):
         assert w.run(*mount, "--no-follow").code != 0
         w.ok(*mount)
         assert (files / "file").read_text() == "content"
+
+
+def test_a_new_attachment_uses_the_sites_that_another_one_has_learned(cluster):
+    c = cluster(**THREE, nbd_tcp=True)
+    w = Workstation.of(c)
+    w.ok("group", "create", "pg", "--primary", "west", "--sync", "north")
+    w.ok("volume", "create", "pg/db", "--size", "1MiB")
+    w.ok("volume", "create", "pg/log", "--size", "1MiB")
+    with contextlib.closing(Attachment(c, "--site", nbd(c, "east"))) as a:  # without a site cache
+        a.start().served_by("west")
+        c.kill("east")
+        second = "attach", "pg/log", "--socket", c.path("client", "second"), "--site"
+        for more in (nbd(c, "east"), "--no-follow"), (f"127.0.0.1:{c.port}",):
+            assert a.command(*second, *more, "--timeout", "1s")[0] != 0
+        code, document = a.command(*second, nbd(c, "east"), "--timeout", "60s")
+        a.command("detach", "pg/log")
+        assert code == 0, document
+
+
+def revoke_east(c, w):
+    """East keeps serving, because it has lost its links before it could get the list."""
+    w.ok("pki", "revoke", c.path("pki", ""), "east")
+    w.refuses("east (down)", "pki", "publish", c.path("pki", ""))
+
+
+def test_an_attachment_refuses_a_site_that_the_command_knows_to_be_revoked(cluster):
+    c = cluster(**THREE)
+    w = Workstation.of(c)
+    w.ok("group", "create", "pg", "--primary", "east", "--copies", "1")
+    w.ok("volume", "create", "pg/db", "--size", "1MiB")
+    options = "--client-config", str(w.config), "--site", nbd(c, "east"), "--tls-certs", client_certs(c)
+    with contextlib.closing(Attachment(c, *options)) as a:
+        a.start().served_by("east")
+        revoke_east(c, w)
+        wait_for("the attachment leaves east", 60, lambda: "revoked" in (a.listed()["reason"] or ""))
+    with contextlib.closing(Attachment(c, *options)) as a:
+        code, document = a.attach()
+        assert code != 0 and "revoked" in document["error"]["message"], document
+
+
+@pytest.mark.may_skip
+@needs_root("/dev/fuse", "/dev/loop-control")
+def test_a_mount_refuses_a_site_that_the_command_knows_to_be_revoked(cluster, tmp_path):
+    c = cluster(**THREE)
+    w = Workstation.of(c)
+    w.ok("group", "create", "pg", "--primary", "east", "--sync", "west")
+    w.ok("volume", "create", "pg/db", "--size", "16MiB")
+    run("mkfs.ext4", "-qF", tmp_path / "image", "16M")
+    run("nbdcopy", tmp_path / "image", c.uri("east"))
+    c.snapshot("east", "monday")
+    wait_for("west has the snapshot", 60, lambda: c.try_io("west", "read 0 4k", volume="pg/db@monday"))
+    revoke_east(c, w)
+    with mount_point(tmp_path / "files") as files:
+        mount = "mount", "pg/db@monday", files, "--tls-certs", client_certs(c), "--site", nbd(c, "east")
+        w.refuses("certificate", *mount, "--no-follow")
+        w.ok(*mount)  # at a site of the cache
 
 
 def test_settings_work_without_a_quorum(cluster):
