@@ -114,8 +114,6 @@ void flow_follow_ack_set(struct group *g); /* after the rules have been stepped 
 void group_delete_replica(struct group *g); /* the group is idle */
 void group_facts(struct group *g, struct rules_facts *f);
 bool group_streams(const struct group *g); /* it follows, and has caught up */
-/* This site is in snapshot mode. */
-bool group_receives_snapshots(const struct group *g);
 /* It streams, or waits for the next shipped snapshot: its follower wakes it for any news. */
 bool group_follows_quietly(const struct group *g);
 

@@ -83,6 +83,8 @@ uint64_t group_snapshot_copy_position(const struct group *g, uint32_t site);
 bool snapshot_is_shipping_base(const struct snapshot_info *info); /* new replicas do not get it */
 
 /* group.c */
+/* This site is in snapshot mode. */
+bool group_receives_snapshots(const struct group *g);
 struct group *group_open(struct conductor *c, const struct uuid *uuid);
 void group_free(struct group *g); /* nothing of it in flight (or the world is dead) */
 bool group_is_idle(const struct group *g);
@@ -192,6 +194,10 @@ struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct 
 			       const struct proposed_stores *proposed /* may be NULL */);
 /* Either site has just started, and some stores of `site` have not reported their space yet. */
 bool route_awaits_offers(struct conductor *c, uint32_t site);
+
+/* policy_expiry.c */
+/* Whether this site keeps an expired snapshot only because it is the last copy of a deleted volume. */
+bool policy_keeps_last_copy(const struct group *g, const struct uuid *snapshot);
 
 /* session.c: R11 */
 uint64_t session_renew(struct conductor *c); /* ask now; returns the mark of authority_renew */

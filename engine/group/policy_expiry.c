@@ -9,8 +9,8 @@
  * nevertheless.  Only this site can tell which of its snapshots that is.
  *
  * A primary that is away from home ships there the snapshots that it backs up.  The home site keeps the
- * last one that was backed up, so that backups continue from it after the failback.  Last copies and
- * bases are given up when the site lacks the space to follow.
+ * last one that was backed up, so that backups continue from it after the failback.  A base is given
+ * up when the site lacks the space to follow.  Last copies yield like all kept data (ops/reclaim.c).
  */
 #include "engine/group/policy_expiry.h"
 
@@ -23,6 +23,7 @@
 #include "engine/group/ship.h"
 #include "proto/protect.h"
 #include "proto/record_snap.h"
+#include "proto/repl.h"
 
 static const char *policy_label(const struct replica *r, const char *prefix, const char *policy)
 {
@@ -156,6 +157,31 @@ static bool is_last_copy(const struct group *g, uint32_t index, const struct sna
 	       has_deleted_volume(r, index, s, policy);
 }
 
+bool policy_keeps_last_copy(const struct group *g, const struct uuid *snapshot)
+{
+	const struct replica *r = group_replica(g);
+	char policy[NAME_BYTES_MAX + 1];
+	struct snapshot_info s;
+	uint32_t count;
+
+	if (!group_receives_snapshots(g) || replica_snapshot_by_uuid(r, snapshot, &s) < 0 ||
+	    !policy_of(&s, policy) || !has_expired(r, &s))
+		return false;
+	count = replica_snapshots(r, NULL, 0);
+	for (uint32_t i = 0; i + 1 < count && replica_snapshot_at(r, i, &s); i++)
+		if (uuid_equal(&s.uuid, snapshot))
+			return is_last_copy(g, i, &s, policy);
+	return false;
+}
+
+/* A primary of 0.6.0 answers no request for a purge. */
+static bool primary_purges(const struct group *g)
+{
+	const struct peer_site *primary = conductor_peer(g->c, g->view.primary);
+
+	return primary != NULL && (primary->features & REPL_FEATURE_PURGE) != 0;
+}
+
 bool policy_wants_shipped(const struct group *g, const struct snapshot_info *s, uint32_t site)
 {
 	const struct replica *r = group_replica(g);
@@ -175,14 +201,16 @@ bool policy_expiry_find(const struct group *g, struct snapshot_info *ret)
 {
 	const struct replica *r = group_replica(g);
 	uint32_t count = replica_labels(r)->count > 0 ? replica_snapshots(r, NULL, 0) : 0;
+	bool is_short = g->features->space.shortage.is;
 
 	for (uint32_t i = 0; i + 1 < count && replica_snapshot_at(r, i, ret); i++) {
 		char policy[NAME_BYTES_MAX + 1];
 
 		if (!policy_of(ret, policy) || snapshot_is_needed(ret) || !has_expired(r, ret))
 			continue;
-		if (g->features->space.shortage.is ||
-		    (!is_backup_base(g, i, ret, policy) && !is_last_copy(g, i, ret, policy)))
+		if (is_last_copy(g, i, ret, policy)
+			    ? is_short && !primary_purges(g)
+			    : is_short || !is_backup_base(g, i, ret, policy))
 			return true;
 	}
 	return false;

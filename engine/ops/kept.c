@@ -33,16 +33,18 @@ static void describe_deletion(const struct group *g, const struct uuid *owner,
 	ret->order = (struct kept_order){ret->deadline_s == UINT64_MAX, d->time};
 }
 
-/* Its policy deletes it when it is due. */
+/* Its policy deletes it when it is due.  It has no `label` if the primary never had the snapshot. */
 static void describe_last_copy(const struct group *g, const char *label, struct kept *ret)
 {
 	const char *epoch = replica_label(group_replica(g), &ret->id, PROTECT_EPOCH);
 
 	memcpy(ret->name, ret->snapshot.name, sizeof(ret->name));
 	ret->deadline_s = UINT64_MAX;
-	ret->order = (struct kept_order){
-		epoch != NULL && strtoull(epoch, NULL, 10) < g->view.last_forced_epoch,
-		{strtoull(label + strcspn(label, " "), NULL, 10) * SEC_NS}};
+	ret->order = (struct kept_order){epoch != NULL && strtoull(epoch, NULL, 10) <
+								  g->view.last_forced_epoch,
+					 ret->snapshot.time};
+	if (label != NULL)
+		ret->order.time.v = strtoull(label + strcspn(label, " "), NULL, 10) * SEC_NS;
 }
 
 static bool describe_snapshot(const struct group *g, const struct uuid *id, struct kept *ret)
@@ -55,7 +57,7 @@ static bool describe_snapshot(const struct group *g, const struct uuid *id, stru
 	if (deletion_parse(replica_label(replica, id, LABEL_DELETED), &deletion) &&
 	    replica_label(replica, id, LABEL_UNDELETED_AS) == NULL)
 		ret->kind = KEPT_VOLUME;
-	else if (last_copy != NULL)
+	else if (last_copy != NULL || policy_keeps_last_copy(g, id))
 		ret->kind = KEPT_LAST_COPY;
 	else
 		return false;
@@ -87,6 +89,17 @@ static bool describe_group(const struct group *g, struct kept *ret)
 	return true;
 }
 
+/* The one label by which a snapshot that may be an entry is listed. */
+static bool may_mark_entry(const struct group *g, const struct label *l)
+{
+	if (l->kind != OBJECT_SNAPSHOT)
+		return false;
+	if (strcmp(l->key, PROTECT_OWNER) == 0)
+		return group_receives_snapshots(g) &&
+		       replica_label(group_replica(g), &l->owner, PROTECT_LAST_COPY) == NULL;
+	return strcmp(l->key, LABEL_DELETED) == 0 || strcmp(l->key, PROTECT_LAST_COPY) == 0;
+}
+
 bool kept_next(const struct group *g, uint32_t *cursor, struct kept *ret)
 {
 	const struct label_set *set = replica_labels(group_replica(g));
@@ -94,10 +107,7 @@ bool kept_next(const struct group *g, uint32_t *cursor, struct kept *ret)
 	while (*cursor < set->count) {
 		const struct label *l = set->items[(*cursor)++];
 
-		if (l->kind == OBJECT_SNAPSHOT &&
-		    (strcmp(l->key, LABEL_DELETED) == 0 ||
-		     strcmp(l->key, PROTECT_LAST_COPY) == 0) &&
-		    describe_snapshot(g, &l->owner, ret))
+		if (may_mark_entry(g, l) && describe_snapshot(g, &l->owner, ret))
 			return true;
 	}
 	return (*cursor)++ == set->count && describe_group(g, ret);

@@ -18,6 +18,7 @@
 #include "engine/ops/deleted.h"
 #include "engine/ops/request_volume.h"
 #include "engine/store/snapshot_catalog.h"
+#include "proto/protect.h"
 #include "proto/repl.h"
 
 #define SURVEY_NS (500 * MS_NS)
@@ -213,6 +214,13 @@ static bool purge_group(struct group *g, const struct kept *k, const char *cause
 	return true;
 }
 
+static void report_last_copy(struct group *g, const struct kept *k, const char *cause)
+{
+	conductor_event(g->c, EVENT_SNAPSHOT, g, k->name, "deleted", 0, 0,
+			"deleting snapshot %s@%s: it is the last copy of a deleted volume, but %s",
+			g->name, k->name, cause);
+}
+
 /* An uncommitted record could be an undelete of the entry, or an earlier purge of it. */
 static bool purge(struct group *g, const struct kept *k, const char *cause)
 {
@@ -227,10 +235,7 @@ static bool purge(struct group *g, const struct kept *k, const char *cause)
 		conductor_event(g->c, EVENT_STORE, g, k->name, "purged", k->snapshot.used_bytes, 0,
 				"purging the deleted volume %s/%s: %s", g->name, k->name, cause);
 	else
-		conductor_event(
-			g->c, EVENT_SNAPSHOT, g, k->name, "deleted", 0, 0,
-			"deleting snapshot %s@%s: it is the last copy of a deleted volume, but %s",
-			g->name, k->name, cause);
+		report_last_copy(g, k, cause);
 	return true;
 }
 
@@ -267,6 +272,16 @@ static void send_entry(struct conductor *c, enum cluster_message type, const str
 	cluster_message_send(c, &out, link);
 }
 
+/* A former primary in snapshot mode has snapshots of policies of which we have only the labels. */
+static bool is_left_at(const struct group *g, uint32_t site, const struct uuid *id)
+{
+	struct snapshot_info s;
+
+	return g->view.site[vg_site_index(&g->view, site)].mode == VG_SITE_SNAPSHOT &&
+	       replica_label(group_replica(g), id, PROTECT_OWNER) != NULL &&
+	       replica_snapshot_by_uuid(group_replica(g), id, &s) < 0;
+}
+
 /*
  * A group that is suspended until the asking site is back can append no record.  That site may then delete its own
  * copy, because the primary still has the entry.  A purge that is under way gets no answer until it has committed.
@@ -281,7 +296,7 @@ static void purge_asked(struct group *g, const struct link_msg *m, const struct 
 		return;
 	snprintf(cause, sizeof(cause), "%s needs its space", conductor_site_name(g->c, m->site));
 	if (!kept_find(g, id, &k) || k.absent) {
-		if (replica_tombstone(group_replica(g), id) != NULL)
+		if (replica_tombstone(group_replica(g), id) != NULL || is_left_at(g, m->site, id))
 			answer = PURGE_DONE;
 	} else if ((k.obstacle == KEPT_FREE ||
 		    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_PURGE_UNCHECKED)) &&
@@ -311,6 +326,7 @@ static void purge_answered(struct group *g, const struct link_msg *m, const stru
 			   uint8_t answer)
 {
 	struct reclaim *x = g->c->reclaim;
+	struct kept k;
 
 	if (m->site != g->view.primary || uuid_is_nil(id) || !uuid_equal(id, &x->victim.id))
 		return;
@@ -318,8 +334,12 @@ static void purge_answered(struct group *g, const struct link_msg *m, const stru
 		exclude_victim(g->c);
 		return;
 	}
-	if (!x->victim.answered)
+	if (!x->victim.answered) {
 		x->victim.until.v = now_ns(g->c) + APPLY_NS;
+		if (group_receives_snapshots(g) && kept_find(g, id, &k) &&
+		    k.kind == KEPT_LAST_COPY && !k.absent)
+			report_last_copy(g, &k, CAUSE_SPACE);
+	}
 	x->victim.answered = true;
 	shortage_forget_snapshot(g, id);
 }

@@ -4,6 +4,7 @@ import pytest
 
 from cluster import wait_for
 from kept_space import Bed
+from snapshots.test_policy import ON_REQUEST, own, run
 
 full = pytest.mark.full
 
@@ -77,6 +78,65 @@ def test_the_undelete_of_a_thick_volume_purges_nothing():
         bed.ctl("east", "volume", "undelete", f"{group}/log")
         for volume, size in sizes.items():
             bed.verify("east", f"{group}/{volume}", size)
+
+
+def distant_pair():
+    return Bed(south="pair", sizes={"south": "256MiB"})
+
+
+def await_shipment(bed):
+    bed.do_io("south", "write -P 1 0 4k")
+    lsn = bed.group("south")["commit_lsn"]
+    bed.until("a shipment", lambda: (bed.group("east") or {}).get("commit_lsn", 0) >= lsn)
+
+
+def leave_last_copies(bed, percent, is_labeled):
+    """Returns the two last copies that east keeps after pg has moved to south, which never had them."""
+    bed.retry("east", "group", "create", "pg")
+    bed.ctl("east", "volume", "create", "pg/db", "--size", "1MiB")
+    bed.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1")
+    copies = []
+    for volume in "pg/first", "pg/second":
+        bed.fill("east", volume, bed.share(percent))
+        copies.append(run(bed))
+        bed.ctl("east", "volume", "delete", volume)
+    if is_labeled:
+        run(bed)
+    bed.until("the labels", lambda: len(bed.ctl("east", "df")["last_copies"]) == 1 + is_labeled)
+    bed.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
+    bed.retry("east", "switchover", "pg", "--to", "south")
+    bed.wait_serving("south")
+    for _ in range(2):
+        run(bed, "south")
+        await_shipment(bed)
+    bed.until("only last copies remain", lambda: own(bed, "east") == copies)
+    return copies
+
+
+@pytest.mark.parametrize("is_labeled", [False, pytest.param(True, marks=full)])
+def test_the_last_copies_of_a_former_primary_yield_to_other_groups(is_labeled):
+    with distant_pair() as bed:
+        first, second = leave_last_copies(bed, 35, is_labeled)
+        group = bed.new_group("east")
+        bed.refuses("east", "writable space", "volume", "create", f"{group}/huge", "--size", "1GiB", "--reserve")
+        assert own(bed, "east") == [first, second]
+        for volume, percent, left in ("a", 45, [second]), ("b", 30, []):
+            bed.ctl("east", "volume", "create", f"{group}/{volume}", "--size", f"{bed.share(percent)}MiB", "--reserve")
+            assert own(bed, "east") == left
+        events = bed.ctl("east", "events")["events"]
+        assert [e["from"] for e in events if "but its space" in e["reason"]] == [first, second]
+
+
+@full
+def test_a_former_primary_gives_up_only_the_last_copy_that_a_shipment_needs():
+    with distant_pair() as bed:
+        _, second = leave_last_copies(bed, 35, True)
+        bed.stop("east")  # so that one shipment has it all
+        bed.fill("south", "pg/new", bed.share(55), tag=3)
+        bed.resume("east")
+        await_shipment(bed)
+        assert own(bed, "east") == [second]
+        bed.verify("east", f"pg/second@{second}", bed.share(35))
 
 
 @full
