@@ -16,10 +16,6 @@
 
 #include "engine/base/attr.h"
 
-#define FOR_EACH_STORE(s, w)                                                                      \
-	for (struct watched_store *s = (w)->stores; (s) < (w)->stores + ARRAY_COUNT((w)->stores); \
-	     (s)++)
-
 static bool is_same_file(const struct watched_store *s, const struct stat *file)
 {
 	return s->inode == file->st_ino && s->device == file->st_dev;
@@ -32,9 +28,9 @@ static void add_path(struct store_watch *w, const char *path)
 
 	if (stat(path, &file) < 0 || !S_ISREG(file.st_mode))
 		return;
-	FOR_EACH_STORE(s, w)
-	if (is_same_file(s, &file) || (entry == NULL && s->inode == 0))
-		entry = s;
+	for (struct watched_store *s = w->stores; s < w->stores + ARRAY_COUNT(w->stores); s++)
+		if (is_same_file(s, &file) || (entry == NULL && s->inode == 0))
+			entry = s;
 	if (entry == NULL)
 		return;
 	entry->device = file.st_dev;
@@ -73,9 +69,9 @@ const char *store_watch_find_deleted(struct store_watch *w)
 {
 	struct stat file;
 
-	FOR_EACH_STORE(s, w)
-	if (s->inode != 0 && (stat(s->path, &file) < 0 || !is_same_file(s, &file)) &&
-	    is_open_and_deleted(s))
-		return s->path;
+	for (struct watched_store *s = w->stores; s < w->stores + ARRAY_COUNT(w->stores); s++)
+		if (s->inode != 0 && (stat(s->path, &file) < 0 || !is_same_file(s, &file)) &&
+		    is_open_and_deleted(s))
+			return s->path;
 	return NULL;
 }
