@@ -8,6 +8,7 @@
 
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
+#include "engine/ops/catalog.h"
 #include "engine/ops/clients.h"
 #include "engine/ops/relay.h"
 #include "engine/shard/budgets.h"
