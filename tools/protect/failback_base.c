@@ -6,18 +6,55 @@
  * a home site in snapshot mode keeps its last snapshot that was backed up, even after the primary has
  * deleted it (engine/group/policy_expiry.c).  The primary keeps the matching backup in the target.  Such a
  * snapshot has lost its labels, so no policy would delete it after the failback; we do that here.
+ *
+ * The snapshot from which a group was restored has such a name and no labels either, but it stays.
  */
 #include "tools/protect/failback_base.h"
 
 #include <sys/param.h>
 
+#include "tools/backup/repo.h"
 #include "tools/backup/site.h"
 
 /* A policy names its snapshots POLICY-TIME, and the time has no dash. */
-static bool is_former_base(const struct site_snapshot *s, const char *policy)
+static bool is_orphan_of(const struct site_snapshot *s, const char *policy)
 {
-	return s->scheduled && !s->has_labels && !s->discarded && starts_with(s->name, policy) &&
+	return s->scheduled && !s->has_labels && s->current && starts_with(s->name, policy) &&
 	       strrchr(s->name, '-') == s->name + strlen(policy);
+}
+
+static bool has_snapshot_replica(const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_peers; i++)
+		if (ts_peer_mode(g->peers[i]) == TS_MODE_SNAPSHOT)
+			return true;
+	return false;
+}
+
+struct orphan {
+	const char *id, *group_id;
+	bool is_base;
+};
+
+static void note_backup(void *arg, const struct backup_point *point)
+{
+	struct orphan *o = arg;
+
+	if (strcmp(point->id, o->id) == 0)
+		o->is_base = strcmp(point->group_id, o->group_id) == 0;
+}
+
+/* Its backup tells which group took the snapshot.  Without one, it is a base if the group can have had any. */
+static int delete_if_base(struct ts_client *client, struct backup_repo *repo, const Adm__Group *g,
+			  const struct site_snapshot *s, struct ts_error *error)
+{
+	struct orphan o = {s->id, g->uuid, has_snapshot_replica(g)};
+
+	if (backup_list_for(repo, g->name, g->uuid, true, note_backup, &o, error) < 0)
+		return error_is_damage(error) ? 0 : -1; /* the prune reports damage */
+	if (o.is_base && site_snapshot_delete(client, g->name, s->name, error) < 0)
+		return ts_error_is(error, "in_use") ? 0 : -1;
+	return 0;
 }
 
 static void note_replicas(const Adm__Group *g, const struct site_snapshots *list,
@@ -42,8 +79,8 @@ static void note_replicas(const Adm__Group *g, const struct site_snapshots *list
 	rule->shipped_is_unknown = is_unknown;
 }
 
-int failback_base_update(struct ts_client *client, struct backup_retention *rule,
-			 struct ts_error *error)
+int failback_base_update(struct ts_client *client, struct backup_repo *repo,
+			 struct backup_retention *rule, struct ts_error *error)
 {
 	Adm__Response *status = site_status(client, rule->group, error);
 	struct site_snapshots list = {0};
@@ -52,10 +89,9 @@ int failback_base_update(struct ts_client *client, struct backup_retention *rule
 	if (rc == 0)
 		note_replicas(status->status->groups[0], &list, rule);
 	for (size_t i = 0; rc == 0 && i < list.count; i++)
-		if (is_former_base(&list.items[i], rule->policy) &&
-		    site_snapshot_delete(client, rule->group, list.items[i].name, error) < 0 &&
-		    !ts_error_is(error, "in_use"))
-			rc = -1;
+		if (is_orphan_of(&list.items[i], rule->policy))
+			rc = delete_if_base(client, repo, status->status->groups[0], &list.items[i],
+					    error);
 	ts_response_free(status);
 	free(list.items);
 	return rc;

@@ -296,7 +296,7 @@ static int upload(struct host *h, struct backup_repo *repo, const struct site_sn
 		      "backed up %s@%s to %s: %s uploaded", source.group, s->name, p->backup,
 		      SIZE_SHORT(result.transferred_bytes));
 	if (policy_retain(&h->base, error) == 0 &&
-	    failback_base_update(h->context->client, &rule, error) == 0 &&
+	    failback_base_update(h->context->client, repo, &rule, error) == 0 &&
 	    (backup_prune(repo, &rule, &deleted, error) == 0 || ts_error_is(error, "busy")))
 		return 0;
 	outcome_set_error(&o, error->message);

@@ -166,3 +166,23 @@ def test_a_deposed_primary_receives_a_base_although_its_lsn_is_higher():
         newest = c.ctl("east", "backup", "list", "pg", "--target", "t")["backups"][-1]
         assert newest["name"] == name and newest["incremental"]
         c.expect_restore("pg", c.content("east"), "east")
+
+
+@pytest.mark.parametrize("ships", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_the_snapshot_of_a_restore_is_not_taken_for_a_former_base(ships):
+    with Protected(south="pair") as c:
+        policy = "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "1"
+        c.create_local("8MiB")
+        c.add_target("east")
+        c.ctl("east", *policy)
+        restored = back_up(c, "east", 1)
+        c.ctl("east", "group", "delete", "pg", "--force")
+        c.ctl("east", "backup", "restore", "pg", "--target", "t")
+        if ships:
+            c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
+        c.ctl("east", *policy)
+        wait_for("the next run has another name", 5, lambda: time.strftime("p-%Y%m%dT%H%M%SZ", time.gmtime()) > restored)
+        first = back_up(c, "east", 2)
+        back_up(c, "east", 3)
+        wait_for("retention has run", 60, lambda: first not in c.backups("east"))
+        assert restored in c.snapshots("east")
