@@ -14,7 +14,7 @@
  *              SH4 Until it has more space, a site only measures the resync, which takes none.  That gives the exact shortfall,
  *                  and shows when trims and deletions at the primary have made the resync fit.
  *              SH5 It claims what it lacks from kept data, unless it is a deleted group itself.  An attempt that fails
- *                  although nothing is known to be missing claims one more entry.
+ *                  although nothing is known to be missing claims one more entry, unless the group has outgrown them all.
  * Failure.     A message that is lost is sent again after TELL_MS; a word that is not repeated lapses.
  * Limits.      One shortage per group here, one per peer; one snapshot at a time goes.
  */
@@ -39,7 +39,7 @@
 #define LOOK_MS 1000u
 
 /* What the group's volumes take in this store. */
-static uint64_t group_used(struct group *g)
+static uint64_t group_used(const struct group *g)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
 	struct replica_usage usage = {0};
@@ -176,15 +176,20 @@ static uint64_t certainly_missing(const struct group *g)
 			   store_import_bytes(g->c->store, &g->uuid));
 }
 
-/* SH5.  The attempt that has just failed seemed to fit, or nothing will tell what it lacks. */
-static bool lacks_unknown_amount(const struct group *g, const struct repl_follower_status *fs)
+/* SH5.  A shipment cannot be measured, but it needs at least what the volumes have grown by. */
+static bool has_outgrown_kept_data(const struct group *g)
+{
+	return sub_or_zero(g->features->space.shortage.needed, group_used(g)) >
+	       add_or_max(store_import_bytes(g->c->store, &g->uuid), g->c->room.reclaimable_bytes);
+}
+
+/* SH5.  The attempt that has just failed seemed to fit. */
+static bool lacks_unknown_amount(const struct group *g)
 {
 	const struct group_shortage *s = &g->features->space.shortage;
 
 	if (is_deleted_group_name(g->name, &g->uuid))
 		return false;
-	if (group_replica(g) != NULL && !fs->can_measure)
-		return true;
 	return s->is && (s->measured || group_replica(g) == NULL) && certainly_missing(g) == 0;
 }
 
@@ -195,6 +200,8 @@ bool shortage_awaits_purge(const struct group *g, uint32_t site)
 			 : peer != NULL	      ? peer->reclaimable_bytes
 					      : 0;
 
+	if (site == g->c->o.site && has_outgrown_kept_data(g))
+		return false;
 	return bytes != 0 && !is_deleted_group_name(g->name, &g->uuid) &&
 	       bytes >= (site == g->c->o.site ? certainly_missing(g) : shortage_missing(g, site));
 }
@@ -205,7 +212,9 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 	uint64_t now = clock_now(g->c->env->clock).v;
 	bool first = !s->is;
 
-	if (!fs->measured && lacks_unknown_amount(g, fs))
+	s->may_purge = !fs->measured && !fs->can_measure && group_replica(g) != NULL &&
+		       !is_deleted_group_name(g->name, &g->uuid);
+	if (!fs->measured && !s->may_purge && lacks_unknown_amount(g))
 		(void)room_claim_more(g->c);
 	if (!s->is) {
 		s->retry_ms = RETRY_MIN_MS;
@@ -300,6 +309,8 @@ void shortage_progress(struct group *g)
 		s->free = free_bytes + 1;
 	s->missing = missing(g, &st);
 	(void)room_claim(g->c, certainly_missing(g));
+	if (s->may_purge && s->primary_heard.v >= s->since.v && !has_outgrown_kept_data(g))
+		s->may_purge = !room_claim_more(g->c);
 	if (s->missing != before)
 		s->tell_at.v = 0;
 	if (shortage_has_more(g, &st)) {

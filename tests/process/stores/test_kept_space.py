@@ -181,6 +181,24 @@ def test_a_site_in_snapshot_mode_gives_up_a_deleted_group():
 
 
 @full
+def test_a_shipment_that_cannot_fit_purges_nothing():
+    def failures():
+        return bed.log("south").count(f"group {group}: replication from the primary failed (no space")
+
+    with Bed(sites=("east", "west", "south"), sizes={"east": "256MiB"}) as bed:
+        name = bed.litter("west", "south", 5)
+        group = bed.new_group("east")
+        bed.fill("east", f"{group}/db", 2)
+        bed.ctl("east", "group", "set", group, "--async", "south", "--mode", "snapshot", "--every", "1s")
+        bed.until("the first shipment", lambda: bed.group("south", group) and bed.snapshots("south", group))
+        bed.stop("south")
+        bed.fill("east", f"{group}/huge", 120, tag=4)
+        bed.resume("south")
+        bed.until("a second attempt", lambda: failures() >= 2)
+        assert bed.entries("west") == [name] and not bed.purged()
+
+
+@full
 def test_explain_names_the_entry_whose_primary_is_down():
     with Bed() as bed:
         name = bed.litter("north", "south", 62)
