@@ -181,7 +181,8 @@ def test_the_snapshot_of_a_restore_is_not_taken_for_a_former_base(ships):
         if ships:
             c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
         c.ctl("east", *policy)
-        wait_for("the next run has another name", 5, lambda: time.strftime("p-%Y%m%dT%H%M%SZ", time.gmtime()) > restored)
+        wait_for("another name for the next run", 60,
+                 lambda: time.strftime("p-%Y%m%dT%H%M%SZ", time.gmtime()) > restored)
         first = back_up(c, "east", 2)
         back_up(c, "east", 3)
         wait_for("retention has run", 60, lambda: first not in c.backups("east"))
