@@ -66,6 +66,7 @@ PROGRAMS = [
     ("applications", "applications", "tests/kubernetes/app_test.py BUILD"),
     ("kubernetes", "kubernetes", "tests/kubernetes/cluster_test.py BUILD external"),
     ("kubernetes-sites", "kubernetes", "tests/kubernetes/cluster_test.py BUILD internal"),
+    ("node-failover", "pool", "tests/kubernetes/node_failover_test.py BUILD"),
     ("pool", "pool", "tests/kubernetes/pool_test.py BUILD"),
     ("pairing", "pool", "tests/kubernetes/pairing_test.py BUILD"),
     ("recovery", "recovery", "tests/kubernetes/recovery_test.py BUILD metro"),

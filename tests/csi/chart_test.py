@@ -115,10 +115,22 @@ def check_driver_monitoring():
                f"--metrics=[$(POD_IP)]:{port}" in driver["args"] and driver["env"][0]["name"] == "POD_IP", driver)
     expect("nothing listens by default", "--metrics" not in render({}).stdout)
     for values, wanted in ({}, True), ({"sidecars.health-monitor.image": ""}, False):
-        found = objects(values)
+        found = objects({**values, "nodeFailover.enabled": False})
         names = [c["name"] for c in found["Deployment", "t-controller"]["spec"]["template"]["spec"]["containers"]]
         rights = any("pods" in rule["resources"] for rule in found["ClusterRole", "t-controller"]["rules"])
         expect("the health monitor comes with its rights", ("health-monitor" in names) == rights == wanted)
+
+
+def check_node_failover():
+    for enabled in True, False:
+        found = objects({"nodeFailover.enabled": enabled, "nodeFailover.after": "1m"})
+        spec = found["Deployment", "t-controller"]["spec"]
+        expect("the loop runs in two controllers", spec["replicas"] == 1 + enabled and (
+            "--node-failover=1m" in spec["template"]["spec"]["containers"][0].get("args", [])) == enabled, spec)
+        expect("only it may delete pods", enabled == any(
+            "pods" in rule["resources"] and "delete" in rule["verbs"]
+            for rule in found["ClusterRole", "t-controller"]["rules"]))
+    expect("it is off by default", "--node-failover" not in render({}, re.sub("nodeFailover.*", "", MANUAL)).stdout)
 
 
 def check_replication_classes():
@@ -315,7 +327,7 @@ def run(arguments):
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
     checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes,
               check_node_selector, check_drainable, check_backups, check_topology, check_numbers, check_supervisor_cpu,
-              check_pools, check_manual, lambda: check_schedules(ctl))
+              check_pools, check_manual, check_node_failover, lambda: check_schedules(ctl))
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

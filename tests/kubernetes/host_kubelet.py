@@ -63,6 +63,7 @@ class Volume:
         plane, node = pod.plane, pod.node
         name = plane.get(claim_path(pod.namespace, claim))["spec"]["volumeName"]
         handle = plane.get(f"{VOLUMES}/{name}")["spec"]["csi"]["volumeHandle"]
+        self.unique_name = f"kubernetes.io/csi/{DRIVER}^{handle}"
         context = next((a["status"]["attachmentMetadata"] for a in plane.items(ATTACHMENTS)
                         if a["spec"]["nodeName"] == node.name and a["status"]["attached"] and
                         a["spec"]["source"]["persistentVolumeName"] == name and
@@ -152,6 +153,7 @@ class Pod(threading.Thread):
         if "persistentVolumeClaim" in volume:
             if volume["name"] not in self.volumes:
                 self.volumes[volume["name"]] = Volume(self, volume["persistentVolumeClaim"]["claimName"])
+                self.node.heartbeat()
             return ["-o", "loop", self.volumes[volume["name"]].disk]
         if "hostPath" in volume:
             path = volume["hostPath"]["path"]
@@ -199,10 +201,14 @@ class Pod(threading.Thread):
             preexec_fn=die_with_parent)
         self.starts += 1
         if self.component == "controller":
-            self.node.kubelets.controller.unlink(missing_ok=True)
-            self.node.kubelets.controller.symlink_to(self.dir / "shm/csi.sock")
+            self.lead()
         elif self.component == "node":
             self.node.register()
+
+    def lead(self):
+        """The sidecars of this controller take over."""
+        self.node.kubelets.controller.unlink(missing_ok=True)
+        self.node.kubelets.controller.symlink_to(self.dir / "shm/csi.sock")
 
     def confined(self, command):
         drops = ["--bounding-set=-all"] if self.security.get("capabilities", {}).get("drop") == ["ALL"] else []
@@ -238,7 +244,9 @@ class Pod(threading.Thread):
         return True
 
     def report(self, running, ready):
-        if self.reported != (running, ready) and not self.node.lost:
+        if self.node.silent:
+            self.reported = None  # the node controller changes the pod's status meanwhile
+        elif self.reported != (running, ready) and not self.node.lost:
             phase, state, last = "Running", {"running": {}}, {}
             if not running:
                 state, last = {"waiting": {"reason": "CrashLoopBackOff"}}, {"terminated": {
@@ -303,7 +311,9 @@ class Pod(threading.Thread):
             return
         for volume in self.volumes.values():
             volume.detach()
+        self.volumes = {}
         with contextlib.suppress(OSError):
+            self.node.heartbeat()
             self.plane.request("DELETE", self.path, {"gracePeriodSeconds": 0,
                                                      "preconditions": {"uid": self.item["metadata"]["uid"]}})
 
@@ -327,6 +337,7 @@ class Pod(threading.Thread):
 class Node:
     def __init__(self, kubelets, name, address, labels, annotations):
         self.kubelets, self.name, self.address, self.lost = kubelets, name, address, False
+        self.silent = False  # its kubelet neither reports nor learns anything, while its pods keep running
         self.root, self.path = kubelets.dir / name, f"/api/v1/nodes/{name}"
         resources = {"cpu": "8", "memory": "16Gi", "pods": "100"}
         kubelets.plane.request("POST", "/api/v1/nodes", {
@@ -339,7 +350,11 @@ class Node:
         self.heartbeat()
 
     def heartbeat(self):
-        self.kubelets.plane.patch(f"{self.path}/status", status={"conditions": [
+        if self.silent:
+            return
+        in_use = {volume.unique_name for pod in list(self.kubelets.pods.values()) if pod.node is self
+                  for volume in list(pod.volumes.values())}
+        self.kubelets.plane.patch(f"{self.path}/status", status={"volumesInUse": sorted(in_use), "conditions": [
             {"type": "Ready", "status": "Unknown" if self.lost else "True", "lastHeartbeatTime": timestamp()}]})
 
     def label(self, labels):
@@ -356,13 +371,15 @@ class Node:
             "spec": {"drivers": [{"name": DRIVER, "nodeID": info.node_id, "topologyKeys": list(segments)}]}})
 
     def lose(self):
-        """Its power is cut. The control plane is told at once what it would conclude from the silence."""
+        """Its power is cut. A `heartbeat` then tells the control plane what it would conclude from the silence."""
         self.lost = True
         pods = [pod for pod in list(self.kubelets.pods.values()) if pod.node is self]
         for pod in sorted(pods, key=lambda pod: not pod.volumes):
             pod.kill(True)
         for pod in pods:
             pod.join(120)
+        with contextlib.suppress(FileNotFoundError):
+            self.kubelets.pod("controller").lead()
 
     def boot(self, new_address=False, reimaged=False):
         """After `lose`. The Node object stays, and so do the pods that are bound to it."""
@@ -374,7 +391,7 @@ class Node:
             **status, "addresses": [{"type": "InternalIP", "address": self.address}]})
         with self.kubelets.lock:
             self.kubelets.pods = {uid: pod for uid, pod in self.kubelets.pods.items() if pod.node is not self}
-        self.lost = False
+        self.lost = self.silent = False
         self.heartbeat()
 
 
@@ -431,14 +448,16 @@ class Kubelets:
                 items = {item["metadata"]["uid"]: item for item in self.plane.items("/api/v1/pods")}
                 for uid, item in items.items():
                     node = self.nodes.get(item["spec"].get("nodeName"))
+                    if node and node.silent:
+                        continue
                     if uid in self.pods:
                         self.pods[uid].item = item
                     elif node and not node.lost:
                         self.pods[uid] = Pod(node, item)
                         self.pods[uid].start()
                 for uid in set(self.pods) - set(items):
-                    self.pods[uid].gone = True
+                    self.pods[uid].gone = not self.pods[uid].node.silent
                 beats += 1
-                for node in list(self.nodes.values()) if beats % 120 == 0 else ():
+                for node in list(self.nodes.values()) if beats % 16 == 0 else ():
                     if not node.lost:
                         node.heartbeat()

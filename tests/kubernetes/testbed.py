@@ -79,7 +79,9 @@ def is_ready(item):
 class ControlPlane(Api):
     """etcd, the API server, the controller manager and the scheduler. Their logs are kept after a failure."""
 
-    def __init__(self):
+    def __init__(self, default_timers=False):
+        # An emulated node is slow, not dead.
+        self.timers = () if default_timers else ("--node-monitor-grace-period=10m",)
         self.dir, self.processes = tempfile.mkdtemp(prefix="cluster-", dir=CACHE), {}
         self.port, *self.etcd_ports = free_ports(3)
         cert, self.key = f"{self.dir}/cert.pem", f"{self.dir}/key.pem"
@@ -128,7 +130,7 @@ class ControlPlane(Api):
         common = (f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0")
         self.start("kube-controller-manager", *common, f"--root-ca-file={self.cert}",
                    f"--service-account-private-key-file={self.key}", f"--flex-volume-plugin-dir={self.dir}/flex",
-                   "--node-monitor-grace-period=10m")  # an emulated node is slow, not dead
+                   *self.timers)
         self.start("kube-scheduler", *common)
         wait("the controllers", lambda: self.get("/api/v1/namespaces/default/serviceaccounts/default"))
         return self

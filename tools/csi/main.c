@@ -17,8 +17,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "engine/base/quantity.h"
 #include "engine/base/size.h"
 #include "tools/csi/discovery.h"
+#include "tools/csi/failover_holds.h"
 #include "tools/csi/id.h"
 #include "tools/csi/metrics.h"
 #include "tools/csi/pool.h"
@@ -58,7 +60,8 @@ static const struct {
 struct arguments {
 	struct csi_config config;
 	char *sockets[SOCKET_COUNT]; /* NULL: not served */
-	char *node_name, *metrics;
+	char *node_name, *metrics, *node_failover;
+	uint32_t failover_ms;
 	bool controller, node, supervisor, check, probe, help, version;
 };
 
@@ -78,6 +81,8 @@ static const struct {
 	{"addons", "SOCKET", AT(sockets[SOCKET_ADDONS]), "Serve the csi-addons services here"},
 	{"registration", "SOCKET", AT(sockets[SOCKET_REGISTRATION]), "Register with kubelet here"},
 	{"metrics", "ADDRESS", AT(metrics), "Serve Prometheus metrics at ADDRESS:PORT"},
+	{"node-failover", "DURATION", AT(node_failover),
+	 "Move pods off a node that is silent so long"},
 	{"node-name", "NAME", AT(node_name), "Default: the host name"},
 	{"zone", "NAME", AT(config.zone), "This node's zone, if topology is on"},
 	{"state", "DIRECTORY", AT(config.state_dir), "Default: /run/twinshore-csi"},
@@ -135,6 +140,24 @@ static int parse_sockets(struct call *call, struct arguments *args)
 	if (args->config.endpoint == NULL && !args->check &&
 	    (args->controller || args->node || args->probe))
 		return call_fail(call, GRPC_INVALID_ARGUMENT, "--endpoint is required");
+	return 0;
+}
+
+/* An idle attachment is heard every two seconds. */
+static int parse_failover(struct call *call, struct arguments *args)
+{
+	uint64_t ns;
+
+	if (args->node_failover == NULL)
+		return 0;
+	if (duration_parse(args->node_failover, &ns) < 0 || ns < 5 * SEC_NS || ns > 86400 * SEC_NS)
+		return call_fail(
+			call, GRPC_INVALID_ARGUMENT,
+			"invalid --node-failover '%.80s': expected a duration from 5s to 1d",
+			args->node_failover);
+	if (!args->controller)
+		return call_fail(call, GRPC_INVALID_ARGUMENT, "--node-failover needs --controller");
+	args->failover_ms = (uint32_t)(ns / MS_NS);
 	return 0;
 }
 
@@ -222,6 +245,9 @@ static int serve(struct call *call, const struct arguments *args)
 		rc = metrics_serve(call, args->metrics);
 	if (rc == 0 && args->controller)
 		discovery_start(call->config);
+	if (rc == 0 && args->failover_ms != 0 &&
+	    !failover_start(call->config, call->config->driver, args->failover_ms))
+		rc = call_fail(call, GRPC_INTERNAL, "cannot start node failover");
 	if (rc == 0 && args->supervisor)
 		rc = supervisor_start(call);
 	for (size_t kind = 0; kind < SOCKET_COUNT; kind++) {
@@ -263,7 +289,8 @@ int main(int argc, char **argv)
 		print_help(&call);
 	else if (args.version)
 		puts("twinshore-csi " CSI_VENDOR_VERSION);
-	else if ((rc = parse_sockets(&call, &args)) == 0)
+	else if ((rc = parse_sockets(&call, &args)) == 0 &&
+		 (rc = parse_failover(&call, &args)) == 0)
 		rc = args.probe ? probe(&call) : configure(&call, &args);
 	if (rc == 0 && !args.help && !args.version && !args.probe && !args.check)
 		rc = serve(&call, &args);

@@ -17,11 +17,12 @@ csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discar
 csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
 csi_exe = executable('twinshore-csi', csi_framing_sources,
   files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'discovery.c', 'encryption.c', 'filesystem.c', 'format.c', 'groups.c',
+        'failover.c', 'failover_holds.c', 'failover_pods.c', 'failover_rules.c',
         'grpc_server.c', 'health.c', 'id.c', 'identity.c', 'listing.c', 'luks.c', 'main.c', 'metrics.c', 'mounts.c', 'network_fence.c', 'node.c',
         'ownership.c', 'placement.c', 'pool.c', 'provision.c', 'registry.c', 'replicas.c', 'replication.c',
         'roles.c', 'snapshot.c', 'snapshot_metadata.c', 'spread.c', 'staging.c', 'storage_class.c', 'shutdown.c', 'supervisor.c', 'system.c',
         'topology.c', 'volume.c', 'volume_group.c'),
   c_args: csi_c_args, install: true, install_dir: get_option('sbindir'),
-  dependencies: [csi_transport_dep, client_dep, attach_helper_dep, plan_dep, quorum_dep, dep_ssl, dep_yaml, dep_microhttpd,
+  dependencies: [csi_transport_dep, client_dep, kube_dep, attach_helper_dep, plan_dep, quorum_dep, dep_ssl, dep_yaml, dep_microhttpd,
                  dependency('blkid', include_type: sys), dependency('mount', include_type: sys),
                  dependency('libnbd', include_type: sys), crash_log_dep])

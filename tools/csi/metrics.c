@@ -12,6 +12,7 @@
 #include <microhttpd.h>
 #include <netdb.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -41,6 +42,11 @@ static struct {
 	struct method methods[METHODS_MAX];
 	size_t count;
 } calls = {PTHREAD_MUTEX_INITIALIZER};
+
+static struct {
+	atomic_bool runs, works;
+	atomic_ulong moves, restarts;
+} failover;
 
 static struct method *method_named(const char *name)
 {
@@ -72,6 +78,17 @@ void metrics_call_ended(const char *method, int status, uint64_t duration_ms)
 	for (size_t i = 0; i < ARRAY_COUNT(bounds_ms); i++)
 		m->within[i] += duration_ms <= bounds_ms[i];
 	pthread_mutex_unlock(&calls.mutex);
+}
+
+void metrics_failover_round(bool complete)
+{
+	failover.works = complete;
+	failover.runs = true;
+}
+
+void metrics_pod_deleted(bool restart)
+{
+	(void)atomic_fetch_add(restart ? &failover.restarts : &failover.moves, 1);
 }
 
 static void family(FILE *out, const char *name, const char *type, const char *help)
@@ -137,6 +154,18 @@ static void write_attachments(struct call *call, FILE *out)
 			a.pauses);
 }
 
+static void write_failover(FILE *out)
+{
+	family(out, "node_failover_ok", "gauge",
+	       "1 if the last round could read the nodes and attachments.");
+	fprintf(out, PREFIX "node_failover_ok %d\n", failover.works);
+	family(out, "pod_failovers_total", "counter", "Pods that were moved off a failed node.");
+	fprintf(out, PREFIX "pod_failovers_total %lu\n", failover.moves);
+	family(out, "pod_restarts_total", "counter",
+	       "Pods that were restarted for a failed attachment.");
+	fprintf(out, PREFIX "pod_restarts_total %lu\n", failover.restarts);
+}
+
 static void write_page(const struct csi_config *config, FILE *out)
 {
 	struct call call = {.config = config};
@@ -144,6 +173,8 @@ static void write_page(const struct csi_config *config, FILE *out)
 	family(out, "build_info", "gauge", "The version of the driver.");
 	fputs(PREFIX "build_info{version=\"" CSI_VENDOR_VERSION "\"} 1\n", out);
 	write_calls(out);
+	if (failover.runs)
+		write_failover(out);
 	if (config->is_node)
 		write_attachments(&call, out);
 	call_end(&call);

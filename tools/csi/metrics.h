@@ -11,5 +11,7 @@ MUST_CHECK int metrics_serve(struct call *call, const char *address);
 /* Any thread may call these.  `method` must be a constant. */
 void metrics_call_began(const char *method);
 void metrics_call_ended(const char *method, int status, uint64_t duration_ms);
+void metrics_failover_round(bool complete);
+void metrics_pod_deleted(bool restart);
 
 #endif

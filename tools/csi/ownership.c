@@ -153,6 +153,16 @@ static bool is_stale(const struct call *call, const struct found *found, const A
 		label_of(found->group, LABEL_OWNER)[0] != '\0');
 }
 
+int ownership_hold_is_outdated(struct call *call, const struct found *found,
+			       const Adm__Holder *holder, bool *ret)
+{
+	const char *own = strstr(holder->mode, STAMP), *stamp;
+	int rc = current_stamp(call, found, &stamp);
+
+	*ret = rc == 0 && own != NULL && !streq(own, stamp);
+	return rc;
+}
+
 int ownership_prepare_hold(struct call *call, const struct found *found, Adm__HolderChange *change)
 {
 	const Adm__Holder *holder = object_holder_named(found->object, change->node);

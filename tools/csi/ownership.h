@@ -15,6 +15,9 @@ MUST_CHECK int ownership_release(struct call *call, const struct replicas *repli
 /* Complete a request for a hold, whose node and mode are set, so that it replaces a stale one. */
 MUST_CHECK int ownership_prepare_hold(struct call *call, const struct found *found,
 				      Adm__HolderChange *change);
+/* Whether acknowledged writes have been discarded since the hold was granted. */
+MUST_CHECK int ownership_hold_is_outdated(struct call *call, const struct found *found,
+					  const Adm__Holder *holder, bool *ret);
 MUST_CHECK int ownership_drop_stale_hold(struct call *call, const struct found *found);
 
 #endif

@@ -135,8 +135,10 @@ static int attach(struct call *call, const Staging__Volume *staged,
 	if (access("/sys/module/nbd", F_OK) < 0 &&
 	    program_run(call, (char *[]){"modprobe", "nbd", NULL}, 0, COMMAND_TIMEOUT_MS, NULL) !=
 		    0)
-		return call_fail(call, GRPC_INTERNAL, "cannot load the nbd module: %s",
-				 call->error);
+		return call_fail(
+			call, GRPC_INTERNAL,
+			"cannot load the nbd module, which each volume needs; this node's image may lack it, as the default images of GKE and Photon OS do: %s",
+			call->error);
 	add_option(call, &command, "--device", "auto");
 	add_option(call, &command, "--holder-token", staged->token);
 	add_sites(call, &command, pool, resumed);

@@ -358,9 +358,16 @@ static void note_silent_sites(const struct ctl *ctl)
 	if (cluster == NULL)
 		return;
 	ts_cluster_ask(cluster, REQUEST_OF(QUORUM, quorum));
-	for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
-		if (site->failed)
-			name_list_add(&silent, site->name);
+	for (const char *last = "", *next;; last = next) { /* by name, whichever was tried first */
+		next = NULL;
+		for (size_t i = 0; (site = ts_cluster_site(cluster, i)) != NULL; i++)
+			if (site->failed && strcmp(site->name, last) > 0 &&
+			    (next == NULL || strcmp(site->name, next) < 0))
+				next = site->name;
+		if (next == NULL)
+			break;
+		name_list_add(&silent, next);
+	}
 	if (silent.count != 0)
 		ctl_note(
 			"these sites do not answer: %s; 'twinshore group list' and 'twinshore explain GROUP' show what the others know",

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 kube_deps = [common_dep, dep_curl, dep_yaml]
 kube_parsing_sources = files('document.c')
-kube_lib = static_library('ts_kube', kube_parsing_sources, files('kube.c', 'kubeconfig.c', 'scope.c'),
+kube_lib = static_library('ts_kube', kube_parsing_sources, files('event.c', 'kube.c', 'kubeconfig.c', 'scope.c'),
   c_args: admin_c_args, dependencies: kube_deps)
 kube_dep = declare_dependency(link_with: kube_lib, dependencies: kube_deps)

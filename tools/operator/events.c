@@ -2,68 +2,25 @@
 /*
  * Kubernetes events, and those about degraded volumes in particular.
  *
- * An event's name is a digest of its object and its text, so a repetition updates it, also after a restart.
- * Events expire after an hour, so one that still holds is renewed every few minutes.  A failure to record an
- * event is only logged.
+ * A failure to record an event is only logged.
  */
 #include "proto/cluster_group.h"
+#include "tools/kube/event.h"
 #include "tools/operator/operator.h"
 
-#define REPEAT_S 300
-#define NAME_DIGITS 24u
-
-static json_t *recorded; /* name of an event: when it was last recorded */
 static json_t *degraded; /* group: the message of its last event */
-
-static bool is_due(const char *name)
-{
-	const char *key;
-	json_t *when;
-	void *next;
-
-	if (recorded == NULL)
-		recorded = json_object();
-	json_object_foreach_safe(recorded, next, key,
-				 when) if (json_integer_value(when) + REPEAT_S <= wall_s())
-		json_object_del(recorded, key);
-	return !has_key(recorded, name);
-}
-
-static void record(struct pass *p, const char *name, json_t *event)
-{
-	const char *path = format("/api/v1/namespaces/%s/events",
-				  or_else(text_at(event, "involvedObject.namespace"), "default"));
-	json_t *call = kube_call("POST", path, event);
-	int rc = kube_run(p->kube, PACK("[O]", call));
-
-	if (rc == 0 && number_at(call, "status") == HTTP_CONFLICT) {
-		call = kube_call("PATCH", format("%s/%s", path, name),
-				 PACK("{sO}", "lastTimestamp", at(event, "lastTimestamp")));
-		rc = kube_run(p->kube, PACK("[O]", call));
-	}
-	if (rc < 0 || (!kube_succeeded(call) && kube_fail(call) < 0))
-		operator_log("cannot record an event: %s", failure.message);
-	else
-		json_object_set_new(recorded, name, json_integer(wall_s()));
-}
 
 void event_record(struct pass *p, const char *kind, const json_t *object, bool warning,
 		  const char *reason, const char *message)
 {
-	const char *uid = text_at(object, "metadata.uid"), *now = time_of(wall_s());
-	const char *name = format("twinshore.%s",
-				  digest_of(format("%s %s %s", uid, reason, message), NAME_DIGITS));
+	const struct kube_event event = {
+		"twinshore-operator", kind, reason, message, object, warning};
 
-	if (object == NULL || !is_due(name))
+	if (!kube_event_is_due(&event))
 		return;
 	operator_log("%s %s: %s", kind, text_at(object, "metadata.name"), message);
-	record(p, name,
-	       PACK("{s{ss} s{ss ss sO sO* ss} ss ss so s{ss} ss ss si}", "metadata", "name", name,
-		    "involvedObject", "apiVersion", "v1", "kind", kind, "name",
-		    at(object, "metadata.name"), "namespace", at(object, "metadata.namespace"),
-		    "uid", uid, "type", warning ? "Warning" : "Normal", "reason", reason, "message",
-		    json_string_nocheck(message), "source", "component", "twinshore-operator",
-		    "firstTimestamp", now, "lastTimestamp", now, "count", 1));
+	if (kube_event_record(p->kube, &event) < 0)
+		operator_log("cannot record an event: %s", failure.message);
 }
 
 void event_warn(struct pass *p, const char *reason, const char *message)
@@ -126,7 +83,7 @@ static int tell_claims(struct pass *p, const json_t *news)
 int volumes_report(struct pass *p)
 {
 	static int64_t renewed_s;
-	bool renews = renewed_s + REPEAT_S < wall_s();
+	bool renews = renewed_s + KUBE_EVENT_REPEAT_S < wall_s();
 	json_t *now = PACK("{}"), *news = PACK("{}");
 
 	if (p->cluster == NULL || !p->cluster->confirmed)
@@ -141,7 +98,7 @@ int volumes_report(struct pass *p)
 			json_object_set_new(news, group, json_string(fault));
 	}
 	if (json_object_size(news) > 0) {
-		json_object_clear(recorded); /* an earlier text must come last again */
+		kube_events_forget(); /* an earlier text must come last again */
 		if (tell_claims(p, news) < 0)
 			return -1;
 	}

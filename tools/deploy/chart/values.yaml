@@ -71,8 +71,13 @@ topology:
   enabled: false # nodes report their zone, and the provisioner publishes CSIStorageCapacity objects
   zoneLabel: topology.kubernetes.io/zone # also gives the sites of sites.nodeSelector their zones
 
+# Move pods off a node that is not Ready and has been silent at the storage for this long; see docs/kubernetes/node-failover.md.
+nodeFailover:
+  enabled: false
+  after: 30s
+
 controller:
-  replicas: 1
+  replicas: 1 # at least 2 with nodeFailover
   priorityClassName: system-cluster-critical # also of the agent and the operator
   affinity: {} # default: prefer a different node for each replica
   hostNetwork: false

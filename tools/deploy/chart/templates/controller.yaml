@@ -1,11 +1,12 @@
 {{- $labels := include "twinshore.labels" (list . "controller") -}}
 {{- $sockets := include "twinshore.socketDirectory" . -}}
 {{- $volume := eq $sockets "/csi" -}}
+{{- $failover := .Values.nodeFailover | default dict -}}
 apiVersion: apps/v1
 kind: Deployment
 {{ include "twinshore.metadata" (list . "controller") }}
 spec:
-  replicas: {{ .Values.controller.replicas }}
+  replicas: {{ if and $failover.enabled (eq (int .Values.controller.replicas) 1) }}2{{ else }}{{ .Values.controller.replicas }}{{ end }}
   selector:
     matchLabels: {{ $labels }}
   template:
@@ -30,6 +31,9 @@ spec:
           {{- include "twinshore.image" . | nindent 10 }}
           command: [twinshore-csi, --controller, --endpoint, {{ $sockets }}/csi.sock{{ if .Values.addons.enabled }}, --addons, {{ $sockets }}/addons.sock{{ end }}]
           {{- $args := .Values.controller.extraArgs | default list }}
+          {{- if $failover.enabled }}
+          {{- $args = append $args (printf "--node-failover=%s" ($failover.after | default "30s")) }}
+          {{- end }}
           {{- with include "twinshore.metricsPort" (list . "controller") }}
           {{- $args = append $args (printf "--metrics=[$(POD_IP)]:%s" .) }}
           ports: [{name: metrics, containerPort: {{ . }}}]

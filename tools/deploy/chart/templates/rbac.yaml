@@ -1,4 +1,4 @@
-# These rights are for the sidecars. The driver does not use the Kubernetes API.
+# These rights are for the sidecars. The driver uses the Kubernetes API only for nodeFailover.
 {{- $name := printf "%s-controller" .Release.Name }}
 apiVersion: v1
 kind: ServiceAccount
@@ -19,6 +19,11 @@ rules:
     verbs: [get, list, watch]
   - {apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [get, list, watch, patch]}
   - {apiGroups: [storage.k8s.io], resources: [volumeattachments/status], verbs: [patch]}
+  {{- if (.Values.nodeFailover | default dict).enabled }}
+  - {apiGroups: [""], resources: [pods], verbs: [list, delete]}
+  - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
+  - {apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [delete]}
+  {{- end }}
   {{- if dig "health-monitor" "image" "" .Values.sidecars }}
   - {apiGroups: [""], resources: [pods, events], verbs: [get, list, watch]}
   {{- end }}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rules of node failover, for every combination of holds. */
+#include "tools/csi/failover_rules.h"
+
+#include <check.h>
+#include <stdlib.h>
+
+#define COMBINATIONS (2U * HOLD_IMMOVABLE)
+#define QUIET (HOLD_SILENT | HOLD_OUTDATED)
+
+static bool is_fenced(bool ready, unsigned holds)
+{
+	enum pod_action action = failover_decide(ready, holds);
+
+	return action == POD_FENCE || action == POD_FENCE_IF_SILENT;
+}
+
+START_TEST(one_signal_alone_moves_nothing)
+{
+	for (unsigned holds = 1; holds < COMBINATIONS; holds++) {
+		ck_assert(!is_fenced(true, holds));
+		if ((holds & HOLD_REVOKED) == 0 &&
+		    ((holds & HOLD_HEARD) != 0 || (holds & QUIET) == 0))
+			ck_assert(!is_fenced(false, holds));
+		if ((holds & (HOLD_REVOKED | HOLD_OUTDATED)) == 0)
+			ck_assert_int_ne(failover_decide(true, holds), POD_RESTART);
+	}
+}
+END_TEST
+
+START_TEST(a_pod_that_cannot_be_judged_or_moved_stays_and_is_told_why)
+{
+	for (unsigned holds = 1; holds < COMBINATIONS; holds++) {
+		if ((holds & (HOLD_UNKNOWN | HOLD_IMMOVABLE)) != 0) {
+			ck_assert_int_eq(failover_decide(false, holds), POD_EXPLAIN);
+			ck_assert_int_ne(failover_decide(true, holds), POD_RESTART);
+		}
+		ck_assert_int_ne(failover_decide(false, holds), POD_LEAVE);
+	}
+}
+END_TEST
+
+START_TEST(a_failed_node_is_fenced_and_a_failed_attachment_is_restarted)
+{
+	ck_assert_int_eq(failover_decide(false, HOLD_SILENT), POD_FENCE_IF_SILENT);
+	ck_assert_int_eq(failover_decide(false, HOLD_OUTDATED | HOLD_UNATTACHED),
+			 POD_FENCE_IF_SILENT);
+	ck_assert_int_eq(failover_decide(false, HOLD_REVOKED | HOLD_HEARD), POD_FENCE);
+	ck_assert_int_eq(failover_decide(true, HOLD_REVOKED | HOLD_HEARD), POD_RESTART);
+	ck_assert_int_eq(failover_decide(true, HOLD_OUTDATED), POD_RESTART);
+	ck_assert_int_eq(failover_decide(true, HOLD_SILENT), POD_EXPLAIN);
+	ck_assert_int_eq(failover_decide(true, HOLD_HEARD), POD_LEAVE);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("failover-rules");
+	TCase *all = tcase_create("rules");
+	SRunner *runner = srunner_create(suite);
+	int failed;
+
+	tcase_add_test(all, one_signal_alone_moves_nothing);
+	tcase_add_test(all, a_pod_that_cannot_be_judged_or_moved_stays_and_is_told_why);
+	tcase_add_test(all, a_failed_node_is_fenced_and_a_failed_attachment_is_restarted);
+	suite_add_tcase(suite, all);
+	srunner_run_all(runner, CK_NORMAL);
+	failed = srunner_ntests_failed(runner);
+	srunner_free(runner);
+	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
