@@ -23,14 +23,6 @@ static bool is_orphan_of(const struct site_snapshot *s, const char *policy)
 	       strrchr(s->name, '-') == s->name + strlen(policy);
 }
 
-static bool has_snapshot_replica(const Adm__Group *g)
-{
-	for (size_t i = 0; i < g->n_peers; i++)
-		if (ts_peer_mode(g->peers[i]) == TS_MODE_SNAPSHOT)
-			return true;
-	return false;
-}
-
 struct orphan {
 	const char *id, *group_id;
 	bool is_base;
@@ -44,11 +36,11 @@ static void note_backup(void *arg, const struct backup_point *point)
 		o->is_base = strcmp(point->group_id, o->group_id) == 0;
 }
 
-/* Its backup tells which group took the snapshot.  Without one, it is a base if the group can have had any. */
+/* Its backup tells which group took the snapshot.  Without one, nothing tells, so it stays. */
 static int delete_if_base(struct ts_client *client, struct backup_repo *repo, const Adm__Group *g,
 			  const struct site_snapshot *s, struct ts_error *error)
 {
-	struct orphan o = {s->id, g->uuid, has_snapshot_replica(g)};
+	struct orphan o = {s->id, g->uuid, false};
 
 	if (backup_list_for(repo, g->name, g->uuid, true, note_backup, &o, error) < 0)
 		return error_is_damage(error) ? 0 : -1; /* the prune reports damage */

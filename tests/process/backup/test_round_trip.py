@@ -168,8 +168,9 @@ def test_a_deposed_primary_receives_a_base_although_its_lsn_is_higher():
         c.expect_restore("pg", c.content("east"), "east")
 
 
-@pytest.mark.parametrize("ships", [False, pytest.param(True, marks=pytest.mark.full)])
-def test_the_snapshot_of_a_restore_is_not_taken_for_a_former_base(ships):
+@pytest.mark.parametrize("ships, new_target", [(False, False), pytest.param(True, False, marks=pytest.mark.full),
+                                               pytest.param(True, True, marks=pytest.mark.full)])
+def test_the_snapshot_of_a_restore_is_not_taken_for_a_former_base(ships, new_target):
     with Protected(south="pair") as c:
         policy = "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "1"
         c.create_local("8MiB")
@@ -180,6 +181,8 @@ def test_the_snapshot_of_a_restore_is_not_taken_for_a_former_base(ships):
         c.ctl("east", "backup", "restore", "pg", "--target", "t")
         if ships:
             c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
+        if new_target:
+            c.add_target("east", str(c.repo.with_name("other")))
         c.ctl("east", *policy)
         wait_for("another name for the next run", 60,
                  lambda: time.strftime("p-%Y%m%dT%H%M%SZ", time.gmtime()) > restored)
