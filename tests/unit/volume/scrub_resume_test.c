@@ -23,6 +23,11 @@ static bool is_running(void *b)
 	return status_of(b).running;
 }
 
+static bool has_succeeded(void *b)
+{
+	return status_of(b).last_success_s != 0;
+}
+
 static bool is_mostly_done(void *b)
 {
 	return status_of(b).done_bytes >= VOLUME_BYTES / 4 * 3;
@@ -60,10 +65,11 @@ START_TEST(a_scrub_continues_after_a_restart)
 	restart(b, _i == 1);
 	before = b->f->env->counters->v[CTR_SCRUB_BYTES];
 	ck_assert(fake_run_until(b->f, 10 * SEC_NS, is_running, b));
-	ck_assert_int_eq(vb_request(b, &second), 0);
-	ck_assert_uint_eq(scrub_totals(&second)->bytes, VOLUME_BYTES);
+	ck_assert(fake_run_until(b->f, 60 * SEC_NS, has_succeeded, b));
 	ck_assert_uint_ge(b->f->env->counters->v[CTR_SCRUB_BYTES] - before, VOLUME_BYTES / 4);
 	ck_assert_uint_le(b->f->env->counters->v[CTR_SCRUB_BYTES] - before, VOLUME_BYTES / 8 * 5);
+	ck_assert_int_eq(vb_request(b, &second), 0);
+	ck_assert_uint_eq(scrub_totals(&second)->bytes, VOLUME_BYTES);
 
 	fake_run_for(b->f, SEC_NS);
 	restart(b, true);
