@@ -197,6 +197,7 @@ START_TEST(config_printed_reads_back_the_same)
 		config_print(&c, out);
 		fclose(out);
 		ck_assert_msg(parse(text, kind, &again, &e) == 0, "%s in:\n%s", e.text, text);
+		c.memory_is_set = kind == CONFIG_SITE; /* the default is printed too */
 		ck_assert_msg(memcmp(&c, &again, sizeof(c)) == 0, "differs:\n%s", text);
 		free(text);
 	}
