@@ -58,9 +58,13 @@ class Policy:
     backups: list = dataclasses.field(default_factory=list)
     waiting: list = dataclasses.field(default_factory=list)
 
-    def catch_up(self):
+    def catch_up(self, discarded):
+        """Discarded backups do not count against current ones, and expire as their successors accumulate."""
         for point in self.waiting:
-            self.backups = retained([*self.backups, point], self.keep_backups, self.counts)
+            points = [*self.backups, point]
+            kept = retained([p for p in points if p.id not in discarded], self.keep_backups, self.counts)
+            kept += [p for p in retained(points, self.keep_backups, self.counts) if p.id in discarded]
+            self.backups = [p for p in points if p in kept]
             self.snapshots = self.snapshots[-self.keep:]
         self.waiting = []
 
@@ -114,7 +118,7 @@ class Run:
         """Wait for the state that the model predicts."""
         for p in self.near, self.far:
             fresh = bool(p.waiting)
-            p.catch_up()
+            p.catch_up(self.discarded)
             wanted, found = ({x.id for x in p.snapshots}, [x.id for x in p.backups]), []
 
             def agrees():
@@ -183,7 +187,7 @@ class Run:
             os.kill(self.c.agent(self.primary), signal.SIGKILL)
 
     def forced_failover(self):
-        """The discarded branch has runs of its own, with high LSNs.  Its backups count; its snapshots may linger."""
+        """The discarded branch has runs of its own, with high LSNs.  Its snapshots may linger."""
         p = self.pick()
         self.c.kill(self.standby)
         self.c.wait_state(self.primary, "degraded")
