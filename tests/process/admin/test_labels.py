@@ -15,6 +15,8 @@ def objects(c, site, *args):
 def state(c, site, group="pg"):
     """What must be equal at all sites, for the group and its volumes."""
     listed = c.run(site, "label", "list", group)[1].get("objects", [])
+    for o in listed:
+        (o.get("holder") or {}).pop("silent_seconds", None)  # only the primary measures it
     return {o["name"]: [o.get(key) for key in ("labels", "holder", "origin", "denied")]
             for o in listed if o["kind"] != "snapshot"}
 
