@@ -77,7 +77,8 @@ class Test(Checks):
             self.c.start("witness")
         self.c.start(other)
         site, _ = self.in_sync()
-        self.check(f"{why}: clients are let in again", self.refusal(site) is None)
+        self.check(f"{why}: clients are let in again",
+                   wait_for("the undecided write is committed", 10, lambda: self.refusal(site) is None))
 
     def strict(self):
         """Reads are answered with and without the other site, and each waits for its word."""
