@@ -8,7 +8,7 @@
 struct label_args {
 	struct holder holder; /* the token comes out */
 	bool release, add;
-	uint64_t silent_ms; /* a release is refused unless its holders have been silent for so long */
+	uint64_t silent_ms; /* a release needs its holders to have been silent for so long */
 	char others_mode_prefix[64];
 	struct wall_ns hold_until;
 	uint64_t quota_bytes; /* 0: none */

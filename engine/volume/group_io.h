@@ -52,7 +52,7 @@ struct volume {
 	struct throttle throttle;
 	struct volume_demand demand;
 	struct volume_writer writer;
-	struct volume_silence *silence; /* silence.c; NULL until it has had a holder */
+	struct volume_silence *silence;		 /* silence.c; NULL until it has had a holder */
 	bool fencing;				 /* a change of its holder is not committed yet */
 	char fenced_token[BDEV_TOKEN_BYTES + 1]; /* while fencing: whom it revokes; "": all */
 	bool writer_changing;			 /* the same for its LABEL_WRITER */

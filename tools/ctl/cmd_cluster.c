@@ -513,6 +513,7 @@ static int ask_about_stop(const struct ctl *ctl, char *site, const Adm__ClusterR
 	Adm__Request *request = REQUEST_OF(CLUSTER, cluster, .stop_site = site);
 	struct ts_error first = {0};
 	struct ctl asking = *ctl;
+	int rc;
 
 	if (!ctl->cluster || ctl->on != NULL || strcmp(site, ".") == 0)
 		return cluster_query(ctl, request, ret);
@@ -523,7 +524,10 @@ static int ask_about_stop(const struct ctl *ctl, char *site, const Adm__ClusterR
 	first.detail = NULL; /* it belonged to the connection */
 	asking.last_error = NULL;
 	asking.on = site;
-	return cluster_query(&asking, request, ret) == 0 ? 0 : client_report(ctl, &first);
+	if (cluster_query(&asking, request, ret) == 0)
+		return 0;
+	rc = client_report(ctl, &first);
+	return rc != 0 ? rc : CTL_FAILED;
 }
 
 int cmd_site_safe_to_stop(struct ctl *ctl, int argc, char **argv)
