@@ -241,8 +241,12 @@ class SyncTls(Sync):
 
 
 class AttachTls(SyncTls):
-    """The path of pods and VMs: the same through the attach helper, which also uses TLS."""
+    """The path of pods and VMs to a remote primary: the same through the attach helper, which also uses TLS."""
     name = "attach-tls"
+
+    def options(self):
+        usage = self.cluster.sh([self.cluster.bin("twinshore"), "help", "attach"])
+        return ["--no-local-path"] if "--no-local-path" in usage else []
 
     def start(self):
         super().start()
@@ -252,7 +256,8 @@ class AttachTls(SyncTls):
     def attach(self, export):
         if export != self.export:
             self.attachment.close()
-            self.helper, self.helper_uri = self.attachment.enter_context(attached(self.cluster, export))
+            helper = attached(self.cluster, export, self.options())
+            self.helper, self.helper_uri = self.attachment.enter_context(helper)
             self.export = export
         return self.helper_uri
 
@@ -272,5 +277,13 @@ class AttachTls(SyncTls):
         return super().pids() + [self.helper.pid]
 
 
+class AttachLocal(AttachTls):
+    """Their path to a primary on their own machine."""
+    name = "attach-local"
+
+    def options(self):
+        return []
+
+
 ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Single, Sync, SyncTls, AttachTls]
-BY_NAME = ALL + [NbdkitMemory]  # the rest only when asked for
+BY_NAME = ALL + [NbdkitMemory, AttachLocal]  # the rest only when asked for

@@ -53,13 +53,24 @@ enum nbd_option {
 	NBD_OPT_SET_META_CONTEXT = 10,
 	NBD_OPT_EXTENDED_HEADERS = 11,
 	NBD_OPT_TWINSHORE_SITES = 0x5453, /* private: the addresses of the sites */
+	NBD_OPT_TWINSHORE_LOCAL = 0x5454, /* private: is the site on the client's host? */
 };
+
+#define NBD_LOCAL_WANTS_OFFER 1u /* a flag of NBD_OPT_TWINSHORE_LOCAL */
+
+/* How a client's data travels, as `attached` and `clients` show it. */
+#define NBD_PATH_UNIX "unix"
+#define NBD_PATH_TCP "tcp"
+#define NBD_PATH_TLS "tls"
+#define NBD_PATH_LOCAL "local"	 /* authenticated by TLS, and continued on a Unix socket */
+#define NBD_PATH_DIRECT "direct" /* set up by `attach`, which does not forward the data */
 
 #define NBD_REP_ACK 1u
 #define NBD_REP_SERVER 2u
 #define NBD_REP_INFO 3u
 #define NBD_REP_META_CONTEXT 4u
 #define NBD_REP_TWINSHORE_SITES 0x5453u
+#define NBD_REP_TWINSHORE_LOCAL 0x5454u
 #define NBD_REP_ERR_UNSUP 0x80000001u
 #define NBD_REP_ERR_POLICY 0x80000002u
 #define NBD_REP_ERR_INVALID 0x80000003u
@@ -77,7 +88,9 @@ enum nbd_info {
 	NBD_INFO_DESCRIPTION = 2,
 	NBD_INFO_BLOCK_SIZE = 3,
 	NBD_INFO_TWINSHORE_GROUP = 0x5453, /* private: group UUID and epoch */
-	NBD_INFO_TWINSHORE_RESUME = 0x5454 /* private, never sent: the session was admitted before */
+	NBD_INFO_TWINSHORE_RESUME = 0x5454, /* private, never sent: the session was admitted before */
+	NBD_INFO_TWINSHORE_HANDOFF = 0x5455,  /* the same: requests will come on another socket */
+	NBD_INFO_TWINSHORE_READ_ONLY = 0x5456 /* the same: refuse this connection's changes */
 };
 
 /* Transmission flags of an export. */

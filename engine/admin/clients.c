@@ -53,6 +53,7 @@ static void add_row(void *arg, const struct volume_activity *v, const struct cli
 	m->since_ns = c->since.v;
 	m->read_only = c->read_only;
 	m->excluded = c->excluded;
+	m->path = arena_text(p->arena, c->path != NULL ? c->path : "");
 	p->reply->clients[p->reply->n_clients++] = m;
 }
 

@@ -109,6 +109,7 @@ struct config {
 	uint32_t nbd_listen_count;
 	uint32_t nbd_tls;
 	uint32_t nbd_client_certs;
+	bool nbd_local_path;
 	char nbd_allow[CONFIG_ALLOW_MAX][ALLOW_ENTRY_BYTES];
 	uint32_t nbd_allow_count;
 	uint32_t nbd_cluster_allow; /* enum config_cluster_allow */

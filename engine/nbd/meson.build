@@ -7,6 +7,7 @@ nbd_sources = files(
   'nbd_egress.c',
   'nbd_handshake.c',
   'nbd_intake.c',
+  'nbd_local.c',
   'nbd_reply.c',
   'nbd_req.c',
   'nbd_request.c',

@@ -32,6 +32,7 @@
 #include "engine/base/saturate.h"
 #include "engine/nbd/nbd_access.h"
 #include "engine/nbd/nbd_intake.h"
+#include "engine/nbd/nbd_local.h"
 #include "engine/nbd/nbd_reply.h"
 #include "engine/nbd/nbd_server.h"
 #include "proto/endpoints.h"
@@ -271,7 +272,8 @@ static void conn_events(struct nbd_conn *c)
 	c->revoked |= c->lost;
 	if (c->state == NBD_CONN_CLOSE)
 		return;
-	c->client.interrupted |= c->net_failed || (c->peer_gone && c->in_flight > 0);
+	c->client.interrupted |= c->net_failed || (c->peer_gone && c->in_flight > 0) ||
+				 nbd_local_was_cut(c);
 	if (c->state == NBD_CONN_TRANSMIT && c->allow_tick != c->world->ticks &&
 	    c->world->allow != NULL) /* only a site has lists */
 		conn_recheck_access(c);
@@ -346,6 +348,7 @@ static bool conn_haggle(struct nbd_conn *c)
 	case NBD_HANDSHAKE_FIND:
 	case NBD_HANDSHAKE_LIST:
 	case NBD_HANDSHAKE_SITES:
+	case NBD_HANDSHAKE_LOCAL:
 		break;
 	}
 	UNREACHABLE("options were answered without a result");
@@ -409,6 +412,8 @@ static enum nbd_handshake_effect conn_options(struct nbd_conn *c)
 			effect = conn_find(c, &out);
 		if (effect == NBD_HANDSHAKE_SITES)
 			effect = conn_sites(c, &out);
+		if (effect == NBD_HANDSHAKE_LOCAL)
+			effect = nbd_local_answer(c, &out);
 		if (effect == NBD_HANDSHAKE_LIST) {
 			c->list_index = 0;
 			effect = NBD_HANDSHAKE_AGAIN;
@@ -678,6 +683,7 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	if (c->world->census->clients >= c->world->clients_max)
 		return -ERR_BUSY;
 	net_peer_name(c->net, c->client.peer, sizeof(c->client.peer));
+	c->client.path = nbd_local_path(c);
 	c->client.read_only = c->info.read_only;
 	c->client.is_excluded = conn_is_excluded;
 	c->allow_digest = allow_digest(nbd_access_list(&c->info, c->world->allow));

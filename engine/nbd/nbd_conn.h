@@ -61,6 +61,7 @@ struct nbd_conn_world {
 	uint32_t buf_reserve;	   /* bufs of each class left to others */
 	const char *allow;	   /* nbd_server_opts */
 	struct net_sealer *sealer; /* TLS; NULL: none */
+	bool local_path;	   /* nbd_server_opts */
 	bool two_clients;	   /* a seeded bug */
 };
 

@@ -173,6 +173,34 @@ static enum nbd_handshake_effect step_drain(struct nbd_handshake *h, uint32_t in
 	return refuse(h, NBD_REP_ERR_TOO_BIG, "the option is too large", out);
 }
 
+/* host ID, u32 flags; a later version may append more */
+static enum nbd_handshake_effect option_local(struct nbd_handshake *h, const uint8_t *payload,
+					      uint32_t bytes, struct cursor *out)
+{
+	struct cursor c;
+
+	if (bytes < NET_HOST_ID_BYTES + 4)
+		return refuse(h, NBD_REP_ERR_INVALID, "the option is too short", out);
+	cursor_init_read(&c, payload, bytes);
+	get_bytes(&c, h->local.host_id, NET_HOST_ID_BYTES);
+	h->local.wanted = (get_u32_be(&c) & NBD_LOCAL_WANTS_OFFER) != 0;
+	return NBD_HANDSHAKE_LOCAL;
+}
+
+enum nbd_handshake_effect nbd_handshake_local(struct nbd_handshake *h, bool same_host,
+					      const uint8_t *offer, struct cursor *out)
+{
+	assert(offer == NULL || (same_host && h->tls == NBD_TLS_SEALED));
+	if (same_host)
+		nbd_put_rep(out, h->option, NBD_REP_TWINSHORE_LOCAL,
+			    offer != NULL ? NET_OFFER_BYTES : 0);
+	if (offer != NULL)
+		put_bytes(out, offer, NET_OFFER_BYTES);
+	h->local.offered |= offer != NULL;
+	nbd_put_rep(out, h->option, NBD_REP_ACK, 0);
+	return NBD_HANDSHAKE_AGAIN;
+}
+
 static enum nbd_handshake_effect option_answer(struct nbd_handshake *h, const uint8_t *payload,
 					       uint32_t bytes, struct cursor *out)
 {
@@ -224,6 +252,8 @@ static enum nbd_handshake_effect option_answer(struct nbd_handshake *h, const ui
 		h->name_bytes = bytes <= sizeof(h->name) ? bytes : 0;
 		memcpy(h->name, payload, h->name_bytes);
 		return NBD_HANDSHAKE_SITES;
+	case NBD_OPT_TWINSHORE_LOCAL:
+		return option_local(h, payload, bytes, out);
 	case NBD_OPT_STARTTLS:
 		return refuse(h, NBD_REP_ERR_UNSUP, NOT_AVAILABLE, out);
 	default:

@@ -16,6 +16,7 @@
 #include "engine/nbd/nbd_context.h"
 #include "engine/nbd/nbd_session.h"
 #include "engine/bdev/bdev.h"
+#include "engine/port/net.h"
 #include "proto/cursor.h"
 #include "proto/nbd.h"
 
@@ -33,6 +34,7 @@ enum nbd_handshake_effect {
 	NBD_HANDSHAKE_FIND,	/* find export `name`; answer with found or not_found */
 	NBD_HANDSHAKE_LIST,	/* answer with entry for each export, then list_end */
 	NBD_HANDSHAKE_SITES,	/* answer with nbd_handshake_sites */
+	NBD_HANDSHAKE_LOCAL,	/* answer with nbd_handshake_local */
 	NBD_HANDSHAKE_CLOSE,	/* send what is in `out`, then close */
 	NBD_HANDSHAKE_TRANSMIT, /* send what is in `out`; requests start at the next byte */
 	NBD_HANDSHAKE_SEAL, /* send what is in `out`, begin TLS, then call nbd_handshake_sealed */
@@ -70,6 +72,10 @@ struct nbd_handshake {
 	bool structured;	    /* replies were asked for */
 	bool extended;		    /* headers were: replies are structured, too */
 	bool asked_for_sites;
+	struct {
+		uint8_t host_id[NET_HOST_ID_BYTES]; /* the client's */
+		bool wanted, offered;		    /* the local path */
+	} local;
 	struct nbd_contexts asked;  /* by the option being answered */
 	struct nbd_contexts chosen; /* by the last SET_META_CONTEXT */
 	struct nbd_session session; /* what followed the name */
@@ -88,6 +94,10 @@ void nbd_handshake_sealed(struct nbd_handshake *h);
 struct endpoint_list;
 enum nbd_handshake_effect nbd_handshake_sites(struct nbd_handshake *h,
 					      const struct endpoint_list *list, struct cursor *out);
+
+/* Answers LOCAL.  `offer` may be NULL.  After one, the caller drops the bytes that it has received. */
+enum nbd_handshake_effect nbd_handshake_local(struct nbd_handshake *h, bool same_host,
+					      const uint8_t *offer, struct cursor *out);
 
 /* Take at most one option from `in`; *ret_used bytes were consumed.
  * Legal in FLAGS, OPTION, DRAIN. */

@@ -179,6 +179,7 @@ static void server_world(struct nbd_server *s, const struct nbd_server_opts *o, 
 	w->buf_bytes_max = arena_bytes / 4 < o->buf_bytes_max ? arena_bytes / 4 : o->buf_bytes_max;
 	w->buf_reserve = o->buf_reserve;
 	w->sealer = o->sealer;
+	w->local_path = o->local_path;
 	w->router = o->router;
 	w->allow = o->allow;
 	w->two_clients = o->two_clients;

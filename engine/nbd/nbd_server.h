@@ -45,6 +45,7 @@ struct nbd_server_opts {
 	uint64_t payload_ns;	   /* a started WRITE must go on by then */
 	struct net_sealer *sealer; /* for STARTTLS; NULL: there is no TLS */
 	bool tls_required;	   /* over TCP; what stays on this machine may always be in clear */
+	bool local_path;	   /* sealed clients on this host are offered a Unix socket */
 	const char *allow;	/* for groups without a list; may be NULL; borrowed until closed */
 	struct nbd_router *router; /* may be NULL */
 	bool adopts_only;	   /* it needs no address */

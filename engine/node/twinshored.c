@@ -359,6 +359,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 	if (d->seals[SEAL_NBD] != NULL && c->nbd_tls != CONFIG_TLS_OFF)
 		o->nbd_sealer = tls_sealer(seal_tls(d->seals[SEAL_NBD]));
 	o->nbd_tls_required = c->nbd_tls == CONFIG_TLS_REQUIRED;
+	o->nbd_local_path = c->nbd_local_path;
 	o->inbox = d->inbox;
 	o->outbox = d->outbox;
 	o->alone_disk = d->alone_disk;

@@ -3,6 +3,7 @@
  * engine/port/net.h: byte streams.
  *
  * Addresses are text: "unix:/path" or "tcp:HOST:PORT" ("HOST:PORT" means tcp; IPv6 in brackets).
+ * "unix:@NAME" is an abstract socket; it is for programs, and no configuration accepts it.
  * A connection delivers bytes in order or breaks; after a break nothing more arrives.  Each
  * connection takes one receive and one send at a time.  TCP sockets have TCP_NODELAY, and break when the peer
  * answers nothing, or takes nothing of what was sent, for NET_SILENCE_S.
@@ -17,6 +18,8 @@
 #include "engine/base/op.h"
 
 #define NET_SILENCE_S 40
+#define NET_HOST_ID_BYTES 24u
+#define NET_OFFER_BYTES 64u
 
 struct net;
 struct packet_counts;
@@ -82,6 +85,10 @@ struct net_ops {
 	void (*peer_subject)(struct net_conn *c, char *text, uint32_t bytes);
 	bool (*count_packets)(struct net_conn *c, struct packet_counts *ret); /* may be NULL */
 	bool (*backlog)(struct net_conn *c, struct net_backlog *ret);	      /* may be NULL */
+	bool (*host_id)(struct net *net, uint8_t ret[NET_HOST_ID_BYTES]);     /* may be NULL */
+	/* Both are NULL for connections that can never carry a descriptor. */
+	void (*send_stream)(struct net_conn *c, struct net_conn *stream, struct net_io_req *req);
+	void (*recv_stream)(struct net_conn *c, struct net_io_req *req);
 };
 
 struct net {
@@ -168,6 +175,34 @@ static inline bool net_backlog(struct net_conn *c, struct net_backlog *ret)
 	return c->ops->backlog != NULL && c->ops->backlog(c, ret);
 }
 
+/*
+ * Over a Unix socket, a process can hand over another Unix socket.  The sender's request has at least one
+ * byte, and it keeps `stream`, which it may only shut down or close from then on.
+ *
+ * The receiver's request fails unless the stream arrives with it.  From then on `c` sends and receives on
+ * that stream, under its former peer's name.  The sender gets one byte as a confirmation, and the end of its
+ * connection when `c` is shut down.  If the sender closes that connection, net_peer_closed(c) is true.
+ */
+static inline void net_send_stream(struct net_conn *c, struct net_conn *stream,
+				   struct net_io_req *req)
+{
+	c->ops->send_stream(c, stream, req);
+}
+
+static inline void net_recv_stream(struct net_conn *c, struct net_io_req *req)
+{
+	if (c->ops->recv_stream != NULL)
+		c->ops->recv_stream(c, req);
+	else
+		completion_fire(&req->done, -ERR_UNSUPPORTED);
+}
+
+/* Equal for two running processes if they share a kernel and a network namespace.  False: unknown. */
+static inline bool net_host_id(struct net *n, uint8_t ret[NET_HOST_ID_BYTES])
+{
+	return n->ops->host_id != NULL && n->ops->host_id(n, ret);
+}
+
 /* Does the peer's certificate name it `name`? */
 static inline enum net_named net_peer_named(struct net_conn *c, const char *name)
 {
@@ -198,6 +233,14 @@ MUST_CHECK static inline int net_move(struct net_conn *c, const struct net_home 
  */
 struct net_sealer {
 	int (*seal)(struct net_sealer *s, struct net_conn **conn);
+	/*
+	 * Offers to continue a sealed connection, which has nothing in flight, on a Unix socket.  The caller
+	 * sends `ret` to the client, and then nothing until it has received something.  All further bytes
+	 * come from that socket, while the peer's name and certificate stay the same.  After an error,
+	 * the connection is as it was.
+	 */
+	int (*offer_local)(struct net_sealer *s, struct net_conn *conn,
+			   uint8_t ret[NET_OFFER_BYTES]);
 };
 
 #endif

@@ -134,6 +134,7 @@ static int site_open_nbd(struct site *s, const struct site_opts *o, const char *
 	no.ret_which = ret_which;
 	no.sealer = o->nbd_sealer;
 	no.tls_required = o->nbd_tls_required;
+	no.local_path = o->nbd_local_path;
 	no.router = &s->o.shards->nbd.router;
 	return nbd_server_open(s->env, nbd_front_bdev(s->o.shards), &no, &s->nbd);
 }

@@ -40,6 +40,7 @@ struct site_opts {
 	uint32_t nbd_connections_max;  /* 0: default */
 	struct net_sealer *nbd_sealer; /* TLS for clients; NULL: none */
 	bool nbd_tls_required;
+	bool nbd_local_path;
 	struct site_endpoints endpoints; /* announced to clients */
 	const char *nbd_allow;		/* nbd_server_opts.allow */
 	uint32_t groups_max;		/* of each store; 0: STORE_GROUPS_MAX */

@@ -30,6 +30,7 @@ struct client_activity {
 	bool fixed_sites; /* but only to the sites that it was given */
 	bool excluded;	  /* the allow list would now refuse it, or make it read-only */
 	struct io_totals totals;
+	const char *path; /* how its data travels; NULL: unknown */
 };
 
 /* Called with `client` NULL for each volume, and then for each of its clients. */

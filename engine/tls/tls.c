@@ -59,6 +59,7 @@ int tls_open(struct env *env, const struct tls_opts *opts, struct identity **ide
 	assert(opts->peer_count <= TLS_PEERS_MAX);
 	t->net.ops = &tls_net_ops;
 	t->sealer.seal = tls_seal;
+	t->sealer.offer_local = tls_offer_local;
 	t->env = env;
 	t->opts = *opts;
 	if (t->opts.rekey_bytes == 0)

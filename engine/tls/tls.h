@@ -76,6 +76,12 @@ struct net_sealer *tls_sealer(struct tls *t);
  */
 MUST_CHECK int tls_seal_client(struct tls *t, const char *address, struct net_conn **conn);
 
+/*
+ * The client's answer to net_sealer.offer_local, with nothing in flight.  Its next requests wait for the Unix
+ * socket, and fail with -ERR_UNREACHABLE if that cannot be used.  -ERR_NOMEM; -ERR_BUSY: conn is not open.
+ */
+MUST_CHECK int tls_accept_local(struct net_conn *conn, const uint8_t offer[NET_OFFER_BYTES]);
+
 /* The oldest refusal or failed handshake that was not taken yet, in a sentence with the peer's
  * address; a repeated one comes once a minute, and not more than a few at all.  False: none. */
 bool tls_take_fault(struct tls *t, char text[TLS_FAULT_BYTES]);

@@ -13,6 +13,7 @@
  *              S5  A record is begun only when there is room for all of it, so that OpenSSL never
  *                  holds back a piece whose memory may change.
  * States.      CONNECTING -> SHAKING -> OPEN -> OVER     [connected, certificates accepted, goodbye]
+ *              OPEN -> SWITCHING -> LOCAL     [tls_local.c]
  *              SHAKING -> CLEAR               [clear_allowed, and no TLS at the other side]
  *              SHAKING, OPEN, OVER -> BROKEN  [conn_break]    -> LEAVING  [tls_conn_shutdown]
  *              freed: given back, the stream below shut down, nothing in flight.
@@ -83,7 +84,8 @@ static int tls_conn_move(struct net_conn *conn, const struct net_home *to)
 	struct tls *from = c->tls;
 	int rc;
 
-	if (to->encrypted == NULL || (c->state != TLS_OPEN && c->state != TLS_CLEAR))
+	if (to->encrypted == NULL ||
+	    (c->state != TLS_OPEN && c->state != TLS_CLEAR && c->state != TLS_LOCAL))
 		return -ERR_UNSUPPORTED;
 	rc = c->op.waits != 0 ? -ERR_AGAIN : net_move(c->below, to);
 	if (rc < 0)
@@ -244,17 +246,20 @@ static void conn_step(struct op *op)
 	c->wants_more = false;
 	if (c->state == TLS_SHAKING)
 		conn_shake(c);
-	if (c->must_recheck && (c->state == TLS_OPEN || c->state == TLS_OVER))
+	if (c->must_recheck && c->state >= TLS_OPEN && c->state <= TLS_OVER)
 		conn_recheck(c);
 	if (c->state == TLS_OPEN)
 		conn_read(c);
-	if (c->state == TLS_OPEN || c->state == TLS_OVER)
+	if (c->state == TLS_OPEN || c->state == TLS_OVER ||
+	    (c->state == TLS_SWITCHING && c->is_server))
 		conn_write(c);
+	if (c->rendezvous != NULL)
+		tls_local_step(c);
 	conn_answer(c);
 	conn_pump(c);
 	if (c->state == TLS_BROKEN || c->state == TLS_LEAVING)
 		conn_part(c);
-	if (c->given_back && c->is_down && op->waits == 0) {
+	if (c->given_back && c->is_down && op->waits == 0 && c->rendezvous == NULL) {
 		net_close(&c->below);
 		conn_free(c); /* c is dead */
 	}
@@ -344,6 +349,8 @@ static void conn_timed(struct tls_conn *c)
 		conn_break(c, -ERR_TIMEOUT,
 			   c->is_heard ? "the TLS handshake timed out after 90 s"
 				       : "the TLS handshake timed out after 5 s");
+	} else if (c->state == TLS_SWITCHING) {
+		conn_break(c, -ERR_UNREACHABLE, "cannot use the site's local socket: timed out");
 	} else if (c->state == TLS_BROKEN || c->state == TLS_LEAVING) {
 		/* The goodbye was not read in time. */
 		c->out_at = c->out_end = 0;
@@ -634,7 +641,7 @@ static void conn_tell(struct tls_conn *c, const char *what)
 {
 	char text[TLS_FAULT_BYTES], peer[64];
 
-	net_peer_name(c->below, peer, sizeof(peer));
+	tls_conn_peer_name(&c->conn, peer, sizeof(peer));
 	if (strrchr(peer, ':') != NULL)
 		*strrchr(peer, ':') = '\0'; /* his port is another one each time */
 	snprintf(text, sizeof(text), "%.60s: %.125s",
@@ -659,7 +666,7 @@ static void conn_break(struct tls_conn *c, int rc, const char *why)
 	if ((shaking || sealed) && c->fault[0] != '\0')
 		conn_tell(c, c->fault);
 	/* A refusal is worth a moment: closing over unread bytes would destroy the alert. */
-	if (sealed && c->tls->lingering < TLS_LINGER_MAX) {
+	if (sealed && !c->is_local && c->tls->lingering < TLS_LINGER_MAX) {
 		c->is_lingering = true;
 		c->tls->lingering++;
 	}
@@ -737,6 +744,16 @@ static void conn_time(struct tls_conn *c, uint64_t ns)
 	clock_timer_arm(clock, &c->timer);
 }
 
+void tls_conn_set_deadline(struct tls_conn *c, uint64_t ns)
+{
+	conn_time(c, ns);
+}
+
+void tls_conn_break(struct tls_conn *c, int rc, const char *why)
+{
+	conn_break(c, rc, why);
+}
+
 /* --- what the owner calls --- */
 
 static struct tls_conn *conn_of(struct net_conn *conn)
@@ -750,7 +767,7 @@ static void tls_conn_send(struct net_conn *conn, struct net_io_req *req)
 
 	assert(c->send == NULL && !c->given_back);
 	assert(completion_armed(&req->done));
-	if (c->state == TLS_CLEAR) {
+	if (c->state == TLS_CLEAR || c->state == TLS_LOCAL) {
 		net_send(c->below, req);
 		return;
 	}
@@ -764,7 +781,7 @@ static void tls_conn_recv(struct net_conn *conn, struct net_io_req *req)
 
 	assert(c->recv == NULL && !c->given_back);
 	assert(completion_armed(&req->done));
-	if (c->state == TLS_CLEAR) {
+	if (c->state == TLS_CLEAR || c->state == TLS_LOCAL) {
 		clear_recv(c, req);
 		return;
 	}
@@ -809,7 +826,12 @@ static bool tls_conn_peer_closed(struct net_conn *conn)
 
 static void tls_conn_peer_name(struct net_conn *conn, char *text, uint32_t bytes)
 {
-	net_peer_name(conn_of(conn)->below, text, bytes);
+	struct tls_conn *c = conn_of(conn);
+
+	if (c->is_local)
+		snprintf(text, bytes, "%s", c->tcp_peer);
+	else
+		net_peer_name(c->below, text, bytes);
 }
 
 static enum net_named tls_conn_peer_named(struct net_conn *conn, const char *name)

@@ -21,6 +21,7 @@
 #define TLS_BUSY_BUFFERS_MAX 64u
 #define TLS_HANDSHAKE_NS (5 * SEC_NS) /* for the first bytes of the other side */
 #define TLS_ANSWER_NS (90 * SEC_NS)   /* for the rest; the owner's deadline is usually shorter */
+#define TLS_SWITCH_NS (5 * SEC_NS)    /* to the local path */
 #define TLS_GOODBYE_NS (500 * MS_NS)
 #define TLS_CLEAR_NS (2 * SEC_NS) /* longer than its owners wait before they try again */
 #define TLS_LINGER_MAX 16u
@@ -54,6 +55,8 @@ enum tls_state {
 	TLS_SHAKING,
 	TLS_CLEAR, /* without TLS: requests go to the stream below as they are */
 	TLS_OPEN,
+	TLS_SWITCHING, /* to the local path: tls_local.c */
+	TLS_LOCAL,     /* requests go to its socket as they are */
 	TLS_OVER,    /* the peer said goodbye: receives end with 0 */
 	TLS_BROKEN,  /* rc and fault say why */
 	TLS_LEAVING, /* shut down by the owner; the goodbye is on its way */
@@ -80,6 +83,11 @@ struct tls_conn {
 	bool has_begun; /* its first byte was looked at */
 	bool is_heard;	/* the other side has sent something, so TLS_ANSWER_NS applies */
 	struct handshake_ticket ticket;
+
+	/* the local path */
+	struct rendezvous *rendezvous;
+	char tcp_peer[128];
+	bool is_local; /* `below` is its socket */
 
 	/* the owner's */
 	struct net_connect_req *connect;
@@ -116,6 +124,13 @@ struct tls_conn *tls_conn_new(struct tls *t, bool is_server);
 /* Takes *below and begins the handshake. */
 void tls_conn_start(struct tls_conn *c, struct net_conn **below);
 void tls_conn_dial(struct tls_conn *c, struct net_connect_req *req);
+
+/* For tls_local.c.  A deadline of 0 is none. */
+void tls_conn_set_deadline(struct tls_conn *c, uint64_t ns);
+void tls_conn_break(struct tls_conn *c, int rc, const char *why);
+
+int tls_offer_local(struct net_sealer *s, struct net_conn *conn, uint8_t ret[NET_OFFER_BYTES]);
+void tls_local_step(struct tls_conn *c); /* while there is a rendezvous */
 
 int tls_bio_open(struct tls *t);
 BIO *tls_bio_new(struct tls_conn *c);

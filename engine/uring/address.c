@@ -10,6 +10,7 @@
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -45,6 +46,15 @@ int address_parse(const char *text, struct address *ret_address)
 			return rc;
 	}
 	*ret_address = a;
+	return 0;
+}
+
+int address_parse_for_port(const char *text, struct address *ret_address)
+{
+	if (strncmp(text, "unix:@", 6) != 0 || strlen(text + 5) > ADDRESS_UNIX_BYTES_MAX)
+		return address_parse(text, ret_address);
+	*ret_address = (struct address){.is_unix = true, .numeric = true};
+	memcpy(ret_address->host, text + 5, strlen(text + 5));
 	return 0;
 }
 
@@ -150,6 +160,11 @@ int address_resolve(const struct address *address, bool to_listen,
 		un->sun_family = AF_UNIX;
 		memcpy(un->sun_path, address->host, strlen(address->host) + 1);
 		ret_sockets[0].bytes = sizeof(*un);
+		if (address->host[0] == '@') {
+			un->sun_path[0] = '\0';
+			ret_sockets[0].bytes = (uint32_t)(offsetof(struct sockaddr_un, sun_path) +
+							  strlen(address->host));
+		}
 		return 1;
 	}
 	hints.ai_flags |= (to_listen ? AI_PASSIVE : 0) | (address->numeric ? AI_NUMERICHOST : 0);

@@ -28,6 +28,9 @@ struct address_socket {
 /* -ERR_INVALID.  Port 0 is for tests: any free one. */
 MUST_CHECK int address_parse(const char *text, struct address *ret_address);
 
+/* The same, but it also accepts "unix:@NAME", an abstract socket, as the net port does. */
+MUST_CHECK int address_parse_for_port(const char *text, struct address *ret_address);
+
 /* It stays within this machine: unix, 127.0.0.0/8, ::1 or "localhost". */
 bool address_is_loopback(const struct address *address);
 

@@ -108,9 +108,14 @@ static int listen_on(const struct address_socket *s, uint32_t unix_mode, int fre
 static int bind_unix(struct bound_socket *b, const struct address_socket *s, uint32_t mode)
 {
 	const char *path = b->address.host;
-	int rc = unix_clear_stale(path, s);
 	struct stat st;
+	int rc;
 
+	if (path[0] == '@') { /* an abstract socket has no file */
+		b->fd = listen_on(s, mode, false, false);
+		return b->fd < 0 ? b->fd : 0;
+	}
+	rc = unix_clear_stale(path, s);
 	if (rc < 0)
 		return rc;
 	b->fd = listen_on(s, mode, false, false);
@@ -170,7 +175,7 @@ static int bind_tcp(struct bound_socket *b, const struct address_socket *sockets
 int bind_parse(const char *address, struct address *ret)
 {
 	bool v6only = strncmp(address, BIND_V6ONLY, strlen(BIND_V6ONLY)) == 0;
-	int rc = address_parse(address + (v6only ? strlen(BIND_V6ONLY) : 0), ret);
+	int rc = address_parse_for_port(address + (v6only ? strlen(BIND_V6ONLY) : 0), ret);
 
 	return rc < 0 ? rc : v6only;
 }
@@ -193,7 +198,7 @@ void bind_unlink(const struct bound_socket *b)
 {
 	struct stat st;
 
-	if (b->address.is_unix && lstat(b->address.host, &st) == 0 && st.st_dev == b->dev &&
+	if (b->address.host[0] == '/' && lstat(b->address.host, &st) == 0 && st.st_dev == b->dev &&
 	    st.st_ino == b->ino)
 		unlink(b->address.host);
 }

@@ -146,7 +146,7 @@ void connector_connect(struct connector *connector, struct net_connect_req *req)
 	c->user = req;
 	c->fd = -1;
 	c->rc = -ERR_UNREACHABLE;
-	rc = address_parse(req->address, &c->address);
+	rc = address_parse_for_port(req->address, &c->address);
 	if (rc < 0) {
 		free(c);
 		completion_fire(&req->done, rc);

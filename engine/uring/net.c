@@ -7,10 +7,14 @@
 #include "engine/uring/net.h"
 
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 
 #include "engine/base/err.h"
+#include "engine/base/uuid.h"
 #include "engine/port/net.h"
 #include "engine/uring/connect.h"
+#include "engine/uring/file.h"
 #include "engine/uring/listener.h"
 #include "engine/uring/socket.h"
 
@@ -32,6 +36,27 @@ static int net_port_move(struct net_conn *conn, const struct net_home *to)
 	return 0;
 }
 
+/* The ID of this boot, and the inode of the network namespace. */
+static bool net_port_host_id(struct net *net, uint8_t ret[NET_HOST_ID_BYTES])
+{
+	char text[UUID_TEXT_BYTES + 1];
+	struct uuid boot;
+	struct stat st;
+	uint64_t inode;
+
+	_Static_assert(sizeof(boot.b) + sizeof(inode) == NET_HOST_ID_BYTES, "both fill the ID");
+	if (file_read("/proc/sys/kernel/random/boot_id", text, sizeof(text)) != UUID_TEXT_BYTES ||
+	    stat("/proc/self/ns/net", &st) < 0)
+		return false;
+	text[UUID_TEXT_BYTES - 1] = '\0';
+	if (uuid_parse(text, &boot) < 0)
+		return false;
+	inode = st.st_ino;
+	memcpy(ret, boot.b, sizeof(boot.b));
+	memcpy(ret + sizeof(boot.b), &inode, sizeof(inode));
+	return true;
+}
+
 const struct net_ops uring_net_ops = {
 	.listen = net_port_listen,
 	.accept = listener_accept,
@@ -46,6 +71,7 @@ const struct net_ops uring_net_ops = {
 	.move = net_port_move,
 	.count_packets = socket_count_packets,
 	.backlog = socket_backlog,
+	.host_id = net_port_host_id,
 };
 
 int uring_net_open(struct uring_loop *loop, uint32_t unix_mode, struct uring_net **ret_net)

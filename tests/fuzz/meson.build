@@ -49,6 +49,9 @@ executable('pack_fuzz', 'pack_fuzz.c', link_with: fuzz_base,
 executable('tls_fuzz', 'tls_fuzz.c', '../unit/tls/bench.c', tls_sources, link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd, dep_ssl], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
+executable('local_fuzz', 'local_fuzz.c', '../unit/tls/bench.c', '../../tools/attach/talk.c', tls_sources, link_with: fuzz_base,
+           include_directories: root_inc, dependencies: [endpoints_dep, dep_ssl], c_args: fuzz_args, link_args: fuzz_args,
+           build_by_default: true)
 executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_rooms.c', '../unit/admin/fake_archive.c', admin_sources, ops_sources, option_sources, testlib_sources,
            link_with: fuzz_base, include_directories: root_inc, dependencies: [admin_with_fakes_dep],
            c_args: fuzz_args + admin_c_args, link_args: fuzz_args, build_by_default: true)

@@ -37,6 +37,13 @@ static enum nbd_handshake_effect answer(struct nbd_handshake *h, enum nbd_handsh
 			       : nbd_handshake_not_found(h, -ERR_NOT_FOUND, "", out);
 	if (effect == NBD_HANDSHAKE_SITES)
 		return nbd_handshake_sites(h, NULL, out);
+	if (effect == NBD_HANDSHAKE_LOCAL) {
+		static const uint8_t offer[NET_OFFER_BYTES];
+		bool same_host = h->local.host_id[0] != 0;
+		bool offers = same_host && h->local.wanted && h->tls == NBD_TLS_SEALED;
+
+		return nbd_handshake_local(h, same_host, offers ? offer : NULL, out);
+	}
 	if (effect == NBD_HANDSHAKE_SEAL) {
 		nbd_handshake_sealed(h);
 		return NBD_HANDSHAKE_AGAIN;

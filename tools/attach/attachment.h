@@ -37,6 +37,7 @@ struct attachment {
 	uint32_t site_count;
 	bool no_follow;		      /* use only those */
 	struct endpoint_list learned; /* the sites that they have listed */
+	bool no_local_path;	      /* not in the file */
 	uint32_t silent_ms;
 	struct uuid session;
 	uint64_t starts;	   /* helpers so far */
@@ -44,6 +45,7 @@ struct attachment {
 	/* as of the last change */
 	enum remote_state state;
 	char site[ATTACHMENT_SITE_BYTES];
+	char path[16]; /* one of NBD_PATH_..., or "" */
 	char reason[2 * TALK_MESSAGE_BYTES];
 	uint64_t since_ns; /* UTC */
 	uint64_t pauses;

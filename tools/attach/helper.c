@@ -103,6 +103,7 @@ static void view_take(const struct helper *h, struct remote_view *view)
 	if (h->direct == NULL || view->state == REMOTE_FAILED)
 		return;
 	direct_view(h->direct, &direct);
+	view->path = direct.state == DIRECT_JOINED ? NBD_PATH_DIRECT : "";
 	if (direct.state == DIRECT_JOINED)
 		return;
 	if (view->state == REMOTE_SERVED || direct.state == DIRECT_OVER)
@@ -137,6 +138,7 @@ static void save(struct helper *h, const struct remote_view *view)
 		a->since_ns = clock_wall(h->env->clock).v;
 	a->state = view->state;
 	snprintf(a->site, sizeof(a->site), "%s", view->site);
+	snprintf(a->path, sizeof(a->path), "%s", view->path);
 	snprintf(a->reason, sizeof(a->reason), "%s", view->reason);
 	if (view->denied && !h->denied)
 		log_error(h->env->log, "attach", "%s waits until this client is admitted again: %s",
@@ -297,7 +299,7 @@ static void step_serve(struct helper *h)
 	if (memcmp(view.learned, &h->a->learned, sizeof(h->a->learned)) != 0 ||
 	    grown || view.pauses != h->a->pauses || strcmp(view.site, h->a->site) != 0 ||
 	    (view.refusal == NBD_REP_ERR_TLS_REQD && strcmp(view.reason, h->a->reason) != 0) ||
-	    view.denied != h->denied ||
+	    view.denied != h->denied || strcmp(view.path, h->a->path) != 0 ||
 	    (view.state == REMOTE_FAILED) != (h->a->state == REMOTE_FAILED))
 		save(h, &view);
 	if (grown)
@@ -401,6 +403,7 @@ static int helper_begin(struct helper *h)
 				.site_count = a->site_count,
 				.follow = !a->no_follow,
 				.learned = &a->learned,
+				.local_path = !a->no_local_path,
 				.silent_ns = a->silent_ms * MS_NS,
 				.session = a->session,
 				.gen = ++a->starts << 32, /* above all that earlier helpers had */

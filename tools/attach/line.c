@@ -19,6 +19,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/log.h"
 #include "engine/port/clock.h"
 #include "engine/tls/tls.h"
 #include "tools/attach/answer.h"
@@ -30,6 +31,7 @@
 /* A site ends a negotiation after 10 s or 256 options, and each attempt has four. */
 #define REUSE_NS (5 * SEC_NS)
 #define REUSES_MAX 60u
+#define FALLBACK_NS (3 * SEC_NS) /* longer than an owner waits between attempts */
 
 enum { WAIT_CONNECT = 1, WAIT_RECV = 2, WAIT_SEND = 4 };
 
@@ -38,6 +40,7 @@ _Static_assert(LINE_STAGE_BYTES / 2 >= NBD_EXT_CHUNK_BYTES + ANSWER_BYTES_MAX,
 
 static void line_step(struct op *op);
 static void send_options(struct line *l, const struct cursor *out);
+static void send_start(struct line *l, uint32_t iovs);
 
 static void line_move(struct line *l, enum line_state state)
 {
@@ -65,12 +68,12 @@ static void close_kept(struct line *l)
 	net_close(&l->net);
 }
 
-static void resume(struct line *l)
+static void resume(struct line *l, const struct talk_local *local)
 {
 	struct cursor out;
 
 	cursor_init(&out, l->out, sizeof(l->out));
-	talk_resume(&l->talk, &out);
+	talk_resume(&l->talk, local, &out);
 	l->reuses_left--;
 	line_move(l, LINE_TALK);
 	send_options(l, &out);
@@ -89,6 +92,9 @@ bool line_set_address(struct line *l, const char *address)
 
 void line_open(struct line *l, const char *volume, const struct uuid *session, uint64_t gen)
 {
+	const struct talk_local local = l->talk.local;
+	uint8_t host_id[NET_HOST_ID_BYTES];
+
 	assert(l->state == LINE_IDLE && l->op.waits == 0); /* L1 */
 	talk_init(&l->talk, volume, session, gen, l->tls != NULL);
 	talk_for(&l->talk, l->purpose);
@@ -100,10 +106,15 @@ void line_open(struct line *l, const char *volume, const struct uuid *session, u
 	l->stage_at = l->stage_end = 0;
 	l->refusal = 0;
 	if (l->net != NULL && l->reuses_left > 0 && clock_now(l->env->clock).v < l->reuse_until.v) {
-		resume(l);
+		resume(l, &local);
 		return;
 	}
 	close_kept(l);
+	if (net_host_id(l->env->net, host_id))
+		talk_from_host(&l->talk, host_id,
+			       l->local_path && clock_now(l->env->clock).v >= l->fallback_until.v);
+	l->fallback_until.v = 0;
+	l->switching = false;
 	l->reuse_until.v = clock_now(l->env->clock).v + REUSE_NS;
 	l->reuses_left = REUSES_MAX;
 	snprintf(l->connect.address, sizeof(l->connect.address), "%s", l->address);
@@ -133,6 +144,38 @@ struct net_conn *line_take(struct line *l)
 	return net;
 }
 
+static bool is_unix(const struct line *l)
+{
+	return strncmp(l->address, "unix:", 5) == 0;
+}
+
+bool line_site_is_local(const struct line *l)
+{
+	return is_unix(l) || l->talk.local.same_host;
+}
+
+const char *line_path(const struct line *l)
+{
+	if (l->tls != NULL)
+		return l->talk.local.offered ? NBD_PATH_LOCAL : NBD_PATH_TLS;
+	return is_unix(l) ? NBD_PATH_UNIX : NBD_PATH_TCP;
+}
+
+/*
+ * The local path has no close_notify, so this tells the site that we have not crashed.  The send cannot
+ * block, because the site has answered everything before it.
+ */
+static bool disconnect(struct line *l)
+{
+	if (!l->talk.local.offered || !l->talk.extended || l->send_busy ||
+	    (l->state != LINE_READY && (l->state != LINE_SERVE || l->errands->count != 0)))
+		return false;
+	nbd_put_ext_request(l->heads[0], &(struct nbd_request){.type = NBD_CMD_DISC});
+	l->send_iov[0] = (struct iovec){l->heads[0], NBD_EXT_REQUEST_BYTES};
+	send_start(l, 1);
+	return true;
+}
+
 void line_end(struct line *l, const char *why)
 {
 	close_kept(l);
@@ -143,8 +186,10 @@ void line_end(struct line *l, const char *why)
 		l->unwanted = true; /* a connect cannot be taken back */
 		return;
 	}
+	l->disconnecting = disconnect(l);
 	line_move(l, LINE_ENDING);
-	net_shutdown(l->net);
+	if (!l->disconnecting)
+		net_shutdown(l->net);
 	op_wake(&l->op);
 }
 
@@ -198,6 +243,10 @@ static void end_broken(struct line *l, int rc)
 	char fault[TALK_MESSAGE_BYTES - 32], text[LINE_FAULT_BYTES];
 
 	net_fault(l->net, fault, sizeof(fault));
+	if (l->switching && l->state == LINE_TALK && rc == -ERR_UNREACHABLE) {
+		log_warn(l->env->log, "attach", "%s: %s; falling back to TLS", l->address, fault);
+		l->fallback_until.v = clock_now(l->env->clock).v + FALLBACK_NS;
+	}
 	if (l->tls != NULL && l->state == LINE_TALK &&
 	    (rc == -ERR_PERMISSION || rc == -ERR_PROTOCOL))
 		l->refusal = NBD_REP_ERR_TLS_REQD;
@@ -221,6 +270,7 @@ static void reap(struct line *l)
 			uint32_t n = (uint32_t)rc,
 				 data = n < l->recv_data_bytes ? n : l->recv_data_bytes;
 
+			l->switching = false;
 			if (data > 0)
 				l->fill_at += data;
 			l->fill_bytes -= data;
@@ -269,6 +319,19 @@ static bool seal(struct line *l, struct cursor *out)
 	return rc == 0;
 }
 
+static bool switch_to_local(struct line *l, struct cursor *out)
+{
+	int rc = l->stage_at == l->stage_end ? tls_accept_local(l->net, l->talk.offer)
+					     : -ERR_PROTOCOL;
+
+	l->switching = rc == 0;
+	if (rc < 0)
+		line_end(l, err_text(rc));
+	else
+		talk_switched(&l->talk, out);
+	return rc == 0;
+}
+
 /*
  * Only a site that knows the volume is asked again.  A connection that has been passed to one store
  * of a site would not find a group that has moved to another.
@@ -298,6 +361,8 @@ static void step_talk(struct line *l)
 		l->stage_at += used;
 	} while (used > 0);
 	if (l->talk.state == TALK_SEAL && !seal(l, &out))
+		return;
+	if (l->talk.state == TALK_SWITCH && !switch_to_local(l, &out))
 		return;
 	if (l->talk.state == TALK_REFUSED) {
 		refused(l);
@@ -530,6 +595,10 @@ static void step_serve(struct line *l)
 
 static void step_ending(struct line *l)
 {
+	if (l->disconnecting && !l->send_busy) {
+		l->disconnecting = false;
+		net_shutdown(l->net);
+	}
 	if (l->recv_busy || l->send_busy)
 		return; /* wait: they end soon, the stream is broken */
 	net_close(&l->net);

@@ -5,6 +5,8 @@
  *	IDLE -> CONNECT -> TALK -> READY -> SERVE -> ENDING -> IDLE
  *
  * With `tls` the connection is sealed in TALK, before the volume is named.
+ * With `local_path` it then moves to a Unix socket if the site offers one.  If that fails, the attempt ends, and the
+ * next one stays with TLS.
  * Any state may end.  The owner is woken at every change.  Only in SERVE, and in ENDING after it, does a line touch the
  * errands and their bufs: before another line serves, this one must be IDLE.
  *
@@ -35,12 +37,13 @@ struct tls;
 enum line_state { LINE_IDLE, LINE_CONNECT, LINE_TALK, LINE_READY, LINE_SERVE, LINE_ENDING };
 
 struct line {
-	/* fields may be read; only line.c writes them, but for `due`, `tls`, `for_kernel`, `purpose`, `reuse` and `resumes` */
+	/* fields may be read; only line.c writes them, but for those that are the owner's */
 	struct op op;
 	const struct env *env;
 	struct op *owner;
 	char address[128];
 	struct tls *tls; /* the owner's: to the site only over it; NULL: in clear */
+	bool local_path; /* the owner's */
 	bool for_kernel; /* the owner's: it ends with line_take, not line_serve */
 	enum talk_purpose purpose; /* the owner's */
 	bool reuse;		   /* the owner's */
@@ -57,6 +60,9 @@ struct line {
 	struct net_conn *net;
 	struct mono_ns reuse_until; /* of `net` */
 	uint32_t reuses_left;
+	bool switching;		       /* to the local path, on which nothing has arrived yet */
+	struct mono_ns fallback_until; /* a connection that begins before then stays with TLS */
+	bool disconnecting;	       /* ENDING: NBD_CMD_DISC is being sent */
 	struct net_io_req recv, send;
 	struct iovec recv_iov[2], send_iov[2 * LINE_SEND_MAX];
 	bool recv_busy, send_busy;
@@ -88,6 +94,9 @@ void line_serve(struct line *l, struct errands *errands); /* READY */
 /* READY, for_kernel: the connection is the caller's, the line IDLE.  `talk` says what was agreed on. */
 struct net_conn *line_take(struct line *l);
 void line_end(struct line *l, const char *why);
+/* From the first answer of a handshake until the next line_open: whether the site is on this host. */
+bool line_site_is_local(const struct line *l);
+const char *line_path(const struct line *l); /* READY, SERVE: one of NBD_PATH_... */
 /* SERVE: there may be more to send. */
 static inline void line_poke(struct line *l)
 {

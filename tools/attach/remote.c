@@ -155,6 +155,7 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 			  address);
 		r->lines[i].purpose = o->follow ? TALK_FOR_VOLUME_AND_SITES : TALK_FOR_VOLUME;
 		r->lines[i].reuse = true;
+		r->lines[i].local_path = o->local_path;
 		if (strncmp(address, "unix:", 5) != 0)
 			r->lines[i].tls = o->tls;
 	}
@@ -178,6 +179,7 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 {
 	*ret = (struct remote_view){.state = r->state,
 				    .site = r->serving != NULL ? r->serving->address : "",
+				    .path = r->serving != NULL ? line_path(r->serving) : "",
 				    .reason = r->reason,
 				    .refusal = r->refusal,
 				    .shut_out = is_shut_out(r),

@@ -38,6 +38,7 @@ struct remote_opts {
 	bool follow;			     /* also try the sites that these list */
 	const struct endpoint_list *learned; /* what an earlier helper knew of those; may be NULL */
 	struct tls *tls;    /* for all sites that are not on this machine; NULL: in clear */
+	bool local_path;    /* leave TLS for a Unix socket where a site offers that */
 	uint64_t silent_ns; /* a site that answers no request for so long is given up */
 	struct uuid session;
 	uint64_t gen;		   /* greater than all that this session has used */
@@ -47,6 +48,7 @@ struct remote_opts {
 struct remote_view {
 	enum remote_state state;
 	const char *site;   /* SERVED: its address */
+	const char *path;   /* SERVED: one of NBD_PATH_... */
 	const char *reason; /* else: why, a sentence */
 	uint32_t refusal;   /* of the last site that was asked: NBD_REP_ERR_..., or 0 */
 	bool shut_out; /* SEEKING: until somebody mends TLS, no site that answers will serve us */

@@ -9,6 +9,7 @@
  *              T4  The kernel's driver gets what it understands: compact headers, simple replies.
  * States.      GREETING -> OPTIONS [flags and all options are out]
  *              GREETING -> CLEAR [STARTTLS is out] -> SEAL [it is acknowledged] -> OPTIONS [talk_sealed]
+ *              OPTIONS -> SWITCH [the local path is offered] -> OPTIONS [talk_switched]
  *              OPTIONS -> READY [GO is acknowledged]     any -> REFUSED [an error, or another protocol]
  * Failure.     REFUSED, with the site's sentence.
  */
@@ -62,6 +63,21 @@ void talk_for(struct talk *t, enum talk_purpose purpose)
 	t->purpose = purpose;
 }
 
+void talk_from_host(struct talk *t, const uint8_t host_id[NET_HOST_ID_BYTES], bool wants_offer)
+{
+	assert(t->state == TALK_GREETING);
+	memcpy(t->host_id, host_id, sizeof(t->host_id));
+	t->has_host_id = true;
+	t->wants_offer = wants_offer && t->tls;
+}
+
+static void ask_local(const struct talk *t, struct cursor *out)
+{
+	nbd_put_option(out, NBD_OPT_TWINSHORE_LOCAL, NET_HOST_ID_BYTES + 4);
+	put_bytes(out, t->host_id, NET_HOST_ID_BYTES);
+	put_u32_be(out, t->wants_offer ? NBD_LOCAL_WANTS_OFFER : 0);
+}
+
 static void ask_sites(const struct talk *t, struct cursor *out)
 {
 	uint32_t name = (uint32_t)strcspn(t->volume, "+");
@@ -106,6 +122,8 @@ static void ask_go(const struct talk *t, struct cursor *out)
 
 static void ask(struct talk *t, struct cursor *out)
 {
+	if (t->has_host_id && !t->local.answered)
+		ask_local(t, out);
 	if (t->purpose != TALK_FOR_VOLUME)
 		ask_sites(t, out);
 	if (!t->for_kernel && t->purpose != TALK_FOR_SITES) { /* T4 */
@@ -126,9 +144,16 @@ void talk_sealed(struct talk *t, struct cursor *out)
 	ask(t, out);
 }
 
-void talk_resume(struct talk *t, struct cursor *out)
+void talk_switched(struct talk *t, struct cursor *out)
 {
-	assert(t->state == TALK_GREETING);
+	assert(t->state == TALK_SWITCH);
+	ask(t, out); /* the site has dropped what followed our question */
+}
+
+void talk_resume(struct talk *t, const struct talk_local *local, struct cursor *out)
+{
+	assert(t->state == TALK_GREETING && !t->has_host_id);
+	t->local = *local;
 	ask(t, out);
 }
 
@@ -244,6 +269,26 @@ static void take_sites(struct talk *t, const uint8_t *at, uint32_t bytes)
 	}
 }
 
+/* An older site refuses the option, and answers the others as usual. */
+static void take_local(struct talk *t, uint32_t type, const uint8_t *at, uint32_t bytes)
+{
+	if (!t->has_host_id || t->local.answered ||
+	    (type == NBD_REP_TWINSHORE_LOCAL && bytes != 0 &&
+	     (bytes != NET_OFFER_BYTES || !t->wants_offer))) {
+		refuse(t, 0, "the site sent an invalid reply");
+	} else if (type == NBD_REP_TWINSHORE_LOCAL) {
+		t->local.same_host = true;
+		t->local.offered = bytes != 0;
+		memcpy(t->offer, at, bytes);
+	} else if (type == NBD_REP_ACK) {
+		t->local.answered = true;
+		if (t->local.offered)
+			t->state = TALK_SWITCH;
+	} else {
+		t->local = (struct talk_local){0};
+	}
+}
+
 /* T3.  After the acknowledgement the first word is ours: more than that is somebody else's. */
 static void take_starttls(struct talk *t, uint32_t option, uint32_t type, uint32_t length,
 			  uint32_t bytes)
@@ -279,6 +324,8 @@ static uint32_t step_option(struct talk *t, const uint8_t *in, uint32_t bytes)
 		return 0;
 	if (t->state == TALK_CLEAR) {
 		take_starttls(t, option, type, length, bytes);
+	} else if (option == NBD_OPT_TWINSHORE_LOCAL) {
+		take_local(t, type, in + NBD_REP_BYTES, length);
 	} else if (option == NBD_OPT_TWINSHORE_SITES && type == NBD_REP_TWINSHORE_SITES) {
 		take_sites(t, in + NBD_REP_BYTES, length);
 	} else if (t->purpose == TALK_FOR_SITES) {
@@ -304,6 +351,7 @@ uint32_t talk_step(struct talk *t, const uint8_t *in, uint32_t bytes, struct cur
 	case TALK_OPTIONS:
 		return step_option(t, in, bytes);
 	case TALK_SEAL:
+	case TALK_SWITCH:
 	case TALK_READY:
 	case TALK_REFUSED:
 		break;

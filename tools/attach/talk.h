@@ -4,6 +4,7 @@
  *
  *	init, then repeat: step(bytes received) until state is TALK_READY or TALK_REFUSED
  *	TALK_SEAL: the site is ready for a TLS handshake; when the connection is sealed, talk_sealed goes on
+ *	TALK_SWITCH: the site offers the local path; when the connection has accepted it, talk_switched goes on
  *
  * It asks for extended headers, for the map of what is allocated, and to go on with the volume under a session
  * (engine/nbd/nbd_session.h).  The site answers all of it in one go.  For the kernel's driver it asks for neither headers
@@ -17,6 +18,7 @@
 
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
+#include "engine/port/net.h"
 #include "proto/cursor.h"
 #include "proto/endpoints.h"
 
@@ -25,7 +27,7 @@
 #define TALK_VOLUME_BYTES (3 * NAME_BYTES_MAX + 2) /* GROUP/VOLUME[+TOKEN|@SNAPSHOT] */
 #define TALK_MESSAGE_BYTES 256u
 
-enum talk_state { TALK_GREETING, TALK_CLEAR, TALK_SEAL, TALK_OPTIONS, TALK_READY, TALK_REFUSED };
+enum talk_state { TALK_GREETING, TALK_CLEAR, TALK_SEAL, TALK_OPTIONS, TALK_SWITCH, TALK_READY, TALK_REFUSED };
 
 enum talk_purpose {
 	TALK_FOR_VOLUME,
@@ -43,6 +45,13 @@ struct talk_export {
 	uint64_t epoch;
 };
 
+/* What the site has answered to NBD_OPT_TWINSHORE_LOCAL.  It holds for the whole connection. */
+struct talk_local {
+	bool answered;	/* the site knows that option */
+	bool same_host; /* it shares our kernel and network namespace */
+	bool offered;	/* the connection continues on the local path */
+};
+
 struct talk {
 	/* fields may be read; only talk.c writes them */
 	enum talk_state state;
@@ -52,6 +61,9 @@ struct talk {
 	bool tls; /* nothing but STARTTLS is said in clear */
 	bool for_kernel, resumes;
 	enum talk_purpose purpose;
+	bool has_host_id, wants_offer;
+	uint8_t host_id[NET_HOST_ID_BYTES], offer[NET_OFFER_BYTES];
+	struct talk_local local;
 	bool has_sites;
 	struct endpoint_list sites;
 	bool extended, described;
@@ -72,11 +84,15 @@ void talk_for_kernel(
 void talk_as_resumed(struct talk *t); /* GREETING: the session has had the volume before */
 void talk_for(struct talk *t, enum talk_purpose purpose); /* GREETING */
 
+/* GREETING: ask whether the site is on this host, and with `wants_offer` for the local path. */
+void talk_from_host(struct talk *t, const uint8_t host_id[NET_HOST_ID_BYTES], bool wants_offer);
+
 /* Take what can be taken of `in`: the bytes used; 0: more are needed, or the talk is over. */
 uint32_t talk_step(struct talk *t, const uint8_t *in, uint32_t bytes, struct cursor *out);
 
 void talk_sealed(struct talk *t, struct cursor *out); /* SEAL */
+void talk_switched(struct talk *t, struct cursor *out); /* SWITCH */
 /* GREETING, on a connection whose last GO was refused: the greeting and TLS are not repeated. */
-void talk_resume(struct talk *t, struct cursor *out);
+void talk_resume(struct talk *t, const struct talk_local *local, struct cursor *out);
 
 #endif

@@ -734,7 +734,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		{"--direct", NULL, &direct, false},	 {"--read-only", NULL, &read_only, false},
 		{"--holder-token", &token, NULL, false}, {"--site-cache", &cache, NULL, false},
 		{"--no-busy-poll", NULL, &no_busy_poll}, {"--at-boot", NULL, &at_boot},
-		{NULL, NULL, NULL, false}};
+		{"--no-local-path", NULL, &s.a.no_local_path}, {NULL, NULL, NULL, false}};
 	char full[PATH_MAX], full_cache[PATH_MAX], full_socket[PATH_MAX];
 	struct boot_options boot;
 	struct boot_unit unit;

@@ -32,6 +32,7 @@ static void show_json(struct json *j, const struct attachment *a)
 	json_number(j, "size", a->export.bytes);
 	json_text(j, "state", state_of(a));
 	json_text(j, "site", !a->running ? "" : a->site);
+	json_text_or_null(j, "path", !a->running ? "" : a->path);
 	json_text(j, "reason", !a->running ? "its helper is not running" : a->reason);
 	json_time(j, "since", a->since_ns);
 	json_number(j, "pauses", a->pauses);
@@ -55,6 +56,8 @@ static void show(const struct attachment *a)
 	       a->direct ? " (direct)" : "");
 	if (!a->running)
 		printf("  (its helper is not running; attach it again or detach it)\n");
+	else if (a->state == REMOTE_SERVED && a->path[0] != '\0')
+		printf("  by %s, path %s\n", a->site, a->path);
 	else if (a->state == REMOTE_SERVED)
 		printf("  by %s\n", a->site);
 	else

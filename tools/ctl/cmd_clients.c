@@ -209,6 +209,7 @@ static void print_json(const struct watch *w)
 			json_text(&j, "site", x->site);
 		if (w->of_clients) {
 			json_fields(&j, &x->m->base, "address certificate");
+			json_text_or_null(&j, "path", x->m->path);
 			json_time(&j, "since", x->m->since_ns);
 			json_bool(&j, "read_only", x->m->read_only);
 			json_bool(&j, "excluded", x->m->excluded);
@@ -256,7 +257,7 @@ static void print_table(const struct watch *w, size_t limit)
 		fputs("SITE\t", out);
 	fprintf(out, "VOLUME\t%s\tREADS/S  WRITES/S      READ/S   WRITTEN/S%s\n",
 		w->of_clients ? "ADDRESS\tCERTIFICATE\tMODE\tSINCE" : "CLIENTS",
-		w->of_clients ? "" : "   READ MS  WRITE MS  LIMITED BY");
+		w->of_clients ? "  PATH" : "   READ MS  WRITE MS  LIMITED BY");
 	for (const struct row *x = w->now.rows; x < w->now.rows + count; x++) {
 		if (w->ctl->cluster)
 			fprintf(out, "%s\t", x->site);
@@ -269,7 +270,9 @@ static void print_table(const struct watch *w, size_t limit)
 		fprintf(out, "\t%7.0f  %8.0f  %10s  %10s", x->reads, x->writes,
 			SIZE_SHORT((uint64_t)x->read_bytes),
 			SIZE_SHORT((uint64_t)x->written_bytes));
-		if (!w->of_clients) {
+		if (w->of_clients) {
+			fprintf(out, "  %s", x->m->path[0] != '\0' ? x->m->path : "-");
+		} else {
 			print_latency(out, x->read_ms);
 			print_latency(out, x->write_ms);
 			fprintf(out, "  %s", x->m->limited_by[0] != '\0' ? x->m->limited_by : "-");

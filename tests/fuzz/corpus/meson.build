@@ -8,6 +8,7 @@ replays = {
   'grpc_fuzz': [csi_framing_sources, [csi_transport_dep]],
   'journal_fuzz': [[], [proto_dep]],
   'labels_fuzz': [[], [proto_dep]],
+  'local_fuzz': [files('../../unit/tls/bench.c'), [attach_dep]],
   'nbd_handshake_fuzz': [files('../../unit/nbd/fake_volume.c'), [nbd_alone_dep]],
   'nbd_server_fuzz': [files('../../unit/nbd/fake_volume.c'), [nbd_alone_dep]],
   'pack_fuzz': [[], [base_dep]],

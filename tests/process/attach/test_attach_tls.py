@@ -8,14 +8,18 @@ import os
 import shutil
 import signal
 
+import pytest
+
 from attach.test_attach import Attached
+from attach.test_local_path import PATH_OPTIONS
 from cluster import BUILD, Cluster, wait_for
 from scenes import play
 
 
 class Sealed(Attached):
-    def __init__(self, cluster, writer):
+    def __init__(self, cluster, writer, options=()):
         super().__init__(cluster, writer)
+        self.options = options
         self.certs = self.user("alice")
 
     def user(self, name, pki="pki"):
@@ -29,7 +33,7 @@ class Sealed(Attached):
         return folder
 
     def command(self):
-        return ["attach", "pg/db", "--socket", self.socket, "--tls-certs", self.certs,
+        return ["attach", "pg/db", "--socket", self.socket, "--tls-certs", self.certs, *self.options,
                 *(f"--site=127.0.0.1:{self.c.nbd_port(s)}" for s in ("east", "west"))]
 
     def refused(self, words, *options):
@@ -75,14 +79,16 @@ class Sealed(Attached):
         self.in_sync()
 
 
-def test_an_attachment_uses_tls():
+@pytest.mark.parametrize("path", ["tls", "local"])
+def test_an_attachment_uses_tls(path):
     with Cluster(BUILD, tls=True) as c:
         c.create("64MiB")
-        t = Sealed(c, os.path.join(BUILD, "tests/process/ack_writer"))
+        t = Sealed(c, os.path.join(BUILD, "tests/process/ack_writer"), PATH_OPTIONS[path])
         scenes = (("what is wrong is said", t.words), ("attach", lambda: t.start() and None),
                   ("the primary is killed, the other shows a certificate for another address", t.misnamed),
                   ("another certificate of its own, and a switchover", t.replaced))
         try:
             play(scenes)
+            assert t.shown()["path"] == path
         finally:
             t.end()

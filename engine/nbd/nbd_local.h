@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Clients on the server's own host; see nbd_local.c. */
+#ifndef TS_NBD_LOCAL_H
+#define TS_NBD_LOCAL_H
+
+#include "engine/nbd/nbd_conn.h"
+
+/* Answers NBD_HANDSHAKE_LOCAL.  No receive or send is in flight. */
+enum nbd_handshake_effect nbd_local_answer(struct nbd_conn *c, struct cursor *out);
+
+/* Whether the local path has ended in a way that TLS would have reported as an error. */
+bool nbd_local_was_cut(const struct nbd_conn *c);
+
+/* One of NBD_PATH_..., for a client that has chosen an export. */
+const char *nbd_local_path(const struct nbd_conn *c);
+
+#endif
