@@ -22,6 +22,7 @@
 #include "proto/repl.h"
 
 #define SURVEY_NS (500 * MS_NS)
+#define REFRESH_NS (10 * MS_NS) /* between the surveys that refusals cause */
 #define ESTIMATE_NS (900 * MS_NS)
 #define VISIT_NS 20000u /* an estimate lasts so much longer for each volume that it has visited */
 #define ASK_NS (100 * MS_NS)
@@ -42,7 +43,7 @@ enum purge_answer { PURGE_DONE, PURGE_DECLINED };
 
 struct reclaim {
 	bool has_entries;
-	struct mono_ns survey_at;
+	struct mono_ns survey_at, refresh_at;
 	/* The entry that is being purged. */
 	struct {
 		struct uuid group, id; /* nil: there is none */
@@ -193,6 +194,14 @@ static void survey_store(struct conductor *c)
 		total = max_u64(total, min_u64(add_or_max(total, x->round.purged_bytes),
 					       x->round.reclaimable_bytes));
 	room_set_reclaimable(c, total, pending);
+}
+
+void reclaim_refresh(struct conductor *c)
+{
+	if (c->stopping || c->store_failed || now_ns(c) < c->reclaim->refresh_at.v)
+		return;
+	c->reclaim->refresh_at.v = now_ns(c) + REFRESH_NS;
+	survey_store(c);
 }
 
 /* --- at the primary --- */
@@ -472,14 +481,17 @@ static bool a_volume_is_being_deleted(const struct conductor *c)
 	return false;
 }
 
-/* A copy gives its space back if it does not fit, and claims what it lacks when it knows that. */
+/*
+ * A copy gives its space back if it does not fit, and claims what it lacks when it knows that.  A drill's copy gives
+ * it back in any case.
+ */
 static bool a_copy_is_under_way(const struct conductor *c)
 {
 	LIST_FOR_EACH(link, &c->groups) {
 		const struct group *g = container_of(link, struct group, link);
 
 		if ((g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING) ||
-		    earlier_is_copying(g))
+		    earlier_is_copying(g) || (has_replica(g) && protect_is_drill_name(g->name)))
 			return true;
 	}
 	return c->importing;

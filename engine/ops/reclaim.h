@@ -25,6 +25,8 @@ struct group_reclaim {
 MUST_CHECK int reclaim_open(struct conductor *c); /* 0 or -ERR_NOMEM; free conductor.reclaim */
 void reclaim_store_progress(struct conductor *c); /* in each step of the shard */
 void reclaim_note_changes(struct group *g); /* in each step of a group, so that new entries count */
+/* Bring room.reclaimable_bytes up to date.  The periodic survey can be a second behind a deletion. */
+void reclaim_refresh(struct conductor *c);
 /* Once a second, for a group with a replica here.  True if it appended a record. */
 bool reclaim_progress(struct group *g);
 /* Of the group's own snapshots, so that another copy of the group can do without it. */

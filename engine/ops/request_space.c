@@ -83,13 +83,16 @@ static int wait_for_space(struct conductor_request *r, enum space_prospect prosp
 		       : rc;
 }
 
-static enum space_prospect prospect_without_purge(struct conductor_request *r, bool is_freeing)
+/* Only the next reports of another site can show what has just been deleted there. */
+static enum space_prospect prospect_without_purge(struct conductor_request *r, uint32_t site,
+						  bool is_freeing)
 {
 	if (r->kind == REQUEST_VOLUME_UNDELETE)
 		return SPACE_NONE; /* it has a wait of its own */
 	if (is_freeing)
 		return SPACE_FREEING;
-	return may_purge(r) && clock_now(r->c->env->clock).v < r->c->room.reclaimable_until.v
+	return may_purge(r) && (site != r->c->o.site ||
+				clock_now(r->c->env->clock).v < r->c->room.reclaimable_until.v)
 		       ? SPACE_UNKNOWN
 		       : SPACE_NONE;
 }
@@ -182,11 +185,13 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 {
 	struct shortfall all[SITES_MAX + 1];
 	struct conductor *c = g->c;
-	uint32_t count = find_shortfalls(r, g, bytes, all), i = 0;
+	uint32_t count, i = 0;
 	const struct shortfall *named;
 	bool is_freeing;
 	int rc;
 
+	reclaim_refresh(c);
+	count = find_shortfalls(r, g, bytes, all);
 	if (count == 0)
 		return check_admitted(r, g, bytes, action);
 	while (i < count && all[i].can_purge)
@@ -200,8 +205,9 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 		claim_shortfalls(r, g, all, count);
 	is_freeing = named->site == c->o.site ? store_is_freeing(c->store)
 					      : room_peers_may_be_freeing(c);
-	rc = wait_for_space(r, i == count ? SPACE_PURGING : prospect_without_purge(r, is_freeing),
-			    rc);
+	rc = wait_for_space(
+		r, i == count ? SPACE_PURGING : prospect_without_purge(r, named->site, is_freeing),
+		rc);
 	if (rc != -ERR_AGAIN)
 		name_obstacle(r, named->site);
 	return rc;
@@ -365,6 +371,6 @@ int room_check_new_group(struct conductor_request *r)
 	return wait_for_space(r,
 			      may_purge(r) && room_claim(c, max_u64(missing, 1))
 				      ? SPACE_PURGING
-				      : prospect_without_purge(r, false),
+				      : prospect_without_purge(r, c->o.site, false),
 			      -ERR_FULL);
 }

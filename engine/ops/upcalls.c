@@ -147,6 +147,7 @@ const struct ops_upcalls *ops_upcalls(void)
 		.suggest_scrub = scrubs_suggest,
 		.is_cloning = request_makes_clone,
 		.wake_requests = conductor_wake_requests,
+		.refresh_reclaimable = reclaim_refresh,
 		.health = group_health,
 		.explain = group_why,
 	};

@@ -48,6 +48,7 @@ struct ops_upcalls {
 	bool (*is_cloning)(const struct group *g); /* its CLONE record is not written yet */
 	/* For engine/volume and above. */
 	void (*wake_requests)(struct conductor *c);
+	void (*refresh_reclaimable)(struct conductor *c); /* before anything is refused for space */
 	bool (*explain)(struct group *g, char ret[REQUEST_TEXT_BYTES]); /* false: no known fault */
 };
 

@@ -114,6 +114,8 @@ void room_note_reclaimable(struct conductor *c)
 bool room_claim(struct conductor *c, uint64_t missing_bytes)
 {
 	if (missing_bytes > c->room.reclaimable_bytes)
+		c->o.ops->refresh_reclaimable(c);
+	if (missing_bytes > c->room.reclaimable_bytes)
 		return false;
 	if (!c->room.reclaimable_is_pending)
 		c->room.claimed_bytes = max_u64(c->room.claimed_bytes, missing_bytes);
@@ -122,6 +124,7 @@ bool room_claim(struct conductor *c, uint64_t missing_bytes)
 
 bool room_claim_more(struct conductor *c)
 {
+	c->o.ops->refresh_reclaimable(c);
 	if (c->room.reclaimable_bytes == 0)
 		return false;
 	c->room.claimed_until.v = clock_now(c->env->clock).v + CLAIM_NS;
@@ -201,6 +204,7 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	case ADMIT_FULL:
 		break;
 	}
+	g->c->o.ops->refresh_reclaimable(g->c);
 	(void)room_claim(g->c, min_u64(FULL_BYTES, g->c->room.reclaimable_bytes));
 	return may_reclaim(g->c, NULL, &q) ? ROOM_WAIT : ROOM_FULL;
 }
@@ -257,6 +261,8 @@ void room_poll(struct conductor *c)
 	growth_poll(c);
 	room_tell(c);
 	stall_report_poll(c);
+	if (room_word(c) != STORE_ROOM_OK) /* primaries refuse writes on the word of this report */
+		c->o.ops->refresh_reclaimable(c);
 	peer_space_report(c);
 	if (is_freeing(c))
 		c->room.freeing = clock_now(c->env->clock);

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Kept data yields to whatever needs its space, at any site, and no more of it than is needed."""
+import nbd
 import pytest
 
+from cases import MIB
 from cluster import wait_for
-from kept_space import Bed
+from kept_space import NEAR, Bed, mebibyte
 from snapshots.test_policy import ON_REQUEST, own, run
 
 full = pytest.mark.full
@@ -27,6 +29,32 @@ def test_kept_data_yields(operation, site, replica, kind):
     with Bed() as bed:
         bed.litter(site, replica, 55 if (operation, site) == ("resync", "east") else 62, kind)
         getattr(bed, operation)("east", "west", "north")
+
+
+@pytest.mark.parametrize("deletion", [("volume", "delete", "old1/db"), ("group", "delete", "old1", "--force")])
+def test_a_reservation_waits_until_its_secondary_has_reported_a_new_entry(deletion):
+    with Bed(sites=NEAR, distant=()) as bed:
+        old, group = bed.new_group("north", "--sync", "west", prefix="old"), bed.new_group("east", "--sync", "west")
+        bed.fill("north", f"{old}/db", bed.share(62))
+        bed.settle("north", old)
+        bed.ctl("north", *deletion)
+        bed.ctl("east", "volume", "create", f"{group}/db", "--size", f"{bed.share(60)}MiB", "--reserve")
+
+
+def test_a_write_to_a_full_store_takes_the_space_of_an_entry_that_has_just_arrived():
+    with pair() as bed:
+        old, group = bed.new_group("east", "--sync", "west", prefix="old"), bed.new_group("west")
+        bed.fill("east", f"{old}/db", bed.share(62))
+        bed.settle("east", old)
+        bed.ctl("west", "volume", "create", f"{group}/db", "--size", f"{bed.capacity}MiB")
+        with bed.volume("west", f"{group}/db") as v:
+            with pytest.raises(nbd.Error, match="ENOSPC"):
+                for i in range(bed.capacity):
+                    v.pwrite(mebibyte(0, i), i * MIB)
+            bed.ctl("east", "volume", "delete", f"{old}/db")
+            bed.until("west has the entry", lambda: bed.entries("west"))
+            for i in reversed(range(bed.share(70))):
+                v.pwrite(mebibyte(0, i), i * MIB)
 
 
 def test_only_the_oldest_entries_that_are_needed_yield():
@@ -237,6 +265,25 @@ def test_a_restore_that_cannot_fit_purges_nothing():
             owner.ctl("east", "backup", "create", group, "--target", "t")
         bed.refuses("east", "cannot import", "backup", "restore", group, "--target", "t", "--as", "copy")
         assert bed.entries("east") == [name]
+
+
+@pytest.mark.parametrize("live, kept, fits", [(42, 42, False), (35, 27, True)])
+def test_a_drill_purges_nothing(live, kept, fits):
+    with Bed(sites=("east",), distant=(), alone=True) as bed:
+        group, old = bed.new_group("east"), bed.new_group("east", prefix="old")
+        bed.fill("east", f"{group}/db", bed.share(live))
+        bed.add_target("east", str(bed.repo))
+        bed.ctl("east", "backup", "create", group, "--target", "t")
+        for base in bed.snapshots("east", group):  # the drill's copy would share any blocks that the store has
+            bed.retry("east", "snapshot", "delete", f"{group}@{base}")
+        bed.overwrite("east", f"{group}/db", bed.share(live), 1)
+        bed.fill("east", f"{old}/kept", bed.share(kept), tag=2)
+        bed.ctl("east", "volume", "delete", f"{old}/kept")
+        # A copy that fits leaves the store almost full while it is being checked.
+        status, answer = bed.run("east", "drill", group, "--at", "east", "--from", "t", "--check", "sleep 2")
+        assert status == 0 if fits else "space" in answer["error"]["message"], answer
+        bed.ctl("east", "volume", "undelete", f"{old}/kept")
+        bed.verify("east", f"{old}/kept", bed.share(kept), 2)
 
 
 @full
