@@ -34,11 +34,14 @@ static struct mono_ns now_of(const struct session *s)
 	return clock_now(s->server->env->clock);
 }
 
+/* Connections that never authenticate must not fill the port, but a burst of commands may use all of it. */
 static void limit_handshakes(struct admin_server *server)
 {
 	struct session *oldest = NULL;
 	uint32_t count = 0;
 
+	if (server->doors[REMOTE_DOOR].session_count < ADMIN_REMOTE_SESSIONS_MAX)
+		return;
 	LIST_FOR_EACH(n, &server->sessions) {
 		struct session *s = container_of(n, struct session, link);
 

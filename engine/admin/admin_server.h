@@ -18,7 +18,7 @@
 
 #define ADMIN_SESSIONS_MAX 64u /* on the Unix socket, and for each certificate name */
 #define ADMIN_REMOTE_SESSIONS_MAX 256u
-#define ADMIN_HANDSHAKES_MAX 64u /* one more ends the oldest */
+#define ADMIN_HANDSHAKES_MAX 64u /* with all remote sessions in use, one more ends the oldest */
 
 struct admin_server;
 struct authority;

@@ -127,6 +127,17 @@ def test_revocation_ends_open_sessions():
         c.stop("east")
 
 
+def test_a_burst_of_commands_loses_no_handshake():
+    with Remote() as c, contextlib.ExitStack() as stack:
+        c.make_admin_cert("alice", "admin")
+        context = ssl.create_default_context(cafile=c.path("pki", "ca.pem"))
+        context.load_cert_chain(c.path("pki", "alice.pem"), c.path("pki", "alice.key"))
+        burst = [stack.enter_context(socket.create_connection(c.admin_address("east").split(":"), 30))
+                 for _ in range(200)]
+        for connection in burst[-1], burst[0]:  # the first handshake shows that the site has accepted them all
+            assert stack.enter_context(context.wrap_socket(connection, server_hostname="localhost")).version()
+
+
 def test_requests_follow_the_primary():
     with Remote() as c:
         c.create("8MiB")
