@@ -6,8 +6,10 @@
  * is incomplete, we are its holder, which keeps all clients out, and two labels record its source and
  * the last checkpoint.  All three follow the group through a restart or a failover.
  */
+#include <openssl/pem.h>
 #include <unistd.h>
 
+#include "engine/base/size.h"
 #include "proto/holders.h"
 #include "tools/backup/nbd_link.h"
 #include "tools/protect/restore.h"
@@ -63,13 +65,30 @@ static int inspect(void *arg, const Adm__Response *response, struct ts_error *er
 	return 0;
 }
 
-/* Like a restored group, it denies TCP clients. */
-static int create_group(struct destination *d, struct ts_error *error)
+/* False if the certificate has no common name, or one that an allow list would not take for a name. */
+static bool read_common_name(const char *path, char ret[NAME_BYTES])
 {
-	char allow[NAME_BYTES];
+	BIO *file = path != NULL ? BIO_new_file(path, "r") : NULL;
+	X509 *cert = file != NULL ? PEM_read_bio_X509(file, NULL, NULL, NULL) : NULL;
+	int length = cert != NULL ? X509_NAME_get_text_by_NID(X509_get_subject_name(cert),
+							      NID_commonName, ret, NAME_BYTES)
+				  : -1;
+
+	X509_free(cert);
+	BIO_free(file);
+	return length > 0 && name_is_valid(ret) && ret[strspn(ret, "0123456789.")] != '\0';
+}
+
+/* It admits only root and the caller. */
+static int create_group(struct destination *d, const struct context *site, struct ts_error *error)
+{
+	char allow[2 * NAME_BYTES] = "uid:0", caller[NAME_BYTES];
 
 	d->has_new_group = true;
-	FORMAT(allow, geteuid() != 0 ? "uid:0,uid:%u" : "uid:%u", (unsigned)geteuid());
+	if (site->is_local && geteuid() != 0)
+		FORMAT(allow, "uid:0,uid:%u", (unsigned)geteuid());
+	else if (!site->is_local && read_common_name(site->options.tls_cert, caller))
+		FORMAT(allow, "uid:0,%s", caller);
 	return ADMIN_CALL(d->client, error, GROUP_CREATE_RESTRICTED, group_create_restricted,
 			  .name = d->group, .allow = allow);
 }
@@ -147,17 +166,14 @@ static int prepare(struct destination *d, const struct context *site,
 				 "Add a unix: address to nbd.listen, or use --image.",
 				 "site %s does not serve NBD on a Unix socket", site->site);
 	if (context_list(site, list, inspect, d, error) < 0 &&
-	    (!ts_error_is(error, "not_found") || create_group(d, error) < 0))
+	    (!ts_error_is(error, "not_found") || create_group(d, site, error) < 0))
 		return -1;
 	if (!d->exists && create_volume(d, volume, error) < 0)
 		return -1;
 	return change_holder(d, false, error);
 }
 
-/*
- * Deletes what this run has created, if it could not begin to copy.  A new group stays if it is the
- * caller's access that failed, because that is where the allow list must be changed.
- */
+/* Deletes what this run has created, if it could not begin to copy. */
 static bool undo(const struct destination *d, const struct context *site, struct ts_error *error)
 {
 	char remedy[sizeof(error->hint)];
@@ -167,13 +183,13 @@ static bool undo(const struct destination *d, const struct context *site, struct
 	    ADMIN_CALL(d->client, &ignored, VOLUME_DELETE, volume_delete, .group = d->group,
 		       .name = d->name, .holder = (char *)HOLDER, .purge = true) < 0)
 		return false;
-	if (d->has_new_group && site->is_local) {
+	if (d->has_new_group)
 		(void)!ADMIN_CALL(d->client, &ignored, GROUP_DELETE, group_delete, .name = d->group,
 				  .purge = true);
-	} else if (d->has_new_group) {
+	if (d->has_new_group && !site->is_local) {
 		COPY(remedy, error->hint);
 		FORMAT(error->hint,
-		       "%s The new group admits no TCP client: run 'twinshore group set %s --allow off', and repeat the command.",
+		       "%s To use the cluster's list, run 'twinshore group create %s' before you repeat the command.",
 		       remedy, d->group);
 	}
 	return true;

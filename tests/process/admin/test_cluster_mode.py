@@ -212,8 +212,9 @@ def test_a_restore_that_cannot_write_keeps_the_remedy_and_leaves_no_volume(clust
     assert [v["name"] for v in c.group("east")["volumes"]] == ["db"] and "copy" not in str(w.ok("deleted", "list"))
 
     restore = "backup", "restore", "pg/db", "--as", "new/db", "--yes"
-    assert "group set new --allow off" in w.run(*restore).doc["error"]["hint"]
-    w.ok("group", "set", "new", "--allow", "off")
+    unlisted = Workstation.configured(c, name="10.0.0.7")  # an allow list would take it for an address
+    assert "group create new" in unlisted.run(*restore).doc["error"]["hint"]
+    assert [g["name"] for g in w.ok("group", "list")["groups"]] == ["pg"] and not w.ok("deleted", "list")["deleted"]
     w.ok(*restore)
     c.do_io("east", "read -P 7 0 64k", volume="new/db")
 
