@@ -6,11 +6,16 @@
  * because it must not have threads when it forks.  So each resolver starts from a table in shared memory
  * and writes its results there.  A job can be killed at any time, so an entry has a checksum in place of a
  * lock.  A name has two entries, of which only one is being written at a time.
+ *
+ * An agent with a state directory also writes the entries to a file, from which its successor starts.  The file is
+ * only a cache: it is not flushed, and an entry that is torn or has another layout fails its checksum.
  */
 #include "tools/common/shared_names.h"
 
+#include <fcntl.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include "engine/base/crc.h"
 #include "tools/client/host_names.h"
@@ -29,6 +34,8 @@ static struct table {
 	_Atomic uint32_t next;
 	struct entry names[NAMES_MAX][COPIES];
 } * table;
+
+static char file_path[PATH_BYTES + 16]; /* "": there is no file */
 
 static uint32_t checksum_of(const struct entry *e)
 {
@@ -63,6 +70,17 @@ static void load(const struct address *address, struct resolver_answer *ret)
 		*ret = e.answer;
 }
 
+static void write_to_file(size_t index, const struct entry copies[COPIES])
+{
+	const size_t bytes = COPIES * sizeof(struct entry);
+	int fd = file_path[0] != '\0' ? open(file_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
+
+	if (fd < 0)
+		return;
+	(void)!pwrite(fd, copies, bytes, (off_t)(index * bytes));
+	close(fd);
+}
+
 static void save(const struct address *address, const struct resolver_answer *answer)
 {
 	struct table *t = table;
@@ -76,6 +94,7 @@ static void save(const struct address *address, const struct resolver_answer *an
 		memcpy(&copies[k], &e, sizeof(e));
 		atomic_signal_fence(memory_order_seq_cst);
 	}
+	write_to_file((size_t)((char *)copies - (char *)t->names) / sizeof(t->names[0]), copies);
 }
 
 void shared_names_open(void)
@@ -89,4 +108,20 @@ void shared_names_open(void)
 		return;
 	table = memory;
 	tsi_set_name_store(&store);
+}
+
+void shared_names_persist(const char *directory)
+{
+	ssize_t bytes;
+	int fd;
+
+	if (table == NULL || directory[0] == '\0')
+		return;
+	FORMAT(file_path, "%s/addresses", directory);
+	fd = open(file_path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	bytes = read(fd, table->names, sizeof(table->names));
+	table->next = bytes > 0 ? (uint32_t)((size_t)bytes / sizeof(table->names[0])) : 0;
+	close(fd);
 }

@@ -5,5 +5,7 @@
 
 /* Call it before the first fork.  Without memory, each process keeps its addresses to itself. */
 void shared_names_open(void);
+/* After that: start from the addresses that the last agent has left in this directory, and keep them there. */
+void shared_names_persist(const char *directory);
 
 #endif

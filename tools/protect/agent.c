@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "engine/uring/system_clock.h"
+#include "tools/common/shared_names.h"
 #include "tools/protect/command.h"
 #include "tools/protect/default_policy.h"
 #include "tools/protect/drill.h"
@@ -242,6 +243,7 @@ int run_agent(struct invocation *v)
 	if (ADMIN_CALL(a.context->client, &v->error, PROTECT_REPORT, protect_report) < 0 ||
 	    jobs_open(&a.jobs, &job_host, a.context, &v->error) < 0)
 		return -1;
+	shared_names_persist(a.context->state);
 	backup_share_keys();
 	a.jobs.lock_fd = lock_fd;
 	a.reported = json_object();

@@ -171,9 +171,9 @@ def test_a_target_with_many_addresses_is_reached_although_ipv6_is_filtered(serve
         assert [backup["name"] for backup in json.loads(listing)["backups"]] == ["a"]
 
 
-@pytest.mark.parametrize("loses_primary", [False, pytest.param(True, marks=pytest.mark.full)])
-def test_a_standby_takes_over_without_a_name_server(servers, monkeypatch, tmp_path, loses_primary):
-    common, own = servers(), servers()
+@pytest.mark.parametrize("event", ["restart", pytest.param("loss of the primary", marks=pytest.mark.full)])
+def test_a_standby_takes_over_without_a_name_server(servers, monkeypatch, tmp_path, event):
+    common, own, loses_primary = servers(), servers(), event != "restart"
     resolving = resolving_with(str(tmp_path / "resolv.conf"), common)
     monkeypatch.setattr(Cluster, "sh", staticmethod(functools.partial(Cluster.sh, preexec_fn=resolving)))
     with MockS3() as s3:
@@ -194,6 +194,10 @@ def test_a_standby_takes_over_without_a_name_server(servers, monkeypatch, tmp_pa
             if loses_primary:
                 b.kill(b.head())
                 b.wait_serving(peer)
+            else:
+                for site in b.sites:
+                    b.restart(site)
+                    b.in_sync()
             b.take_from(a)
             assert b.is_writable() and b.data() == shipped
 
