@@ -10,9 +10,9 @@ RULES = Path(__file__).resolve().parents[2] / "tools/monitoring/alerts.yaml"
 USED = set(re.findall(r"twinshore_\w+", RULES.read_text()))
 
 
-def series_of(instance, metrics):
+def series_of(instance, metrics, cluster):
     """`metrics` is None for an instance that cannot be scraped."""
-    target = f'job="twinshore",instance="{instance}"'
+    target = f'job="twinshore",instance="{instance}"' + (f',cluster="{cluster}"' if cluster else "")
     yield f"up{{{target}}}", int(metrics is not None)
     for name, labels, value in re.findall(r"(?m)^(\w+)(?:\{(.*)\})? (\S+)$", metrics or ""):
         if name in USED:
@@ -20,10 +20,11 @@ def series_of(instance, metrics):
             yield f"{name}{{{','.join([target, *labels])}}}", value
 
 
-def firing(scrapes):
-    """The labels of each alert that fires, given the text of /metrics by instance."""
+def firing(scrapes, apart=False):
+    """The labels of each alert that fires, given the text of /metrics by instance. `apart`: each is a cluster."""
     series = [{"series": name, "values": f"{value}+0x16"}
-              for instance, metrics in scrapes.items() for name, value in series_of(instance, metrics)]
+              for instance, metrics in scrapes.items()
+              for name, value in series_of(instance, metrics, instance if apart else None)]
     query = {"expr": 'ALERTS{alertstate="firing"}', "eval_time": "15m", "exp_samples": []}
     with tempfile.NamedTemporaryFile("w") as file:
         json.dump({"rule_files": [str(RULES)],
@@ -36,8 +37,14 @@ def firing(scrapes):
     return [dict(re.findall(r'(\w+)="([^"]*)"', labels)) for labels in found]
 
 
+def reporting(cause, metrics, alerts):
+    """Of the alerts that one site's metrics raise, those that report this problem."""
+    dedicated = re.findall(rf'(?m)^twinshore_problem_alert\{{.*cause="{cause}",alertname="(\w+)"', metrics)
+    if re.search(rf'(?m)^twinshore_cluster_problem\{{.*cause="{cause}"', metrics):
+        dedicated.append("TwinshoreGroupsNotServed")
+    return [alert for alert in alerts if alert.get("cause") == cause or alert["alertname"] in dedicated]
+
+
 def alerts_for(cause, instance, metrics):
     """The names of the alerts that report a problem in one site's metrics."""
-    dedicated = re.findall(rf'(?m)^twinshore_problem_alert\{{.*cause="{cause}",alertname="(\w+)"', metrics)
-    return {alert["alertname"] for alert in firing({instance: metrics})
-            if alert.get("cause") == cause or alert["alertname"] in dedicated}
+    return {alert["alertname"] for alert in reporting(cause, metrics, firing({instance: metrics}))}

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from advice import find
 from cases import Sites
 from cluster import die_with_parent, inside, wait_for
 from daemons import Daemon
@@ -111,6 +112,7 @@ def test_an_unresolvable_listener_is_retried():
         edit_config(c, "west", "listen: 10.99.0.2:", "listen: late:")
         start_with_hosts(c, "west", "")
         expect("status has the cause", "does not resolve" in str(listener_warnings(c, "west")))
+        find(c, "west", "network-not-listening")
         Path(c.path("west", "hosts")).write_text("10.99.0.2 late\n")
         c.create("8MiB")
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from advice import find
 from cluster import BUILD, wait_for
 from fleet import Fleet
 from webhook_endpoint import Endpoint
@@ -84,7 +85,7 @@ def test_a_revocation_reaches_every_site_and_is_never_undone(cluster):
     Path(c.path("late", "store.settings")).write_bytes(b"damaged file")
     c.start("late")
     assert "store.settings" in str(c.wait_admin("late")["warnings"])
-    assert "settings-failing" in str(c.status("late"))
+    find(c, "late", "settings-failing")
     assert not admits(c, "late", "carol")
     c.start("east")
     wait_for("another site repairs the file", 60, lambda: "store.settings" not in str(c.status("late")["warnings"]))
@@ -103,7 +104,7 @@ def test_the_file_of_a_site_is_not_replaced_by_an_older_or_foreign_list(cluster)
         assert not admits(c, "east", "carol")
     c.restart("east")
     assert "no CA in tls.ca has signed" in str(c.status("east")["warnings"])
-    assert "certificate-list-foreign" in str(c.status("east"))
+    find(c, "east", "certificate-list-foreign")
     shutil.copy(c.path("pki", "ca-crl.pem"), own)
     wait_for("the right file helps", 60, lambda: "certificate-list-foreign" not in str(c.status("east")))
 

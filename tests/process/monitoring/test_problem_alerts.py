@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """Every warning and error of the table of causes raises an alert, and none raises a second one.
 
-advice.find also checks the alert of each cause that a test produces.
+cause_scrapes puts the facts of every cause through the diagnosis and the metrics of the admin server. advice.find
+also checks the alert of each cause that a test produces in running daemons.
 """
 import os
 import re
+import subprocess
 from collections import Counter
 
 from advice import find
-from alerting import RULES, firing
-from cluster import ROOT, wait_for
+from alerting import RULES, firing, reporting
+from cluster import BUILD, ROOT, wait_for
 from monitoring.test_monitoring import Monitored
 
 GENERAL = {"TwinshoreProblem", "TwinshoreSevereProblem", "TwinshoreSiteProblem"}
@@ -21,12 +23,23 @@ def general_alerts(c):
                    if alert["alertname"] in GENERAL and alert["cause"] not in ("access-open", "cpu-starved"))
 
 
-def test_each_cause_of_the_table_alerts_by_its_severity():
-    rows = set(re.findall(r"(?m)^\| `([\w-]+)` \| (\w+) \|", (ROOT / "docs/reference/problems.md").read_text()))
-    samples = "".join(f'twinshore_problem{{group="pg",cause="{cause}",level="{level}"}} 1\n' for cause, level in rows)
-    assert len(rows) > 100
-    assert {(alert["cause"], alert["severity"]) for alert in firing({"east": samples})} == {
-        (cause, "critical" if level == "error" else level) for cause, level in rows if level != "notice"}
+def test_each_cause_of_the_table_reaches_the_metrics_and_alerts_by_its_severity():
+    table = set(re.findall(r"(?m)^\| `([\w-]+)` \| (\w+) \|", (ROOT / "docs/reference/problems.md").read_text()))
+    assert len(table) > 100
+    output = subprocess.check_output([f"{BUILD}/tests/unit/admin/cause_scrapes"], text=True, timeout=120)
+    scrapes = {f"s{i}": text for i, text in enumerate(output.split("# EOF\n")[:-1])}
+    alerts, seen = firing(scrapes, apart=True), set()
+    for cluster, text in scrapes.items():
+        raised = [alert for alert in alerts if alert["cluster"] == cluster]
+        problems = set(re.findall(r'(?m)^twinshore_\w*problem\{.*cause="([\w-]+)",level="(\w+)"', text))
+        for cause, level in problems:
+            severities = {alert["severity"] for alert in reporting(cause, text, raised)}
+            assert level == "notice" or severities & {"critical", level}, f"{cause} raises only {raised}"
+            assert level != "notice" or not any(alert.get("cause") == cause for alert in raised)
+        assert problems or not raised
+        seen |= {cause for cause, _ in problems}
+    # `status --cluster` infers copy-missing when a primary has not answered. That primary's metrics have the cause.
+    assert {cause for cause, level in table if level != "notice"} - seen == {"copy-missing"}
 
 
 def test_the_table_names_alerts_that_exist():

@@ -21,6 +21,8 @@ void fake_rooms_init(struct fake_rooms *f)
 
 	memset(f, 0, sizeof(*f));
 	f->conductor.replica = &f->replica;
+	f->conductor.room_word = "ok";
+	f->authority.weak_zone = "";
 	f->store.status = (struct store_status){
 		.bytes = 1 << 30, .used_bytes = 4096, .journal_bytes = 1 << 20};
 	*q = (struct authority_status){.ready = true,
@@ -204,14 +206,6 @@ void conductor_submit(struct conductor *c, struct conductor_request *req)
 	c->submitted++;
 }
 
-const char *group_state_word(enum group_state s)
-{
-	return s == GROUP_IN_SYNC    ? "in-sync"
-	       : s == GROUP_SINGLE   ? "single"
-	       : s == GROUP_DEGRADED ? "degraded"
-				     : "other";
-}
-
 const char *group_role_word(enum group_role r)
 {
 	return r == GROUP_ROLE_PRIMARY	   ? "primary"
@@ -326,7 +320,7 @@ void conductor_scrub_status(const struct conductor *c, struct scrub_status *ret)
 
 const char *conductor_room_word(const struct conductor *c)
 {
-	return "ok";
+	return c->room_word;
 }
 
 void store_usage(const struct store *s, struct store_usage *ret)
@@ -414,7 +408,7 @@ void fake_members_answer(struct fake_rooms *f, int rc, const char *text)
 
 const char *authority_weak_zone(const struct authority *a)
 {
-	return "";
+	return a->weak_zone;
 }
 
 const struct roster *authority_roster(const struct authority *a)

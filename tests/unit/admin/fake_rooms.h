@@ -29,6 +29,7 @@ struct conductor {
 	char audit[1024]; /* the last one: GROUP|WHO|RESULT|REQUEST */
 	struct hist hist;
 	uint32_t attached;
+	const char *room_word;
 	struct replica *replica; /* of every group */
 };
 
@@ -48,6 +49,7 @@ struct authority {
 	struct authority_status status;
 	struct members_ask asked;
 	struct authority_watch *watch;
+	const char *weak_zone;
 };
 
 struct member {

@@ -15,3 +15,7 @@ foreach name, more : admin_test_sources
                   dependencies: [ctl_show_dep, admin_with_fakes_dep, testlib_dep, dep_check]),
        suite: 'unit', timeout: 120)
 endforeach
+
+# For tests/process/monitoring/test_problem_alerts.py.
+executable('cause_scrapes', ['cause_scrapes.c', 'fake_rooms.c'], c_args: admin_c_args, include_directories: root_inc,
+           dependencies: [admin_with_fakes_dep, testlib_dep, dep_check])
