@@ -103,7 +103,7 @@ void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls)
 	c->world->census->half_count++;
 	c->opened_tick = c->world->ticks;
 	c->grace_ticks = 0;
-	c->was_held = c->is_sealed = false;
+	c->was_held = c->is_sealed = c->handed_off = false;
 	c->requests = 0;
 	c->egress = (struct nbd_egress_flow){.op = &c->op};
 	c->client.replies_delayed_at.v = 0;
@@ -278,6 +278,7 @@ static void conn_events(struct nbd_conn *c)
 	    c->world->allow != NULL) /* only a site has lists */
 		conn_recheck_access(c);
 	conn_deadlines(c);
+	nbd_local_watch_helper(c);
 	if (c->net_failed || (c->attached && !completion_armed(&c->client.revoked) &&
 			      c->client.revoked.rc == -ERR_PERMISSION))
 		nbd_conn_break(c);
@@ -332,7 +333,12 @@ static bool conn_haggle(struct nbd_conn *c)
 		c->terms.read_only = c->info.read_only;
 		c->terms.structured = c->handshake.structured;
 		c->terms.extended = c->handshake.extended;
-		conn_move(c, NBD_CONN_TRANSMIT);
+		if (nbd_local_awaits_handoff(c))
+			return false; /* wait: the stream */
+		if (nbd_local_give_away(c))
+			nbd_conn_break(c);
+		else
+			conn_move(c, NBD_CONN_TRANSMIT);
 		return true;
 	case NBD_HANDSHAKE_SEAL:
 		conn_seal(c);
@@ -483,6 +489,8 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 		if (c->world->bdev.ops->client_info != NULL)
 			c->world->bdev.ops->client_info(v, c->handshake.name,
 							c->handshake.name_bytes, &c->info);
+		c->info.restricted |= !c->info.read_only && nbd_handshake_only_reads(&c->handshake);
+		c->info.read_only |= c->info.restricted;
 		rc = nbd_access_check(c->net, &c->info, c->world->allow, message, sizeof(message));
 		if (rc < 0 && c->info.allow_unknown)
 			snprintf(
@@ -690,8 +698,9 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	c->excluded = false;
 	c->client.follows = c->handshake.session.known;
 	/* A helper that connects for the kernel has no extended headers, and asks separately. */
-	c->client.fixed_sites =
-		c->client.follows && c->handshake.extended && !c->handshake.asked_for_sites;
+	c->client.fixed_sites = c->client.follows && c->handshake.extended &&
+				!c->handshake.asked_for_sites &&
+				!nbd_handshake_hands_off(&c->handshake);
 	memcpy(c->client.token, c->info.token, sizeof(c->client.token));
 	if (c->net->ops->peer_subject != NULL)
 		c->net->ops->peer_subject(c->net, c->client.certificate,

@@ -50,6 +50,8 @@ struct nbd_conn_world {
 	struct nbd_egress *egress;
 	uint32_t clients_max;
 	struct nbd_router *router; /* nbd_server_opts */
+	struct nbd_taker *taker;   /* the same */
+	bool accepts_handoffs;
 	const struct list *conns; /* all of them, struct nbd_conn.link */
 	uint64_t ticks;		  /* coarse time, counted by the server */
 	uint64_t handshake_ticks; /* limits in ticks */
@@ -110,6 +112,8 @@ struct nbd_conn {
 	struct timer retry;	 /* while the volume is reserved for another client */
 	bool was_held;		 /* by such a reservation */
 	bool is_sealed;
+	bool handed_off;       /* its stream comes, or has come, from a helper: nbd_local.c */
+	uint64_t handoff_tick; /* at which that helper was last seen */
 	uint32_t out_bytes;
 	uint8_t out[NBD_OUT_BYTES];
 

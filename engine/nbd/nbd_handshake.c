@@ -38,6 +38,8 @@
 #define DESCRIPTION_BYTES 96u
 #define INFOS_GROUP (1u << 31) /* stands for NBD_INFO_TWINSHORE_GROUP in infos */
 #define INFOS_RESUME (1u << 30) /* the same for NBD_INFO_TWINSHORE_RESUME */
+#define INFOS_HANDOFF (1u << 29)
+#define INFOS_READ_ONLY (1u << 28)
 
 /* H4: five infos and the ACK, each with its header. */
 _Static_assert(6 * (NBD_REP_BYTES + 2) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
@@ -357,6 +359,10 @@ static enum nbd_handshake_effect option_info(struct nbd_handshake *h, const uint
 			h->infos |= INFOS_GROUP;
 		else if (info == NBD_INFO_TWINSHORE_RESUME)
 			h->infos |= INFOS_RESUME;
+		else if (info == NBD_INFO_TWINSHORE_HANDOFF)
+			h->infos |= INFOS_HANDOFF;
+		else if (info == NBD_INFO_TWINSHORE_READ_ONLY)
+			h->infos |= INFOS_READ_ONLY;
 		else if (info <= NBD_INFO_BLOCK_SIZE)
 			h->infos |= 1u << info; /* unknown ones are ignored */
 	}
@@ -483,6 +489,16 @@ bool nbd_handshake_enters(const struct nbd_handshake *h)
 bool nbd_handshake_resumes(const struct nbd_handshake *h)
 {
 	return h->option == NBD_OPT_GO && (h->infos & INFOS_RESUME) != 0;
+}
+
+bool nbd_handshake_hands_off(const struct nbd_handshake *h)
+{
+	return h->option == NBD_OPT_GO && (h->infos & INFOS_HANDOFF) != 0;
+}
+
+bool nbd_handshake_only_reads(const struct nbd_handshake *h)
+{
+	return h->option == NBD_OPT_GO && (h->infos & INFOS_READ_ONLY) != 0;
 }
 
 uint16_t nbd_export_flags(const struct nbd_handshake *h, const struct volume_info *info)

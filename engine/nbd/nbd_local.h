@@ -11,6 +11,13 @@ enum nbd_handshake_effect nbd_local_answer(struct nbd_conn *c, struct cursor *ou
 /* Whether the local path has ended in a way that TLS would have reported as an error. */
 bool nbd_local_was_cut(const struct nbd_conn *c);
 
+/* At the end of a handshake, repeatedly: true while the client's stream has yet to be handed over. */
+bool nbd_local_awaits_handoff(struct nbd_conn *c);
+/* After that.  True if the server's taker has the connection now. */
+bool nbd_local_give_away(struct nbd_conn *c);
+/* In each step.  Breaks a connection that was handed off by a helper that has ended. */
+void nbd_local_watch_helper(struct nbd_conn *c);
+
 /* One of NBD_PATH_..., for a client that has chosen an export. */
 const char *nbd_local_path(const struct nbd_conn *c);
 

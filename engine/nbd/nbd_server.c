@@ -181,6 +181,8 @@ static void server_world(struct nbd_server *s, const struct nbd_server_opts *o, 
 	w->sealer = o->sealer;
 	w->local_path = o->local_path;
 	w->router = o->router;
+	w->taker = o->taker;
+	w->accepts_handoffs = o->adopts_only;
 	w->allow = o->allow;
 	w->two_clients = o->two_clients;
 }
@@ -198,6 +200,16 @@ void nbd_server_close(struct nbd_server **server, struct completion *done)
 	LIST_FOR_EACH(n, &s->conns)
 		nbd_conn_ask_close(container_of(n, struct nbd_conn, link));
 	op_wake(&s->op);
+}
+
+void nbd_server_dismiss_clients(struct nbd_server *s)
+{
+	LIST_FOR_EACH(n, &s->conns) {
+		struct nbd_conn *c = container_of(n, struct nbd_conn, link);
+
+		if (c->state == NBD_CONN_TRANSMIT)
+			nbd_conn_ask_close(c);
+	}
 }
 
 void nbd_server_abandon(struct nbd_server **server)

@@ -31,6 +31,16 @@ struct nbd_router {
 	int (*route)(struct nbd_router *router, struct nbd_conn *conn);
 };
 
+/*
+ * Is offered each client that has completed its handshake and sent nothing more.  If `take` returns true,
+ * the connection is its own, and the server forgets it.
+ */
+struct nbd_terms;
+struct net_conn;
+struct nbd_taker {
+	bool (*take)(struct nbd_taker *taker, struct net_conn *conn, const struct nbd_terms *terms);
+};
+
 struct nbd_server_opts {
 	const char
 		*addresses[NBD_ADDRESSES_MAX]; /* as of port/net.h; borrowed until open returns */
@@ -48,7 +58,8 @@ struct nbd_server_opts {
 	bool local_path;	   /* sealed clients on this host are offered a Unix socket */
 	const char *allow;	/* for groups without a list; may be NULL; borrowed until closed */
 	struct nbd_router *router; /* may be NULL */
-	bool adopts_only;	   /* it needs no address */
+	struct nbd_taker *taker;   /* may be NULL */
+	bool adopts_only;	   /* it needs no address, and accepts handoffs */
 	const char **ret_which;	   /* the address that could not be listened on; may be NULL */
 	bool two_clients;	/* a seeded bug: SE4 of nbd_slot.c is not kept */
 };
@@ -69,6 +80,9 @@ MUST_CHECK int nbd_server_open(const struct env *env, struct bdev bdev,
  * groups) if that may be the case.
  */
 void nbd_server_close(struct nbd_server **server, struct completion *done);
+
+/* Finish and answer what is in flight, and close the connections that are past their handshake. */
+void nbd_server_dismiss_clients(struct nbd_server *server);
 
 /* Forget everything at once (a simulated crash): frees memory, touches no port, fires nothing. */
 void nbd_server_abandon(struct nbd_server **server);

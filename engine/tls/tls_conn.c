@@ -130,6 +130,7 @@ const struct net_ops tls_conn_ops = {
 	.count_packets = tls_conn_count_packets,
 	.backlog = tls_conn_backlog,
 	.peer_subject = tls_conn_peer_subject,
+	.recv_stream = tls_recv_stream,
 };
 
 /* --- the beginning --- */

@@ -130,6 +130,7 @@ void tls_conn_set_deadline(struct tls_conn *c, uint64_t ns);
 void tls_conn_break(struct tls_conn *c, int rc, const char *why);
 
 int tls_offer_local(struct net_sealer *s, struct net_conn *conn, uint8_t ret[NET_OFFER_BYTES]);
+void tls_recv_stream(struct net_conn *conn, struct net_io_req *req);
 void tls_local_step(struct tls_conn *c); /* while there is a rendezvous */
 
 int tls_bio_open(struct tls *t);

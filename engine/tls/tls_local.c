@@ -88,3 +88,25 @@ void tls_local_step(struct tls_conn *c)
 		tls_conn_break(c, -ERR_UNREACHABLE, why);
 	}
 }
+
+void tls_recv_stream(struct net_conn *conn, struct net_io_req *req)
+{
+	struct tls_conn *c = container_of(conn, struct tls_conn, conn);
+
+	if (c->state == TLS_LOCAL)
+		net_recv_stream(c->below, req);
+	else
+		completion_fire(&req->done, -ERR_UNSUPPORTED);
+}
+
+void tls_unwrap_local(struct net_conn **conn)
+{
+	struct tls_conn *c = container_of(*conn, struct tls_conn, conn);
+
+	assert(c->is_local && !c->given_back);
+	*conn = c->below;
+	c->below = NULL;
+	c->state = TLS_LEAVING;
+	c->is_down = c->given_back = true;
+	op_wake(&c->op);
+}

@@ -72,6 +72,8 @@ const struct net_ops uring_net_ops = {
 	.count_packets = socket_count_packets,
 	.backlog = socket_backlog,
 	.host_id = net_port_host_id,
+	.send_stream = socket_send_stream,
+	.recv_stream = socket_recv_stream,
 };
 
 int uring_net_open(struct uring_loop *loop, uint32_t unix_mode, struct uring_net **ret_net)

@@ -44,7 +44,9 @@ struct conn {
 	struct net_conn conn;
 	struct uring_loop *loop;
 	int fd;
+	int sender_fd;		 /* over which `fd` was handed to us; -1: it was not */
 	bool sending, receiving; /* N1 */
+	_Alignas(struct cmsghdr) uint8_t rights[CMSG_SPACE(sizeof(int))]; /* of a handoff */
 };
 
 /* Lives in net_io_req.private. */
@@ -113,6 +115,7 @@ int socket_open(struct uring_loop *loop, int fd, struct net_conn **ret_conn)
 	c->conn.ops = &uring_net_ops;
 	c->loop = loop;
 	c->fd = fd;
+	c->sender_fd = -1;
 	*ret_conn = &c->conn;
 	return 0;
 }
@@ -124,6 +127,8 @@ void socket_close(struct net_conn **conn)
 	assert(!c->sending);   /* N3 */
 	assert(!c->receiving); /* N3 */
 	close(c->fd);
+	if (c->sender_fd >= 0)
+		close(c->sender_fd);
 	free(c);
 	*conn = NULL;
 }
@@ -142,14 +147,18 @@ void socket_shutdown(struct net_conn *conn)
 	struct conn *c = container_of(conn, struct conn, conn);
 
 	(void)shutdown(c->fd, SHUT_RDWR); /* ENOTCONN: it broke before */
+	if (c->sender_fd >= 0)
+		(void)shutdown(c->sender_fd, SHUT_RDWR);
 }
 
 bool socket_peer_closed(struct net_conn *conn)
 {
 	struct conn *c = container_of(conn, struct conn, conn);
-	struct pollfd p = {.fd = c->fd, .events = POLLRDHUP};
+	struct pollfd p[] = {{.fd = c->fd, .events = POLLRDHUP},
+			     {.fd = c->sender_fd, .events = POLLRDHUP}};
 
-	return poll(&p, 1, 0) > 0 && (p.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0;
+	return poll(p, ARRAY_COUNT(p), 0) > 0 &&
+	       ((p[0].revents | p[1].revents) & (POLLRDHUP | POLLHUP | POLLERR)) != 0;
 }
 
 void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes)
@@ -157,10 +166,11 @@ void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes)
 	struct conn *c = container_of(conn, struct conn, conn);
 	struct address_socket peer;
 	socklen_t n = sizeof(peer.storage);
+	int fd = c->sender_fd >= 0 ? c->sender_fd : c->fd;
 	struct ucred cred;
 
 	memset(&peer, 0, sizeof(peer));
-	if (getpeername(c->fd, (struct sockaddr *)(void *)peer.storage, &n) < 0) {
+	if (getpeername(fd, (struct sockaddr *)(void *)peer.storage, &n) < 0) {
 		snprintf(text, bytes, "unknown");
 		return;
 	}
@@ -170,7 +180,7 @@ void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes)
 		return;
 	}
 	n = sizeof(cred);
-	if (getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &cred, &n) < 0)
+	if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &cred, &n) < 0)
 		snprintf(text, bytes, "unix");
 	else
 		snprintf(text, bytes, "unix:pid=%d,uid=%u", (int)cred.pid, (unsigned)cred.uid);
@@ -219,6 +229,7 @@ int socket_descriptor(const struct net_conn *conn)
 	const struct conn *c = (const struct conn *)(const void *)conn;
 
 	assert(conn->ops == &uring_net_ops);
+	uring_forget_socket(c->loop, c->fd);
 	return c->fd;
 }
 
@@ -281,7 +292,8 @@ static void send_prep(struct uring_req *r, struct io_uring_sqe *sqe)
 	struct stream_io *io = container_of(r, struct stream_io, req);
 	int flags = MSG_NOSIGNAL | MSG_WAITALL;
 
-	if (req->iov_count == 1 && uring_has(io->conn->loop, URING_SEND_ONE)) {
+	if (req->iov_count == 1 && io->msg.msg_controllen == 0 &&
+	    uring_has(io->conn->loop, URING_SEND_ONE)) {
 		io_uring_prep_send(sqe, io->conn->fd, req->iov->iov_base, req->iov->iov_len, flags);
 		return;
 	}
@@ -311,6 +323,8 @@ static void send_done(struct uring_req *r, int res)
 
 	if (res >= 0)
 		iov_advance(req, (size_t)res);
+	if (res > 0)
+		io->msg.msg_controllen = 0; /* a descriptor has left with the first byte */
 	if (res == -EAGAIN || res == -EINTR || (res >= 0 && req->iov_count > 0)) {
 		uring_submit(io->conn->loop, r);
 		return;
@@ -343,4 +357,85 @@ static void recv_done(struct uring_req *r, int res)
 	}
 	io->conn->receiving = false;
 	completion_fire(&req->done, res < 0 ? stream_error(res) : res);
+}
+
+/* --- handoffs --- */
+
+void socket_send_stream(struct net_conn *conn, struct net_conn *stream, struct net_io_req *req)
+{
+	struct conn *c = container_of(conn, struct conn, conn);
+	struct stream_io *io = stream_io_init(c, req);
+	const struct cmsghdr head = {CMSG_LEN(sizeof(int)), SOL_SOCKET, SCM_RIGHTS};
+	int fd = socket_descriptor(stream);
+
+	assert(!c->sending); /* N1 */
+	memcpy(c->rights, &head, sizeof(head));
+	memcpy(c->rights + CMSG_LEN(0), &fd, sizeof(fd));
+	io->msg.msg_control = c->rights;
+	io->msg.msg_controllen = sizeof(c->rights);
+	c->sending = true;
+	io->req.prep = send_prep;
+	io->req.done = send_done;
+	uring_submit(c->loop, &io->req);
+}
+
+/* There is room for one descriptor only.  The kernel closes any others. */
+static void recv_stream_prep(struct uring_req *r, struct io_uring_sqe *sqe)
+{
+	struct stream_io *io = container_of(r, struct stream_io, req);
+
+	memset(io->conn->rights, 0, sizeof(io->conn->rights));
+	message_set(io, container_of(r, struct net_io_req, private));
+	io->msg.msg_control = io->conn->rights;
+	io->msg.msg_controllen = CMSG_LEN(sizeof(int));
+	io_uring_prep_recvmsg(sqe, io->conn->fd, &io->msg, MSG_CMSG_CLOEXEC);
+}
+
+static bool has_option(int fd, int name, int expected)
+{
+	int value = -1;
+	socklen_t bytes = sizeof(value);
+
+	return getsockopt(fd, SOL_SOCKET, name, &value, &bytes) == 0 && value == expected;
+}
+
+/* Continues on the descriptor that has arrived. */
+static bool take_stream(struct conn *c)
+{
+	struct cmsghdr head;
+	int fd;
+
+	memcpy(&head, c->rights, sizeof(head));
+	memcpy(&fd, c->rights + CMSG_LEN(0), sizeof(fd));
+	if (head.cmsg_level != SOL_SOCKET || head.cmsg_type != SCM_RIGHTS ||
+	    head.cmsg_len != CMSG_LEN(sizeof(int)))
+		return false;
+	if (!has_option(fd, SO_DOMAIN, AF_UNIX) || !has_option(fd, SO_TYPE, SOCK_STREAM) ||
+	    send(c->fd, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL) != 1) {
+		close(fd);
+		return false;
+	}
+	uring_forget_socket(c->loop, c->fd);
+	c->sender_fd = c->fd;
+	c->fd = fd;
+	return true;
+}
+
+static void recv_stream_done(struct uring_req *r, int res)
+{
+	struct stream_io *io = container_of(r, struct stream_io, req);
+
+	recv_done(r, res > 0 && !take_stream(io->conn) ? -ECONNRESET : res);
+}
+
+void socket_recv_stream(struct net_conn *conn, struct net_io_req *req)
+{
+	struct conn *c = container_of(conn, struct conn, conn);
+	struct stream_io *io = stream_io_init(c, req);
+
+	assert(!c->receiving && !c->sending && c->sender_fd < 0);
+	c->receiving = true;
+	io->req.prep = recv_stream_prep;
+	io->req.done = recv_stream_done;
+	uring_submit(c->loop, &io->req);
 }

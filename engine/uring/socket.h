@@ -19,6 +19,8 @@ MUST_CHECK int socket_open(struct uring_loop *loop, int fd, struct net_conn **re
 
 void socket_send(struct net_conn *conn, struct net_io_req *req);
 void socket_recv(struct net_conn *conn, struct net_io_req *req);
+void socket_send_stream(struct net_conn *conn, struct net_conn *stream, struct net_io_req *req);
+void socket_recv_stream(struct net_conn *conn, struct net_io_req *req);
 void socket_move(struct net_conn *conn, struct uring_loop *to);
 void socket_shutdown(struct net_conn *conn);
 void socket_close(struct net_conn **conn);
@@ -27,7 +29,7 @@ bool socket_count_packets(struct net_conn *conn, struct packet_counts *ret);
 bool socket_backlog(struct net_conn *conn, struct net_backlog *ret);
 void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes);
 
-/* Its descriptor, still ours: to be lent to a driver of the kernel. */
+/* Its descriptor, still ours: to be lent to a driver of the kernel.  The loop stops watching it. */
 int socket_descriptor(const struct net_conn *conn);
 
 #endif

@@ -149,6 +149,8 @@ static bool take(struct attachment *a, const char *key, const char *value)
 		a->state = state_parse(value);
 	else if (strcmp(key, "served_by") == 0)
 		copy(a->site, sizeof(a->site), value);
+	else if (strcmp(key, "forwarded") == 0)
+		a->forwarded = number != 0;
 	else if (strcmp(key, "path") == 0)
 		copy(a->path, sizeof(a->path), value);
 	else if (strcmp(key, "reason") == 0)
@@ -222,7 +224,7 @@ int attachment_save(const char *folder, const struct attachment *a)
 	uuid_format(&a->export.group, uuid);
 	fprintf(f, "group %s\nepoch %" PRIu64 "\nread_only %d\nunique_backend %d\n", uuid,
 		a->export.epoch, a->read_only, a->unique_backend);
-	fprintf(f, "holder_token %s\npath %s\n", a->holder_token, a->path);
+	fprintf(f, "holder_token %s\npath %s\nforwarded %d\n", a->holder_token, a->path, a->forwarded);
 	fprintf(f, "state %s\nserved_by %s\nreason %s\nsince_ns %" PRIu64 "\npauses %" PRIu64 "\n",
 		attachment_state_word(a->state), a->site, a->reason, a->since_ns, a->pauses);
 	rc = fclose(f) != 0 ? -ERR_NOMEM : 0;

@@ -28,7 +28,7 @@ struct attachment {
 	char key[ATTACHMENT_KEY_BYTES];
 	char socket[ATTACHMENT_PATH_BYTES];
 	char device[16]; /* /dev/nbdN, "", or DEVICE_AUTO while the kernel has not chosen one */
-	bool direct;	 /* the device is connected to the site itself; no socket */
+	bool direct;	 /* where possible, the device or else the socket's clients bypass the helper */
 	bool read_only;
 	char holder_token[TALK_TOKEN_BYTES + 1]; /* hexadecimal, or "" */
 	bool unique_backend; /* false if release 0.1.0 made it: see attachment_backend */
@@ -45,6 +45,7 @@ struct attachment {
 	/* as of the last change */
 	enum remote_state state;
 	char site[ATTACHMENT_SITE_BYTES];
+	bool forwarded; /* a direct device is connected to the helper */
 	char path[16]; /* one of NBD_PATH_..., or "" */
 	char reason[2 * TALK_MESSAGE_BYTES];
 	uint64_t since_ns; /* UTC */
@@ -77,6 +78,12 @@ MUST_CHECK int attachment_socket(const char *folder, const char *volume,
  */
 void attachment_backend(const struct attachment *a, char backend[DEVICE_BACKEND_BYTES]);
 bool attachment_owns_device(const struct attachment *a);
+
+/* Whether the device's connection leads to a site, and not to the helper. */
+static inline bool attachment_bypasses_helper(const struct attachment *a)
+{
+	return a->direct && !a->forwarded;
+}
 
 /* In the helper: receive SIGTERM when any process calls attachment_stop. */
 MUST_CHECK int attachment_accept_stop(const char *folder, const char *volume);

@@ -8,6 +8,9 @@
  *                  ended the last one and all that it had read there (SE1 of engine/nbd/nbd_slot.c); another site serves only when
  *                  the last one is fenced.  So no old copy of a write comes after the one that is sent again.
  *              DI3 No request goes to another volume than the attached one, nor to another content generation: the device ends.
+ *              DI4 A connection to the helper's socket is made only after the site has let the driver's slot in, so DI2 holds
+ *                  for it too.  It lasts through failovers, until the driver can reach a site by itself.
+ *              DI5 The driver gets a site's connection only when the helper has no write of an earlier one left to send.
  * States.      APART -> TALK [the remote is served] -> OFFER [the site lets the driver in] -> JOINED [the driver has taken it]
  *              TALK, OFFER, JOINED -> APART [DI1, or the connection has ended]
  *              any -> OVER [the remote has failed; the driver refuses, or has no device any more]
@@ -41,7 +44,9 @@ struct direct {
 	struct op *owner;
 	const struct remote *remote;
 	struct direct_driver *driver;
-	const char *export_name;
+	const char *export_name, *forwarder;
+	bool must_forward, forwarded; /* DI4 */
+	uint64_t barrier; /* DI5 */
 	char volume[TALK_VOLUME_BYTES + 1]; /* for the log: without the holder token */
 	struct uuid session;
 	uint64_t gen, silent_ns;
@@ -81,13 +86,14 @@ int direct_open(const struct env *env, const struct direct_opts *o, const struct
 	d->remote = remote;
 	d->driver = driver;
 	d->export_name = o->volume;
+	d->forwarder = o->forwarder;
 	snprintf(d->volume, sizeof(d->volume), "%.*s", (int)strcspn(o->volume, "+"), o->volume);
 	d->session = o->session;
 	d->gen = o->gen;
 	d->silent_ns = o->silent_ns;
 	op_init(&d->op, env->ready, direct_step);
 	line_init(&d->line, &d->env, &d->op, d->stage, "");
-	d->line.resumes = true;
+	d->line.resumes = d->line.for_kernel = true;
 	op_wake(&d->op);
 	*ret_direct = d;
 	return 0;
@@ -112,6 +118,7 @@ void direct_view(const struct direct *d, struct direct_view *ret)
 	*ret = (struct direct_view){.state = d->state,
 				    .rc = d->rc,
 				    .site = d->state == DIRECT_JOINED ? d->at.site : "",
+				    .forwarded = d->forwarded,
 				    .reason = d->reason};
 }
 
@@ -166,11 +173,14 @@ static void part(struct direct *d, const char *why)
 /* Why the connection is not the right one any more, or NULL.  DI1. */
 static const char *is_past(const struct direct *d, const struct remote_view *view)
 {
+	bool follows = view->state == REMOTE_SERVED && (!d->forwarded || view->is_plain); /* DI4 */
+
 	if (d->state == DIRECT_APART)
 		return NULL;
-	if (view->state == REMOTE_SERVED && strcmp(view->site, d->at.site) != 0)
+	if (follows && strcmp(view->site, d->at.site) != 0)
 		return "the primary has changed";
-	if (view->state == REMOTE_SERVED && view->pauses != d->at.pauses)
+	/* On the local path, only the remote learns that the site's certificate was revoked. */
+	if ((follows || d->line.tls != NULL) && view->pauses != d->at.pauses)
 		return "the site became unreachable";
 	if ((d->state == DIRECT_JOINED && !d->driver->stands(d->driver)) ||
 	    (d->state == DIRECT_OFFER && net_peer_closed(d->net)))
@@ -180,6 +190,15 @@ static const char *is_past(const struct direct *d, const struct remote_view *vie
 
 /* --- joining --- */
 
+static void dial(struct direct *d, const char *address, const char *name, struct tls *tls)
+{
+	bool has_stage = line_set_address(&d->line, address);
+
+	assert(has_stage);
+	d->line.tls = tls;
+	line_open(&d->line, name, &d->session, ++d->gen); /* DI2 */
+}
+
 static void step_apart(struct direct *d, const struct remote_view *view)
 {
 	if (view->state != REMOTE_SERVED || d->line.state != LINE_IDLE ||
@@ -187,10 +206,10 @@ static void step_apart(struct direct *d, const struct remote_view *view)
 		return; /* wait: a site, the last connection's end, the time for an attempt */
 	snprintf(d->at.site, sizeof(d->at.site), "%s", view->site);
 	d->at.pauses = view->pauses;
-	op_unqueue(&d->line.op);
-	line_init(&d->line, &d->env, &d->op, d->stage, d->at.site);
-	d->line.for_kernel = true;
-	line_open(&d->line, d->export_name, &d->session, ++d->gen); /* DI2 */
+	d->forwarded = d->must_forward = false;
+	d->barrier = remote_barrier(d->remote);
+	d->line.local_path = view->is_plain;
+	dial(d, d->at.site, d->export_name, view->tls);
 	direct_move(d, DIRECT_TALK);
 }
 
@@ -204,10 +223,16 @@ static void step_talk(struct direct *d, const struct remote_view *view)
 {
 	const struct line *l = &d->line;
 
-	if (l->state == LINE_IDLE) {
+	if (l->state == LINE_IDLE && d->must_forward && !d->forwarded) {
+		d->forwarded = true;
+		dial(d, d->forwarder, d->volume, NULL);
+	} else if (l->state == LINE_IDLE) {
 		part(d, l->fault);
 	} else if (l->state == LINE_READY && !is_same(&l->talk.export, &view->export)) {
 		line_end(&d->line, "the volume was replaced"); /* DI3: the remote will see */
+	} else if (l->state == LINE_READY && !line_is_plain(l)) {
+		d->must_forward = true;
+		line_end(&d->line, "the kernel cannot use TLS");
 	} else if (l->state == LINE_READY) {
 		d->net = line_take(&d->line);
 		direct_move(d, DIRECT_OFFER);
@@ -220,13 +245,18 @@ static void step_talk(struct direct *d, const struct remote_view *view)
 static void step_offer(struct direct *d)
 {
 	char reason[DIRECT_REASON_BYTES] = "";
-	int rc = d->driver->take(d->driver, &d->net, &d->line.talk, reason);
+	int rc;
 
+	if (!d->forwarded && !remote_has_passed(d->remote, d->barrier)) { /* DI5 */
+		snprintf(d->reason, sizeof(d->reason), "waiting for the writes that were forwarded");
+		return;
+	}
+	rc = d->driver->take(d->driver, &d->net, &d->line.talk, reason);
 	if (rc == 0) {
 		assert(d->net == NULL);
 		d->reason[0] = '\0';
 		log_info(d->env.log, "attach", "%s: the kernel is connected to %s", d->volume,
-			 d->at.site);
+			 d->forwarded ? "the helper, which forwards over TLS" : d->at.site);
 		direct_move(d, DIRECT_JOINED);
 	} else if (rc == -ERR_BUSY) {
 		snprintf(d->reason, sizeof(d->reason), "%s", reason);

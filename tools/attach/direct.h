@@ -6,6 +6,8 @@
  *
  * A remote (remote.h) finds the site and judges the volume; this makes the driver's connection there, and a new one
  * whenever that is not the right one any more.  What no site has answered the driver keeps, and sends again.
+ *
+ * The driver has no TLS.  While the site can be reached only with it, the driver is connected to the helper's own socket.
  */
 #ifndef TS_ATTACH_DIRECT_H
 #define TS_ATTACH_DIRECT_H
@@ -54,6 +56,7 @@ enum direct_state {
 
 struct direct_opts {
 	const char *volume; /* GROUP/VOLUME */
+	const char *forwarder; /* the address of that socket; may be NULL without TLS */
 	struct uuid session;
 	uint64_t gen; /* greater than all that the driver's slot of this session has had */
 	uint64_t silent_ns;
@@ -63,12 +66,13 @@ struct direct_view {
 	enum direct_state state;
 	int rc;		    /* OVER: -ERR_STALE (the remote has failed), or what the driver said */
 	const char *site;   /* JOINED: its address */
+	bool forwarded;	    /* the last connection, or the one being made, goes to the helper */
 	const char *reason; /* else: why, a sentence */
 };
 
 struct direct;
 
-/* env, remote and driver are borrowed for life, the volume's name too; owner is woken when the view changes.  -ERR_NOMEM. */
+/* env, remote and driver are borrowed for life, the strings of opts too; owner is woken when the view changes.  -ERR_NOMEM. */
 MUST_CHECK int direct_open(const struct env *env, const struct direct_opts *opts,
 			   const struct remote *remote, struct direct_driver *driver,
 			   struct op *owner, struct direct **ret_direct);

@@ -55,12 +55,13 @@ static void *watch(void *arg)
 static int end_watched(const char *folder, const struct attachment *a,
 		       char reason[DEVICE_REASON_BYTES])
 {
-	struct watchdog w = {folder, a, a->direct ? -1 : eventfd(0, EFD_CLOEXEC)};
+	bool bypasses = attachment_bypasses_helper(a);
+	struct watchdog w = {folder, a, bypasses ? -1 : eventfd(0, EFD_CLOEXEC)};
 	pthread_t thread;
 	bool watched = w.done_fd >= 0 && pthread_create(&thread, NULL, watch, &w) == 0;
 	int rc;
 
-	if (!watched && !a->direct)
+	if (!watched && !bypasses)
 		attachment_stop(folder, a);
 	rc = device_end(a->device, reason);
 	if (watched) {

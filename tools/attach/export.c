@@ -42,6 +42,7 @@ static void export_info(const struct volume *handle, struct volume_info *ret)
 	snprintf(ret->name, sizeof(ret->name), "%s", v->name);
 	ret->uuid = view.export.uuid;
 	ret->read_only = v->read_only;
+	ret->restricted = v->read_only && strchr(v->name, '@') == NULL;
 	ret->bytes = view.export.bytes;
 	ret->block_bytes = view.export.block_bytes;
 	ret->content_generation = view.export.content;

@@ -5,7 +5,7 @@
  *              device, the one who finds the site for the kernel's driver.
  * Invariants.  HP1 The bufs are allocated at the start, and memory that is in use is locked (memory.c).
  *              HP2 The door opens when the volume is known: its size is then told.
- *              HP3 A direct device does not need this process but for a takeover: it keeps its connection when this ends.
+ *              HP3 A direct device does not need this process but for a takeover: it keeps a connection to a site when this ends.
  * States.      SEEK -> SERVE [the volume is known] -> CLOSE [a signal] -> DROP [nobody answers] -> PART [no connection is
  *              left] -> over
  *              direct: SEEK -> JOIN [the volume is known] -> SERVE [the driver has a connection, or its device waits for one]
@@ -32,6 +32,7 @@
 #include "tools/attach/driver.h"
 #include "tools/attach/errand.h"
 #include "tools/attach/export.h"
+#include "tools/attach/handoff.h"
 #include "tools/attach/pass.h"
 
 #define CLIENTS_MAX 16u
@@ -42,7 +43,7 @@
 
 _Static_assert(CLIENTS_MAX *(REQUESTS_MAX + 32) < ERRANDS_MAX, "every request has a place");
 
-enum { WAIT_TIMER = 1, WAIT_DOOR = 2, WAIT_REMOTE = 4, WAIT_PASS = 8 };
+enum { WAIT_TIMER = 1, WAIT_DOOR = 2, WAIT_REMOTE = 4, WAIT_PASS = 8, WAIT_DIRECT = 16 };
 enum phase { HELPER_SEEK, HELPER_JOIN, HELPER_SERVE, HELPER_CLOSE, HELPER_DROP, HELPER_PART };
 
 struct helper {
@@ -56,7 +57,9 @@ struct helper {
 	struct endpoint_list cached; /* as last written to the site cache */
 	struct pass *pass; /* NULL: no TLS */
 	struct remote *remote;
-	struct nbd_server *door; /* or: */
+	struct nbd_server *door;
+	char door_address[ATTACHMENT_PATH_BYTES + 8];
+	struct handoffs *handoffs; /* --direct without a device */
 	struct endpoint_list told; /* to opts->learned */
 	struct driver *driver;
 	struct direct *direct;
@@ -67,7 +70,7 @@ struct helper {
 	bool extended;	  /* by opts->held_ns */
 	bool denied;	  /* as last saved */
 	bool hurried;	  /* asked to end for the second time */
-	struct completion door_closed, remote_closed, pass_stopped;
+	struct completion door_closed, direct_closed, remote_closed, pass_stopped;
 	int rc;
 	bool over;
 };
@@ -100,9 +103,13 @@ static void view_take(const struct helper *h, struct remote_view *view)
 	struct direct_view direct;
 
 	remote_view(h->remote, view);
+	if (h->handoffs != NULL && handoffs_are_possible(h->handoffs))
+		view->path = NBD_PATH_DIRECT;
 	if (h->direct == NULL || view->state == REMOTE_FAILED)
 		return;
 	direct_view(h->direct, &direct);
+	if (direct.state == DIRECT_JOINED && direct.forwarded)
+		return;
 	view->path = direct.state == DIRECT_JOINED ? NBD_PATH_DIRECT : "";
 	if (direct.state == DIRECT_JOINED)
 		return;
@@ -130,10 +137,20 @@ static void cache_sites(struct helper *h)
 			 copy.volume, h->opts->site_cache, err_text(rc));
 }
 
+static bool forwards_device(const struct helper *h)
+{
+	struct direct_view view = {0};
+
+	if (h->direct != NULL)
+		direct_view(h->direct, &view);
+	return view.forwarded;
+}
+
 static void save(struct helper *h, const struct remote_view *view)
 {
 	struct attachment *a = h->a;
 
+	a->forwarded = forwards_device(h);
 	if (a->since_ns == 0 || a->state != view->state || strcmp(a->site, view->site) != 0)
 		a->since_ns = clock_wall(h->env->clock).v;
 	a->state = view->state;
@@ -175,15 +192,28 @@ static void give_up(struct helper *h, const struct remote_view *view)
 	h->phase = HELPER_CLOSE;
 }
 
-static void open_door(struct helper *h)
+static int open_handoffs(struct helper *h)
 {
-	char address[ATTACHMENT_PATH_BYTES + 8];
-	struct nbd_server_opts opts;
-	int rc;
+	const struct attachment *a = h->a;
+	const struct handoffs_opts o = {.volume = h->remote_name,
+					.session = a->session,
+					.gen = a->starts << 32,
+					.silent_ns = a->silent_ms * MS_NS};
 
+	return handoffs_open(h->env, &o, h->remote, &h->op, &h->handoffs);
+}
+
+static int open_door(struct helper *h)
+{
+	struct nbd_server_opts opts;
+	int rc = h->a->direct && h->a->device[0] == '\0' ? open_handoffs(h) : 0;
+
+	if (rc < 0)
+		return rc;
 	nbd_server_opts_init(&opts);
-	snprintf(address, sizeof(address), "unix:%s", h->a->socket);
-	opts.addresses[0] = address;
+	snprintf(h->door_address, sizeof(h->door_address), "unix:%s", h->a->socket);
+	opts.taker = h->handoffs != NULL ? handoffs_taker(h->handoffs) : NULL;
+	opts.addresses[0] = h->door_address;
 	opts.address_count = 1;
 	opts.connections_max = CLIENTS_MAX;
 	opts.requests_max = REQUESTS_MAX;
@@ -194,11 +224,16 @@ static void open_door(struct helper *h)
 			 h->a->socket, err_text(rc));
 	else if (h->opts->listening != NULL)
 		rc = h->opts->listening(h->opts->arg);
-	if (rc < 0) {
-		h->rc = rc;
-		h->phase = HELPER_CLOSE;
-		return;
-	}
+	return rc;
+}
+
+static void begin_serving(struct helper *h)
+{
+	struct remote_view view;
+
+	view_take(h, &view);
+	if (h->a->direct)
+		save(h, &view); /* the path is known only now */
 	h->phase = HELPER_SERVE;
 	memory_start(&h->export.memory, h->env, h->pass != NULL);
 	h->opts->attached(h->opts->arg);
@@ -209,6 +244,7 @@ static void open_direct(struct helper *h)
 {
 	struct attachment *a = h->a;
 	const struct direct_opts o = {.volume = h->remote_name,
+				      .forwarder = h->door_address,
 				      .session = a->session,
 				      .gen = a->starts << 32,
 				      .silent_ns = a->silent_ms * MS_NS};
@@ -239,10 +275,13 @@ static void step_seek(struct helper *h)
 	remote_view(h->remote, &view);
 	if (view.known && view.state != REMOTE_FAILED) { /* HP2 */
 		save(h, &view);
-		if (h->a->direct)
+		h->rc = open_door(h);
+		if (h->rc < 0)
+			h->phase = HELPER_CLOSE;
+		else if (h->a->direct && h->handoffs == NULL)
 			open_direct(h);
 		else
-			open_door(h);
+			begin_serving(h);
 		return;
 	}
 	if ((h->op.waits & WAIT_TIMER) != 0 && view.state != REMOTE_FAILED)
@@ -277,9 +316,7 @@ static void step_join(struct helper *h)
 	}
 	if (view.state == DIRECT_JOINED ||
 	    (view.state != DIRECT_OVER && driver_has_device(h->driver))) {
-		h->phase = HELPER_SERVE;
-		memory_start(&h->export.memory, h->env, h->pass != NULL);
-		h->opts->attached(h->opts->arg);
+		begin_serving(h);
 		return;
 	}
 	h->rc = view.state == DIRECT_OVER ? view.rc : -ERR_TIMEOUT;
@@ -294,11 +331,14 @@ static void step_serve(struct helper *h)
 
 	if (h->direct != NULL)
 		direct_look(h->direct);
+	if (h->handoffs != NULL)
+		handoffs_look(h->handoffs, h->door);
 	view_take(h, &view);
 	grown = view.export.bytes > h->a->export.bytes;
 	if (memcmp(view.learned, &h->a->learned, sizeof(h->a->learned)) != 0 ||
 	    grown || view.pauses != h->a->pauses || strcmp(view.site, h->a->site) != 0 ||
 	    (view.refusal == NBD_REP_ERR_TLS_REQD && strcmp(view.reason, h->a->reason) != 0) ||
+	    forwards_device(h) != h->a->forwarded ||
 	    view.denied != h->denied || strcmp(view.path, h->a->path) != 0 ||
 	    (view.state == REMOTE_FAILED) != (h->a->state == REMOTE_FAILED))
 		save(h, &view);
@@ -315,12 +355,13 @@ static void step_close(struct helper *h)
 		if ((h->op.waits & WAIT_TIMER) != 0)
 			clock_timer_disarm(h->env->clock, &h->timer);
 		timer_set(h, CLOSE_NS);
-	} else if (h->direct != NULL) { /* nothing waits here: HP3 */
-		completion_arm(&h->door_closed, &h->op, WAIT_DOOR);
-		direct_close(&h->direct, &h->door_closed);
-		if ((h->op.waits & WAIT_TIMER) != 0)
-			clock_timer_disarm(h->env->clock, &h->timer);
 	}
+	if (h->direct != NULL || h->handoffs != NULL)
+		completion_arm(&h->direct_closed, &h->op, WAIT_DIRECT);
+	if (h->direct != NULL) /* nothing waits here: HP3 */
+		direct_close(&h->direct, &h->direct_closed);
+	if (h->handoffs != NULL)
+		handoffs_close(&h->handoffs, &h->direct_closed);
 	if ((h->op.waits & WAIT_DOOR) != 0 && (h->op.waits & WAIT_TIMER) != 0 && !h->hurried)
 		return; /* wait: the door, or the end of its time */
 	h->phase = HELPER_DROP;
@@ -331,7 +372,7 @@ static void step_close(struct helper *h)
 
 static void step_drop(struct helper *h)
 {
-	if ((h->op.waits & (WAIT_DOOR | WAIT_REMOTE)) != 0)
+	if ((h->op.waits & (WAIT_DOOR | WAIT_DIRECT | WAIT_REMOTE)) != 0)
 		return; /* wait: connections end */
 	if ((h->op.waits & WAIT_TIMER) != 0)
 		clock_timer_disarm(h->env->clock, &h->timer);

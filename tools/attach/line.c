@@ -31,6 +31,10 @@
 /* A site ends a negotiation after 10 s or 256 options, and each attempt has four. */
 #define REUSE_NS (5 * SEC_NS)
 #define REUSES_MAX 60u
+/* What follows a large read is mostly another one, which is better received in place than copied. */
+#define LARGE_READ_BYTES (128u << 10)
+#define STAGE_BYTES_BEHIND_LARGE (8u << 10)
+
 #define FALLBACK_NS (3 * SEC_NS) /* longer than an owner waits between attempts */
 
 enum { WAIT_CONNECT = 1, WAIT_RECV = 2, WAIT_SEND = 4 };
@@ -98,8 +102,10 @@ void line_open(struct line *l, const char *volume, const struct uuid *session, u
 	assert(l->state == LINE_IDLE && l->op.waits == 0); /* L1 */
 	talk_init(&l->talk, volume, session, gen, l->tls != NULL);
 	talk_for(&l->talk, l->purpose);
-	if (l->for_kernel)
+	if (l->for_kernel) {
 		talk_for_kernel(&l->talk);
+		talk_for_handoff(&l->talk, &l->handoff);
+	}
 	if (l->resumes)
 		talk_as_resumed(&l->talk);
 	l->unwanted = false;
@@ -133,12 +139,19 @@ void line_serve(struct line *l, struct errands *errands)
 	op_wake(&l->op);
 }
 
+bool line_is_plain(const struct line *l)
+{
+	return l->tls == NULL || l->talk.local.offered;
+}
+
 struct net_conn *line_take(struct line *l)
 {
 	struct net_conn *net = l->net;
 
 	assert(l->state == LINE_READY && l->for_kernel);
 	assert(!l->recv_busy && !l->send_busy); /* L1 */
+	if (l->tls != NULL)
+		tls_unwrap_local(&net);
 	l->net = NULL;
 	line_move(l, LINE_IDLE);
 	return net;
@@ -195,9 +208,19 @@ void line_end(struct line *l, const char *why)
 
 /* --- bytes --- */
 
+static bool expects_large_read(const struct line *l)
+{
+	struct errand *e = l->fill;
+
+	if (e == NULL && l->errands != NULL && l->errands->count != 0)
+		e = container_of(list_first(&l->errands->all), struct errand, all);
+	return e != NULL && errand_io(e)->kind == VOLUME_READ &&
+	       errand_io(e)->bytes >= LARGE_READ_BYTES;
+}
+
 static void recv_start(struct line *l)
 {
-	uint32_t count = 0;
+	uint32_t count = 0, room;
 
 	if (l->recv_busy)
 		return;
@@ -212,8 +235,9 @@ static void recv_start(struct line *l)
 	if (l->recv_data_bytes > 0)
 		l->recv_iov[count++] = (struct iovec){l->fill_at, l->fill_bytes};
 	assert(l->stage_end < LINE_STAGE_BYTES);
-	l->recv_iov[count++] =
-		(struct iovec){l->stage + l->stage_end, LINE_STAGE_BYTES - l->stage_end};
+	room = expects_large_read(l) ? STAGE_BYTES_BEHIND_LARGE : LINE_STAGE_BYTES - l->stage_end;
+	assert(room <= LINE_STAGE_BYTES - l->stage_end);
+	l->recv_iov[count++] = (struct iovec){l->stage + l->stage_end, room};
 	l->recv.iov = l->recv_iov;
 	l->recv.iov_count = count;
 	l->recv_busy = true;

@@ -45,6 +45,7 @@ struct line {
 	struct tls *tls; /* the owner's: to the site only over it; NULL: in clear */
 	bool local_path; /* the owner's */
 	bool for_kernel; /* the owner's: it ends with line_take, not line_serve */
+	struct talk_handoff handoff; /* the owner's, with for_kernel */
 	enum talk_purpose purpose; /* the owner's */
 	bool reuse;		   /* the owner's */
 	bool resumes;		   /* the owner's: the session has had the volume before */
@@ -91,7 +92,9 @@ MUST_CHECK bool line_set_address(struct line *l, const char *address);
 void line_open(struct line *l, const char *volume, const struct uuid *session,
 	       uint64_t gen);				  /* IDLE */
 void line_serve(struct line *l, struct errands *errands); /* READY */
-/* READY, for_kernel: the connection is the caller's, the line IDLE.  `talk` says what was agreed on. */
+/* READY: whether its socket carries plain NBD, which is so unless TLS encrypts it. */
+bool line_is_plain(const struct line *l);
+/* READY, for_kernel, plain: the socket is the caller's, the line IDLE.  `talk` says what was agreed on. */
 struct net_conn *line_take(struct line *l);
 void line_end(struct line *l, const char *why);
 /* From the first answer of a handshake until the next line_open: whether the site is on this host. */

@@ -191,6 +191,23 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 				    .waiting = r->errands.count,
 				    .learned = &r->discovery.sites,
 				    .exploring = is_exploring(r)};
+	if (r->serving == NULL)
+		return;
+	ret->tls = r->serving->tls;
+	ret->is_plain = line_is_plain(r->serving);
+	ret->takes_handoffs = r->serving->talk.local.answered && ret->is_plain &&
+			      strcmp(ret->path, NBD_PATH_TCP) != 0;
+}
+
+uint64_t remote_barrier(const struct remote *r)
+{
+	return r->errands.next;
+}
+
+bool remote_has_passed(const struct remote *r, uint64_t barrier)
+{
+	return list_empty(&r->errands.changes) ||
+	       container_of(list_first(&r->errands.changes), struct errand, change)->number >= barrier;
 }
 
 void remote_limit_pauses(struct remote *r, uint64_t limit_ns)

@@ -49,6 +49,9 @@ struct remote_view {
 	enum remote_state state;
 	const char *site;   /* SERVED: its address */
 	const char *path;   /* SERVED: one of NBD_PATH_... */
+	struct tls *tls;    /* SERVED: for other connections to that site, or NULL */
+	bool is_plain;	    /* SERVED: the data is not encrypted */
+	bool takes_handoffs; /* SERVED: over a Unix socket, by a site that is new enough */
 	const char *reason; /* else: why, a sentence */
 	uint32_t refusal;   /* of the last site that was asked: NBD_REP_ERR_..., or 0 */
 	bool shut_out; /* SEEKING: until somebody mends TLS, no site that answers will serve us */
@@ -72,6 +75,10 @@ MUST_CHECK int remote_open(const struct env *env, const struct remote_opts *opts
 void remote_close(struct remote **remote, struct completion *done);
 
 void remote_view(const struct remote *remote, struct remote_view *ret);
+
+/* Marks this moment; later, whether all changes that were submitted before it have been answered. */
+uint64_t remote_barrier(const struct remote *remote);
+bool remote_has_passed(const struct remote *remote, uint64_t barrier);
 
 /* From now on, the volume fails when no site has served it for `limit_ns`.  The past does not count. */
 void remote_limit_pauses(struct remote *remote, uint64_t limit_ns);

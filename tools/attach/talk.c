@@ -47,8 +47,14 @@ void talk_init(struct talk *t, const char *volume, const struct uuid *session, u
 
 void talk_for_kernel(struct talk *t)
 {
-	assert(t->state == TALK_GREETING && !t->tls);
+	assert(t->state == TALK_GREETING);
 	t->for_kernel = true;
+}
+
+void talk_for_handoff(struct talk *t, const struct talk_handoff *handoff)
+{
+	assert(t->state == TALK_GREETING && t->for_kernel);
+	t->handoff = *handoff;
 }
 
 void talk_as_resumed(struct talk *t)
@@ -102,12 +108,13 @@ static void ask_map(const struct talk *t, struct cursor *out)
 static void ask_go(const struct talk *t, struct cursor *out)
 {
 	char name[NAME_BYTES], session[UUID_TEXT_BYTES];
-	uint16_t infos = t->resumes ? 4 : 3;
+	bool hands_off = t->handoff.slot != 0;
+	uint16_t infos = (uint16_t)(3 + t->resumes + hands_off + t->handoff.read_only);
 	int bytes;
 
 	uuid_format(&t->session, session);
 	bytes = snprintf(name, sizeof(name), "%s?session=%s&slot=%u&gen=%" PRIu64, t->volume,
-			 session, t->for_kernel ? 1u : 0u, t->gen);
+			 session, hands_off ? t->handoff.slot : t->for_kernel ? 1u : 0u, t->gen);
 	assert(bytes > 0 && bytes < (int)sizeof(name));
 	nbd_put_option(out, NBD_OPT_GO, 4 + (uint32_t)bytes + 2 + 2u * infos);
 	put_u32_be(out, (uint32_t)bytes);
@@ -115,6 +122,10 @@ static void ask_go(const struct talk *t, struct cursor *out)
 	put_u16_be(out, infos);
 	if (t->resumes)
 		put_u16_be(out, NBD_INFO_TWINSHORE_RESUME);
+	if (hands_off)
+		put_u16_be(out, NBD_INFO_TWINSHORE_HANDOFF);
+	if (t->handoff.read_only)
+		put_u16_be(out, NBD_INFO_TWINSHORE_READ_ONLY);
 	put_u16_be(out, NBD_INFO_TWINSHORE_GROUP);
 	put_u16_be(out, NBD_INFO_DESCRIPTION);
 	put_u16_be(out, NBD_INFO_BLOCK_SIZE);
@@ -130,6 +141,11 @@ static void ask(struct talk *t, struct cursor *out)
 		nbd_put_option(out, NBD_OPT_EXTENDED_HEADERS, 0);
 		ask_map(t, out);
 	}
+	if (t->handoff.structured)
+		nbd_put_option(out, t->handoff.extended ? NBD_OPT_EXTENDED_HEADERS : NBD_OPT_STRUCTURED_REPLY,
+			       0);
+	if (t->handoff.map)
+		ask_map(t, out);
 	if (t->purpose != TALK_FOR_SITES)
 		ask_go(t, out);
 	else
@@ -332,7 +348,9 @@ static uint32_t step_option(struct talk *t, const uint8_t *in, uint32_t bytes)
 		if (option != NBD_OPT_TWINSHORE_SITES)
 			refuse(t, 0, "no export was asked for");
 	} else if (option == NBD_OPT_EXTENDED_HEADERS) {
-		t->extended = type == NBD_REP_ACK;
+		t->structured = t->extended = type == NBD_REP_ACK;
+	} else if (option == NBD_OPT_STRUCTURED_REPLY) {
+		t->structured = type == NBD_REP_ACK;
 	} else if (option == NBD_OPT_SET_META_CONTEXT && type == NBD_REP_META_CONTEXT) {
 		t->map_id = get_u32_be(&c);
 		t->has_map = cursor_ok(&c);

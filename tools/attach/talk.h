@@ -52,6 +52,12 @@ struct talk_local {
 	bool offered;	/* the connection continues on the local path */
 };
 
+/* What a client of the helper has negotiated, which the site must therefore provide. */
+struct talk_handoff {
+	uint32_t slot; /* above the kernel's */
+	bool structured, extended, map, read_only;
+};
+
 struct talk {
 	/* fields may be read; only talk.c writes them */
 	enum talk_state state;
@@ -59,14 +65,15 @@ struct talk {
 	struct uuid session;
 	uint64_t gen;
 	bool tls; /* nothing but STARTTLS is said in clear */
-	bool for_kernel, resumes;
+	bool for_kernel, resumes; /* for_kernel: or for a handoff */
+	struct talk_handoff handoff; /* slot 0: none */
 	enum talk_purpose purpose;
 	bool has_host_id, wants_offer;
 	uint8_t host_id[NET_HOST_ID_BYTES], offer[NET_OFFER_BYTES];
 	struct talk_local local;
 	bool has_sites;
 	struct endpoint_list sites;
-	bool extended, described;
+	bool structured, extended, described;
 	bool has_map;
 	uint32_t map_id; /* context of BLOCK_STATUS answers */
 	struct talk_export export;
@@ -81,6 +88,7 @@ void talk_init(struct talk *t, const char *volume, const struct uuid *session, u
 void talk_for_kernel(
 	struct talk *t); /* GREETING: the requests will be those of the kernel's driver */
 
+void talk_for_handoff(struct talk *t, const struct talk_handoff *handoff); /* after that */
 void talk_as_resumed(struct talk *t); /* GREETING: the session has had the volume before */
 void talk_for(struct talk *t, enum talk_purpose purpose); /* GREETING */
 

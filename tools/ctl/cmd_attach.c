@@ -115,9 +115,6 @@ static int take_config(const struct ctl *ctl, bool has_place, const char **certs
 	if (!has_place)
 		o->device = DEVICE_AUTO;
 	if (*certs == NULL && c->nbd_certs != NULL) {
-		if (a->direct)
-			return ctl_usage(ctl, "--direct needs --site, because %s has nbd_certs and "
-					      "the kernel's nbd driver does not support TLS", c->path);
 		*certs = c->nbd_certs;
 		o->certs_are_configured = is_system && c->nbd_sites != NULL;
 	}
@@ -143,21 +140,12 @@ static const char *absolute(const char *path, char full[PATH_MAX])
 	return full;
 }
 
-/* What the kernel's driver cannot do for itself, and whether it is there. */
-static int check_direct(const struct ctl *ctl, const char *socket, const char *device,
-			const char *certs)
+/* Whether the kernel's driver is there, and new enough. */
+static int check_direct(const struct ctl *ctl)
 {
 	char reason[DIRECT_REASON_BYTES] = "";
-	int rc;
+	int rc = driver_check(reason);
 
-	if (device == NULL)
-		return ctl_usage(ctl, "--direct requires --device /dev/nbdN");
-	if (socket != NULL)
-		return ctl_usage(ctl, "--direct cannot be combined with --socket");
-	if (certs != NULL)
-		return ctl_usage(ctl, "--direct cannot be combined with --tls-certs: the "
-				      "kernel's nbd driver does not support TLS");
-	rc = driver_check(reason);
 	return rc < 0 ? ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "%s", reason) : 0;
 }
 
@@ -294,8 +282,6 @@ static int take_places(const struct ctl *ctl, const char *socket, const char *de
 		return CTL_FAILED;
 	snprintf(a->device, sizeof(a->device), "%s", device != NULL ? device : "");
 	learn_device(folder, a);
-	if (a->direct)
-		return 0;
 	if (socket == NULL) {
 		if (attachment_socket(folder, a->key, own) < 0)
 			return ctl_usage(
@@ -372,6 +358,8 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 	if (!old.unique_backend && old.device[0] != '\0' &&
 	    strlen(old.socket) == sizeof(old.socket) - 1)
 		memcpy(a->socket, old.socket, sizeof(a->socket)); /* cut by release 0.1.0 */
+	if (old.direct && old.socket[0] == '\0') /* up to release 0.6.0 */
+		memcpy(old.socket, a->socket, sizeof(old.socket));
 	if (strcmp(old.socket, a->socket) != 0 || strcmp(old.device, a->device) != 0 ||
 	    old.direct != a->direct || old.read_only != a->read_only)
 		return ctl_fail(ctl, CTL_FAILED, "exists", "Detach it first.",
@@ -706,7 +694,8 @@ static int attach_in_background(struct start *s, const struct boot_unit *unit)
 	int rc = helper_background(s);
 
 	if (rc == -ERR_LOCKED && attachment_load(s->opts.folder, s->a.key, &running) == 0 &&
-	    strcmp(running.socket, s->a.socket) == 0 && strcmp(running.device, s->a.device) == 0) {
+	    (running.socket[0] == '\0' || strcmp(running.socket, s->a.socket) == 0) &&
+	    strcmp(running.device, s->a.device) == 0) {
 		if (running.state == REMOTE_FAILED)
 			return ctl_fail(s->ctl, CTL_FAILED, "stale", "Detach it, then attach it again.",
 					"the attachment of %s has failed: %s", running.volume,
@@ -760,7 +749,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	device = boot.device;
 	if (device != NULL && (at_boot || s.a.site_count > 0))
 		nbd_module_load();
-	if ((direct && (rc = check_direct(ctl, socket, device, certs)) != 0) ||
+	if ((direct && device != NULL && (rc = check_direct(ctl)) != 0) ||
 	    (cache != NULL && (rc = check_site_cache(ctl, cache, folder)) != 0) ||
 	    (rc = take_sites(ctl, &s.a)) != 0 || (rc = take_certs(ctl, certs, &s.a)) != 0)
 		return rc;
@@ -827,7 +816,7 @@ static enum device_care care_of(const struct attachment *a, bool force)
 {
 	if (force)
 		return DEVICE_END;
-	if (!a->running || (a->direct && a->state != REMOTE_SERVED))
+	if (!a->running || (attachment_bypasses_helper(a) && a->state != REMOTE_SERVED))
 		return DEVICE_END_UNUSED;
 	return DEVICE_WRITE_BACK;
 }

@@ -165,8 +165,7 @@ class Attached(Writes):
             self.run("detach", self.socket)
         self.run("attach", "pg/none", *self.command()[2:], want=4)
         self.run("attach", "pg/db", "--socket", self.socket, "--site", f"unix:{self.c.dir}/nobody", "--timeout", "1s", want=5)
-        for other in ([], ["--device", "/dev/nbd0", "--socket", self.socket], ["--device", "/dev/nbd0", "--tls-certs", "/certs"]):
-            self.run("attach", "pg/db", "--direct", *other, want=2)
+        self.run("attach", "pg/db", "--direct", want=2)
 
 
 def test_an_attachment_survives_failures():

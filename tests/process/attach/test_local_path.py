@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The local path is used where it can be, and every rule applies to it as to TLS."""
+"""The local path is used where it can be, and every rule applies to it, and to `--direct`, as to TLS."""
 import contextlib
 import errno
 import os
@@ -13,21 +13,50 @@ from attach.test_follow import Attachment, client_certs, nbd
 from attach.test_holders import PATIENT
 from attach.test_replaced_writer import NEW, OLD, cut_off, exclusive_pair, expect_replaced, write
 from cluster import inside, wait_for
-from operations.client import REQUEST_BLOCKS_MAX, WRITE
+from operations.client import REQUEST_BLOCKS_MAX, WRITE, Client, Disconnected
 from releases import RELEASES, release_build
 from reloading import reload
 from stores.test_io import forbid_io_uring
 
-PATH_OPTIONS = {"tls": ["--no-local-path"], "local": []}
+PATH_OPTIONS = {"tls": ["--no-local-path"], "local": [], "direct": ["--direct"]}
 every_path = pytest.mark.parametrize("path", PATH_OPTIONS)
+
+
+class ResendingClient(Client):
+    """Like QEMU with reconnect-delay, for one request at a time."""
+
+    def __init__(self, path, export):
+        super().__init__(path, export)
+        self.target, self.request = (path, export), ()
+
+    def send(self, *request):
+        self.request = request
+        with contextlib.suppress(Disconnected):
+            super().send(*request)
+
+    def reply(self, tolerated=None):
+        for _ in range(10):
+            with contextlib.suppress(Disconnected):
+                return super().reply(tolerated)
+            self.close()
+            super().__init__(*self.target)
+            self.send(*self.request)
+        return super().reply(tolerated)
+
+
+class DirectAttachment(Attachment):
+    def start(self):
+        super().start().client.close()
+        self.client = ResendingClient(self.socket, "pg/db")
+        return self
 
 
 @contextlib.contextmanager
 def helper(c, path="local", *options, name="client") -> Iterator[Attachment]:
     """Not started yet.  Its certificate has the name db1."""
     certs = c.path("pki-client", "") if os.path.exists(c.path("pki", "db1.pem")) else client_certs(c)
-    a = Attachment(c, *(f"--site={nbd(c, site)}" for site in c.sites), "--tls-certs", certs, *PATH_OPTIONS[path],
-                   *options)
+    kind = DirectAttachment if path == "direct" else Attachment
+    a = kind(c, *(f"--site={nbd(c, site)}" for site in c.sites), "--tls-certs", certs, *PATH_OPTIONS[path], *options)
     a.state, a.socket = c.path(name, "state"), c.path(name, "socket")
     with contextlib.closing(a):
         yield a
@@ -38,11 +67,16 @@ def clients(c, site="east"):
 
 
 def expect_path(c, a, path, site="east"):
+    """With --direct, the helper has a connection too, and a client needs a request to notice a change."""
+    wanted = [(p, "db1", "127.0.0.1") for p in (("direct", "local") if path == "direct" else (path,))]
+
+    def is_shown():
+        a.client.flush()
+        rows = clients(c, site)
+        return sorted((row["path"], row["certificate"], row["address"].partition(":")[0]) for row in rows) == wanted
+
     a.served_by(site)
-    assert a.listed()["path"] == path
-    wait_for(f"the site shows the path {path}", 30, lambda: [
-        (row["path"], row["certificate"], row["address"].partition(":")[0])
-        for row in clients(c, site)] == [(path, "db1", "127.0.0.1")])
+    wait_for(f"both ends show the path {path}", 30, lambda: is_shown() and a.listed()["path"] == path)
 
 
 def network_bytes(c):

@@ -15,7 +15,9 @@
 #include "tests/sim/prng.h"
 #include "tests/sim/sim_net.h"
 #include "tests/unit/nbd/fake_volume.h"
+#include "tests/unit/tls/bench.h"
 #include "tools/attach/direct.h"
+#include "tools/attach/export.h"
 #include "tools/attach/remote.h"
 
 #define BLOCKS 64u
@@ -29,6 +31,7 @@ struct site {
 	struct conductor *conductor;
 	struct volume *volume;
 	struct nbd_server *server;
+	struct tls *tls; /* or NULL */
 };
 
 /* A write of one block. */
@@ -239,6 +242,8 @@ static void site_open(struct site *s, struct env *env, const char *address)
 	opts.addresses[0] = address;
 	opts.address_count = 1;
 	opts.buf_reserve = 0;
+	opts.sealer = s->tls != NULL ? tls_sealer(s->tls) : NULL;
+	opts.local_path = true;
 	ck_assert_int_eq(nbd_server_open(env, fake_bdev(s->conductor), &opts, &s->server), 0);
 }
 
@@ -269,6 +274,7 @@ static void helper_close(void)
 static void setup(void)
 {
 	f = fake_open(11, 0);
+	memset(sites, 0, sizeof(sites));
 	site_open(&sites[0], f->env, "fake:1");
 	site_open(&sites[1], fake_node_new(f, "west"), "west:1");
 	sites[1].conductor->refuse_rc = -ERR_NOT_PRIMARY;
@@ -561,6 +567,174 @@ START_TEST(a_storm_leaves_every_write_in_its_place)
 }
 END_TEST
 
+/* --- with TLS: the first site is on the helper's host, and the second is not --- */
+
+static struct {
+	struct net_ops ops;
+	struct tls *tls;
+	struct export export;
+	struct nbd_server *forwarder;
+	const char *local_name; /* to which the helper connects instead, or NULL */
+} host;
+
+static bool host_id(struct net *net, uint8_t ret[NET_HOST_ID_BYTES])
+{
+	memset(ret, 1, NET_HOST_ID_BYTES);
+	return true;
+}
+
+static void host_connect(struct net *net, struct net_connect_req *req)
+{
+	if (host.local_name != NULL && strncmp(req->address, "unix:@", 6) == 0)
+		snprintf(req->address, sizeof(req->address), "%s", host.local_name);
+	sites[1].env->net->ops->connect(net, req); /* the simulator's own */
+}
+
+static struct tls *tls_of(struct env *env, const struct pki_pair *own, enum identity_use use)
+{
+	struct wall_ns now = clock_wall(env->clock);
+	struct identity *identity = identity_of(&certs_make(now)->ca, own, use, now);
+	struct tls *t;
+
+	ck_assert_int_eq(tls_open(env, &(struct tls_opts){0}, &identity, &t), 0);
+	return t;
+}
+
+static void setup_tls(void)
+{
+	struct remote_opts r = {.volume = "g/v",
+				.sites = {"10.0.0.1:1", "10.0.0.1:2"},
+				.site_count = 2,
+				.local_path = true,
+				.silent_ns = 10 * SEC_NS,
+				.session = {{1}}};
+	const struct direct_opts o = {
+		.volume = "g/v", .forwarder = "unix:/helper", .session = {{1}}, .silent_ns = 10 * SEC_NS};
+	struct nbd_server_opts opts;
+	const struct certs *certs;
+	struct env *west;
+
+	f = fake_open(11, 0);
+	west = fake_node_new(f, "west");
+	here = fake_node_new(f, "here");
+	memset(&host, 0, sizeof(host));
+	host.ops = *here->net->ops;
+	host.ops.host_id = host_id;
+	host.ops.connect = host_connect;
+	here->net->ops = f->env->net->ops = &host.ops;
+	certs = certs_make(clock_wall(here->clock));
+	sites[0].tls = tls_of(f->env, &certs->east, IDENTITY_NBD);
+	sites[1].tls = tls_of(west, &certs->west, IDENTITY_NBD);
+	r.tls = host.tls = tls_of(here, &certs->client, IDENTITY_USER);
+	site_open(&sites[0], f->env, r.sites[0]);
+	site_open(&sites[1], west, r.sites[1]);
+	sites[1].conductor->refuse_rc = -ERR_NOT_PRIMARY;
+	op_init(&owner, here->ready, owner_step);
+	kernel = (struct kernel){.port = {kernel_take, kernel_stands, kernel_cut, kernel_end}};
+	op_init(&kernel.op, here->ready, kernel_step);
+	ck_assert_int_eq(remote_open(here, &r, &owner, &remote), 0);
+	ck_assert_int_eq(direct_open(here, &o, remote, &kernel.port, &owner, &direct), 0);
+	host.export = (struct export){.remote = remote, .name = "g/v"};
+	nbd_server_opts_init(&opts);
+	opts.addresses[opts.address_count++] = o.forwarder;
+	opts.buf_reserve = 0;
+	ck_assert_int_eq(nbd_server_open(here, export_bdev(&host.export), &opts, &host.forwarder), 0);
+}
+
+static void tls_end(struct tls **t, struct env *env)
+{
+	struct fake_wait wait;
+
+	tls_stop(*t, fake_arm_env(env, &wait));
+	ck_assert_int_eq(fake_wait(f, &wait), 0);
+	tls_close(t);
+}
+
+static void teardown_tls(void)
+{
+	struct fake_wait wait;
+
+	nbd_server_close(&host.forwarder, fake_arm_env(here, &wait));
+	ck_assert_int_eq(fake_wait(f, &wait), 0);
+	helper_close();
+	tls_end(&host.tls, here);
+	kernel_end(&kernel.port);
+	for (uint32_t i = 0; i < 2; i++) {
+		nbd_server_close(&sites[i].server, fake_arm_env(sites[i].env, &wait));
+		ck_assert_int_eq(fake_wait(f, &wait), 0);
+		tls_end(&sites[i].tls, sites[i].env);
+		fake_conductor_close(&sites[i].conductor);
+	}
+	fake_run_for(f, 10 * MS_NS);
+	fake_close(&f);
+}
+
+static const char *path(void)
+{
+	struct remote_view v;
+
+	remote_view(remote, &v);
+	return v.path;
+}
+
+START_TEST(the_helper_forwards_only_while_the_primary_is_remote)
+{
+	for (uint32_t i = 0; i < 4; i++) {
+		put(0, (uint8_t)(i + 1));
+		ck_assert_uint_eq(sites[i % 2].volume->data[0], i + 1);
+		run_for(5 * SEC_NS);
+		ck_assert_str_eq(path(), i % 2 == 0 ? NBD_PATH_LOCAL : NBD_PATH_TLS);
+		ck_assert(view().state == DIRECT_JOINED && view().forwarded == (i % 2 == 1));
+		ck_assert_uint_eq(kernel.taken, i + 1);
+		if (i < 3)
+			take_over(i % 2, false);
+	}
+	fake_revoke(sites[1].volume); /* the helper reconnects, and the driver does not notice */
+	put(0, 9);
+	ck_assert_uint_eq(kernel.taken, 4);
+}
+END_TEST
+
+START_TEST(a_forwarded_write_is_answered_before_the_driver_reaches_the_site)
+{
+	struct request *r;
+
+	put(0, 1);
+	take_over(0, false);
+	put(0, 2);
+	sites[0].conductor->hold = sites[1].conductor->hold = true;
+	r = begin(0, 3);
+	run_for(100 * MS_NS);
+	take_over(1, false);
+	run_for(5 * SEC_NS);
+	ck_assert_uint_eq(kernel.taken, 2);
+	sites[0].conductor->hold = false;
+	fake_release(sites[0].conductor, UINT32_MAX, 0);
+	(void)answer(r);
+	ck_assert(kernel.taken == 3 && !view().forwarded);
+}
+END_TEST
+
+/* Nobody listens there; somebody sends other bytes than the proof; somebody sends nothing. */
+START_TEST(an_unusable_local_socket_leads_back_to_tls)
+{
+	static const char *const names[] = {"unix:/nobody", "10.0.0.1:2", "unix:/mute"};
+	struct net_listener *mute;
+
+	ck_assert_int_eq(net_listen(sites[1].env->net, "unix:/mute", &mute), 0);
+	host.local_name = names[_i];
+	put(0, 1);
+	ck_assert_str_eq(path(), NBD_PATH_TLS);
+	ck_assert(view().forwarded && sites[0].volume->data[0] == 1);
+	host.local_name = NULL;
+	fake_revoke(sites[0].volume);
+	run_for(5 * SEC_NS);
+	ck_assert_str_eq(path(), NBD_PATH_LOCAL);
+	ck_assert(!view().forwarded);
+	net_unlisten(&mute);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("attach_direct");
@@ -581,6 +755,14 @@ int main(void)
 	tcase_add_test(tc, a_site_that_does_nothing_is_not_asked_without_end);
 	tcase_add_test(tc, the_device_outlives_the_helper);
 	tcase_add_loop_test(tc, a_storm_leaves_every_write_in_its_place, 0, 20);
+	tc = tcase_create("tls");
+	suite_add_tcase(s, tc);
+	tcase_add_checked_fixture(tc, setup_tls, teardown_tls);
+	tcase_set_timeout(tc, 60);
+	tcase_add_test(tc, the_helper_forwards_only_while_the_primary_is_remote);
+	tcase_add_test(tc, a_forwarded_write_is_answered_before_the_driver_reaches_the_site);
+	tcase_add_loop_test(tc, an_unusable_local_socket_leads_back_to_tls, 0, 3);
+	tcase_add_loop_test(tc, a_storm_leaves_every_write_in_its_place, 0, 10);
 	srunner_run_all(runner, CK_NORMAL);
 	failed = srunner_ntests_failed(runner);
 	srunner_free(runner);

@@ -15,6 +15,7 @@
 #include "tests/lib/fakes.h"
 #include "tests/sim/prng.h"
 #include "tests/unit/nbd/fake_volume.h"
+#include "tools/attach/line.h"
 #include "tools/attach/remote.h"
 
 #define BYTES (1u << 20)
@@ -560,6 +561,36 @@ START_TEST(the_newest_epoch_is_preferred_and_an_older_one_is_never_used_again)
 }
 END_TEST
 
+/* What arrives in the line's stage has to be copied, so the reads must leave most of it untouched. */
+START_TEST(large_reads_are_received_in_place)
+{
+	static uint8_t stage[LINE_STAGE_BYTES];
+	static struct errands errands;
+	static struct line line;
+
+	memset(sites[0].volume->data, 7, BYTES);
+	errands_init(&errands);
+	line_init(&line, here, &owner, stage, "fake:1");
+	line_open(&line, "g/v", &(struct uuid){{2}}, 1);
+	fake_run_for(f, SEC_NS);
+	memset(stage, 0, sizeof(stage));
+	for (struct ask *a = asks; a < asks + 4; a++) {
+		a->buf = buf_take(here->bufs, BYTES);
+		a->io = (struct volume_io){.kind = VOLUME_READ, .bytes = BYTES, .buf = a->buf};
+		op_init(&a->op, here->ready, owner_step);
+		completion_arm(&a->io.done, &a->op, 1);
+		errands_add(&errands, &a->io);
+	}
+	line_serve(&line, &errands);
+	fake_run_for(f, SEC_NS);
+	ck_assert_uint_eq(line.answers, 4);
+	ck_assert_mem_eq(asks[3].buf->data, sites[0].volume->data, BYTES);
+	ck_assert_ptr_null(memchr(stage + BYTES / 64, 7, sizeof(stage) - BYTES / 64));
+	line_end(&line, "done");
+	fake_run_for(f, SEC_NS);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("attach_remote");
@@ -582,6 +613,7 @@ int main(void)
 	tcase_add_test(tc, only_a_whole_pause_after_the_limit_was_set_fails_the_volume);
 	tcase_add_test(tc, a_site_that_does_nothing_is_not_asked_without_end);
 	tcase_add_test(tc, a_volume_that_has_grown_is_known_by_its_new_size);
+	tcase_add_test(tc, large_reads_are_received_in_place);
 	tcase_add_test(tc, closing_ends_what_waits_without_an_answer);
 	tcase_add_loop_test(tc, the_newest_epoch_is_preferred_and_an_older_one_is_never_used_again,
 			    0, 2);
