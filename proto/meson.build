@@ -8,6 +8,7 @@ proto_sources = files(
   'block_version.c',
   'labels.c',
   'holders.c',
+  'service_label.c',
   'writer_label.c',
   'label_terms.c',
   'record_extension.c',

@@ -140,6 +140,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_THREE_COPIES (1ull << 62)	/* views of FSM version 8, and rules T1 to T7 */
 #define REPL_FEATURE_UNDELETE (1ull << 44)	/* honors --keep-deleted (proto/deleted.h) */
 #define REPL_FEATURE_PURGE (1ull << 43)		/* purges kept data when asked, and asks */
+#define REPL_FEATURE_SERVICES (1ull << 42)	/* answers the runners of services */
 #define REPL_FEATURE_HOLDERS (1ull << 40)	/* honors several holders of a volume */
 #define REPL_FEATURE_WRITER (1ull << 41) /* records and honors the writer of an exclusive volume */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */

@@ -27,6 +27,7 @@
 #define VIEWER_BYTES_MAX 65536u
 #define DENIAL_COST \
 	(ADMIN_REQUESTS_PER_S / 10) /* bounds the audit events that a viewer can cause */
+#define CLIENT_SESSIONS_MAX (ADMIN_REMOTE_SESSIONS_MAX / 2) /* of certificates without a role */
 #define RECHECK_NS (60 * SEC_NS)
 
 static struct mono_ns now_of(const struct session *s)
@@ -94,6 +95,20 @@ static struct admin_quota *quota_find(const struct session *s)
 	return spare;
 }
 
+/* The runners of services keep their connections, and must leave room for administrators. */
+static bool has_room(const struct session *s, const struct admin_quota *quota)
+{
+	uint32_t clients = 0;
+
+	LIST_FOR_EACH(n, &s->server->sessions) {
+		const struct admin_access *a = &container_of(n, struct session, link)->access;
+
+		clients += a->quota != NULL && a->principal.role == ADMIN_ROLE_NONE;
+	}
+	return quota->session_count < ADMIN_SESSIONS_MAX &&
+	       (s->access.principal.role != ADMIN_ROLE_NONE || clients < CLIENT_SESSIONS_MAX);
+}
+
 bool access_identify(struct session *s, Adm__Error *refusal, char *text, size_t bytes)
 {
 	struct admin_access *a = &s->access;
@@ -104,11 +119,11 @@ bool access_identify(struct session *s, Adm__Error *refusal, char *text, size_t 
 		return true;
 	why = s->server->o.identify(s->channel.net, &a->principal);
 	quota = why == NULL ? quota_find(s) : NULL;
-	if (quota != NULL && quota->session_count < ADMIN_SESSIONS_MAX) {
+	if (quota != NULL && has_room(s, quota)) {
 		a->quota = quota;
 		quota->session_count++;
 		a->recheck_at.v = now_of(s).v + RECHECK_NS;
-		s->channel.in_max = FRAME_HEAD_BYTES + (a->principal.role == ADMIN_ROLE_VIEWER
+		s->channel.in_max = FRAME_HEAD_BYTES + (a->principal.role <= ADMIN_ROLE_VIEWER
 								? VIEWER_BYTES_MAX
 								: FRAME_BYTES_MAX);
 		return true;
@@ -190,6 +205,12 @@ bool access_admit(struct session *s, const Adm__Request *request)
 	}
 	if (command->audited || denied)
 		audit_begin(s, command, request);
+	if (denied && who->role == ADMIN_ROLE_NONE) {
+		session_refuse(s, -ERR_PERMISSION, "Issue a certificate with 'twinshore pki admin'.",
+			       "cannot admit '%s' from %s: the certificate has no admin role",
+			       who->name, s->access.peer);
+		return false;
+	}
 	if (denied) {
 		session_refuse(s, -ERR_PERMISSION,
 			       "Use another certificate, or the site's Unix socket.",

@@ -28,6 +28,7 @@ struct admin_access {
 	bool delayed; /* the channel's deadline is the end of a rate-limit delay */
 	char group[NAME_BYTES_MAX + 1]; /* that the current request names, or "" */
 	bool primary_only;		/* of the current request */
+	bool excluded;			/* likewise; see service_access.c */
 };
 
 void access_open(struct session *s, uint32_t door);

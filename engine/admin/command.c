@@ -11,6 +11,7 @@
 #include "engine/admin/codes.h"
 #include "engine/admin/frame.h"
 #include "engine/admin/protect.h"
+#include "engine/admin/service_access.h"
 #include "engine/admin/session.h"
 #include "engine/admin/settings.h"
 #include "engine/admin/shards.h"
@@ -290,6 +291,8 @@ static struct conductor_request *change_new(struct session *s)
 	r->c = s->server->o.conductor;
 	r->group_uuid = s->forward.group;
 	r->caller = s->access.principal;
+	r->excluded = s->access.excluded;
+	memcpy(r->peer, s->access.peer, sizeof(r->peer));
 	if (s->access.door != REMOTE_DOOR)
 		snprintf(r->caller.name, sizeof(r->caller.name), "%.63s", s->access.peer);
 	return r;
@@ -318,7 +321,10 @@ static void change_submit(struct session *s, const Adm__Request *m, bool accepte
 
 void command_run(struct session *s, const Adm__Request *m)
 {
-	if (access_admit(s, m) && !forward_request(s, m))
+	if (!access_admit(s, m))
+		return;
+	s->access.excluded = service_access_excludes(s, m);
+	if (!forward_request(s, m))
 		command_dispatch(s, m);
 }
 

@@ -26,6 +26,7 @@ admin_sources = files(
   'protect.c',
   'task_health.c',
   'protect_request.c',
+  'service_access.c',
   'session.c',
   'settings.c',
   'shards.c',

@@ -23,6 +23,7 @@
 #include "engine/base/hist.h"
 #include "engine/nbd/nbd_server.h"
 #include "engine/ops/command.h"
+#include "engine/ops/service.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
 #include "proto/protect.h"
@@ -166,6 +167,24 @@ static void relocation_samples(struct text *t, const char *name, const struct gr
 			 g->relocation == (enum group_relocation)s);
 }
 
+static void service_samples(struct text *t, struct conductor *c, const struct group_status *g,
+			    enum metric_id id)
+{
+	struct service_report report;
+	const Adm__Service *s = &report.message;
+
+	for (uint32_t at = 0;
+	     g->role == GROUP_ROLE_PRIMARY && conductor_service_next(c, g->name, &at, &report);) {
+		if (id != METRIC_SERVICE_RUNNING)
+			text_add(t, "%s{group=\"%s\",service=\"%s\"} %u\n", metrics[id].name, g->name,
+				 s->name, id == METRIC_SERVICE_STANDBYS ? s->standbys : s->failures);
+		for (size_t i = 0; id == METRIC_SERVICE_RUNNING && i < s->n_machines; i++)
+			text_add(t, "%s{group=\"%s\",service=\"%s\",machine=\"%s\"} %d\n",
+				 metrics[id].name, g->name, s->name, s->machines[i]->name,
+				 strcmp(s->machines[i]->state, "running") == 0);
+	}
+}
+
 /* The samples of one metric for one group. */
 static void group_samples(struct text *t, struct conductor *c, const struct group_status *g,
 			  enum metric_id id)
@@ -192,6 +211,8 @@ static void group_samples(struct text *t, struct conductor *c, const struct grou
 				 group_limit_word(g->limited_by));
 	} else if (id == METRIC_GROUP_RELOCATION) {
 		relocation_samples(t, name, g);
+	} else if (id >= METRIC_SERVICE_RUNNING && id <= METRIC_SERVICE_FAILURES) {
+		service_samples(t, c, g, id);
 	} else if (id == METRIC_FAILOVER_SECONDS) {
 		if (g->failover_ns != 0)
 			text_add(t, "%s{group=\"%s\"} %.6f\n", name, g->name,

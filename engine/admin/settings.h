@@ -16,6 +16,7 @@ struct settings_port {
 	const Adm__Settings *(*get)(struct settings_port *p);
 	/* This site and then the others; 0 if no store is available to tell. */
 	uint32_t (*sites)(struct settings_port *p, Adm__SettingsSite ret[CLUSTER_SITES_MAX]);
+	const char *allow; /* the site's list for groups without their own; it changes in place */
 };
 
 struct admin_server;

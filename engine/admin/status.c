@@ -21,6 +21,7 @@
 #include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/ops/service.h"
 #include "engine/quorum/authority.h"
 
 #define DAY_NS (86400 * SEC_NS)
@@ -248,6 +249,26 @@ static bool status_volumes(struct arena *a, const struct admin_server *s, Adm__G
 	return true;
 }
 
+static bool status_services(struct arena *a, const struct admin_server *s, Adm__Group *m)
+{
+	struct service_report counted;
+	size_t count = 0;
+
+	for (uint32_t at = 0;
+	     s->o.conductor != NULL && conductor_service_next(s->o.conductor, m->name, &at, &counted);)
+		count++;
+	if (count != 0)
+		m->services = arena_take(a, count * sizeof(Adm__Service *));
+	for (uint32_t at = 0; m->services != NULL && m->n_services < count;) {
+		struct service_report *report = arena_take(a, sizeof(*report));
+
+		if (report == NULL || !conductor_service_next(s->o.conductor, m->name, &at, report))
+			break;
+		m->services[m->n_services++] = &report->message;
+	}
+	return !a->failed;
+}
+
 /* The newest recovery point this site can vouch for: its own. */
 static Adm__Recoverable *status_recoverable(struct arena *a, const struct admin_server *s,
 					    const struct group_status *g)
@@ -369,7 +390,8 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	    !options_to_message(&group_option_table,
 				options_differing(&group_option_table, &g->config, NULL),
 				&g->config, &m->base, arena_provide, a) ||
-	    !status_volumes(a, s, m) || !problems_of_tasks(a, s, m))
+	    !status_volumes(a, s, m) || !status_services(a, s, m) ||
+	    !problems_of_tasks(a, s, m))
 		return NULL;
 	return m;
 }

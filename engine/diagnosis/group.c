@@ -119,6 +119,12 @@ void group_context_init(struct group_context *x, const struct group_facts *facts
 	.site = (s)->best != NULL ? (s)->best : (other), \
 	.option = (s)->best != NULL ? (s)->best_bypass : (bypass)
 
+static void check_service(const struct group_context *x, const struct service_fact *fact,
+			  enum cause cause)
+{
+	REPORT_IF(x, fact->name[0] != '\0', cause, .name = fact->name, .evidence = fact->detail);
+}
+
 static void check_missing_store(const struct group_context *x)
 {
 	const char *other = NULL;
@@ -471,6 +477,10 @@ static void check_placement(const struct group_context *x)
 	REPORT_IF(x, x->o->silent_holder[0] != '\0', CAUSE_HOLDER_SILENT,
 		  .evidence = x->o->silent_holder);
 	REPORT_IF(x, x->o->same_zone[0] != '\0', CAUSE_SAME_ZONE, .name = x->o->same_zone);
+	check_service(x, &x->o->service_down, CAUSE_SERVICE_DOWN);
+	check_service(x, &x->o->service_failing, CAUSE_SERVICE_FAILING);
+	check_service(x, &x->o->service_alone, CAUSE_SERVICE_NO_STANDBY);
+	check_service(x, &x->o->service_stopped, CAUSE_SERVICE_STOPPED);
 }
 
 /* `p` is the other end of an asynchronous link. */

@@ -19,6 +19,7 @@ enum event_kind {
 	EVENT_REPAIR,
 	EVENT_LOSS,
 	EVENT_SNAPSHOT,
+	EVENT_SERVICE,
 	EVENT_AUDIT,
 };
 struct event {

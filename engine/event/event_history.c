@@ -23,6 +23,7 @@ enum event_class event_class_of(const struct event *e)
 	case EVENT_ISR:
 	case EVENT_STORE:
 	case EVENT_REPAIR:
+	case EVENT_SERVICE:
 		return EVENT_CLASS_STATE;
 	case EVENT_AUDIT:
 		return EVENT_CLASS_AUDIT;

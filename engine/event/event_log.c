@@ -13,7 +13,7 @@ const char *event_kind_word(enum event_kind k)
 		[EVENT_ROLE] = "role",	   [EVENT_EPOCH] = "epoch", [EVENT_ISR] = "isr",
 		[EVENT_PEER] = "peer",	   [EVENT_STORE] = "store", [EVENT_POLICY] = "policy",
 		[EVENT_REPAIR] = "repair", [EVENT_LOSS] = "loss",   [EVENT_SNAPSHOT] = "snapshot",
-		[EVENT_AUDIT] = "audit"};
+		[EVENT_SERVICE] = "service", [EVENT_AUDIT] = "audit"};
 
 	return words[k];
 }

@@ -49,6 +49,8 @@ struct conductor_request {
 	bool purge;			 /* a deletion ignores --keep-deleted */
 	uint32_t cluster_keep_deleted_s; /* the cluster's setting */
 	struct admin_principal caller;
+	char peer[64];		/* its address, as by net_peer_name */
+	bool excluded;		/* a service's request: the allow list does not let it write */
 	bool from_client;	/* it came through the admin API */
 	char standby_token[24]; /* as in the admin request */
 	uint64_t deadline_ms;

@@ -8,6 +8,7 @@
 #include "engine/ops/clients.h"
 #include "engine/ops/private.h"
 #include "engine/ops/request.h"
+#include "engine/ops/service.h"
 #include "engine/store/failure.h"
 #include "engine/volume/silence.h"
 #include "proto/holders.h"
@@ -162,6 +163,7 @@ static void find_silent_holder(const struct group *g, struct group_outlook *o)
 		for (uint32_t slot = 0;
 		     r != NULL && holders_next(replica_labels(r), &v->uuid, &slot, &holder);)
 			if (o->silent_holder[0] == '\0' &&
+			    strcmp(holder.mode, SERVICE_HOLDER_MODE) != 0 &&
 			    silence_ns(v, holder.token) >= 60 * SEC_NS)
 				snprintf(o->silent_holder, sizeof(o->silent_holder),
 					 "%.64s, held by %.80s", v->name, holder.node);
@@ -180,6 +182,7 @@ static void outlook_this_site(const struct group *g, struct group_outlook *o)
 		snprintf(o->excluded_client, sizeof(o->excluded_client), "%.*s",
 			 (int)sizeof(o->excluded_client) - 1, clients);
 	find_silent_holder(g, o);
+	service_outlook(g, o);
 	o->store_timed_out = store_has_timed_out(c->store);
 	snprintf(o->store_error, sizeof(o->store_error), "%s", store_failure_text(c->store));
 	o->branch_failed = g->follow.branch_rc != 0;

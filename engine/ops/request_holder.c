@@ -26,15 +26,20 @@ static const struct label_set *labels_of(const struct volume *v)
 }
 
 /* Random, because a counter would repeat a token after a failover that lost its record. */
-static const struct holder *issue_token(struct conductor_request *r, struct volume *v)
+void holder_issue_token(struct volume *v, struct holder *holder)
 {
-	struct holder *holder = &label_args(r)->holder;
+	struct random_port *random = v->g->c->env->random;
 	uint64_t token;
 
-	r->c->env->random->fill(r->c->env->random, &token, sizeof(token));
+	random->fill(random, &token, sizeof(token));
 	snprintf(holder->token, sizeof(holder->token), "%016" PRIx64, token);
 	silence_granted(v, holder->token);
-	return holder;
+}
+
+static const struct holder *issue_token(struct conductor_request *r, struct volume *v)
+{
+	holder_issue_token(v, &label_args(r)->holder);
+	return &label_args(r)->holder;
 }
 
 static int keep_holder(struct conductor_request *r, const struct holder *now)

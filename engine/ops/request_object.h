@@ -41,6 +41,7 @@ MUST_CHECK int request_extend_group(struct conductor_request *r, struct group *g
 
 /* --- request_holder.c --- */
 
+void holder_issue_token(struct volume *v, struct holder *holder);
 /* `d` is an empty LABEL record about the volume. */
 MUST_CHECK int request_change_holders(struct conductor_request *r, struct volume *v,
 				      struct record_draft *d);

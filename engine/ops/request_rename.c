@@ -19,6 +19,7 @@
 #include "engine/ops/clients.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_object.h"
+#include "engine/ops/service.h"
 #include "proto/protect.h"
 #include "proto/repl.h"
 
@@ -71,9 +72,18 @@ static int check_unused(struct conductor_request *r, struct group *g, const stru
 	struct client_filter filter = {r->object != OBJECT_SNAPSHOT, true,
 				       r->object == OBJECT_VOLUME ? owner : NULL,
 				       r->object == OBJECT_SNAPSHOT ? owner : NULL};
+	struct service_record service;
 	char text[CLIENTS_TEXT_BYTES];
-	int rc = check_labels(r, g, owner);
+	int rc;
 
+	if (r->object != OBJECT_SNAPSHOT &&
+	    service_find_by_volume(g, r->object == OBJECT_VOLUME ? r->name : NULL, &service)) {
+		r->hint = "Remove the service from its machines, rename it, and add it under the new name.";
+		snprintf(text, sizeof(text), "service %s/%s depends on its name", g->name,
+			 service.volumes.items[0]);
+		return refuse(r, -ERR_IN_USE, text);
+	}
+	rc = check_labels(r, g, owner);
 	if (rc < 0)
 		return rc;
 	if (clients_describe(g, filter, text) != 0 &&

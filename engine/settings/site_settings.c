@@ -514,7 +514,7 @@ int site_settings_open(const struct site_settings_opts *opts, struct site_settin
 
 	if (s == NULL)
 		return -ERR_NOMEM;
-	s->port = (struct settings_port){port_change, port_get, port_sites};
+	s->port = (struct settings_port){port_change, port_get, port_sites, opts->allow->text};
 	s->o = *opts;
 	site_file_path(opts->config, "settings", s->path, sizeof(s->path));
 	site_file_path(opts->config, "crl", s->crl_path, sizeof(s->crl_path));

@@ -140,6 +140,7 @@ static void conductor_free_group(struct group *g)
 		list_remove(&g->changed);
 	free(g->gossip);
 	free(g->ops);
+	free(g->services);
 	free(g->cluster);
 	group_free(g);
 }

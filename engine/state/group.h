@@ -339,6 +339,7 @@ struct group {
 	struct group_meter meter;
 	/* Written by engine/ops. */
 	struct group_wishes wish;
+	struct group_services *services; /* one allocation of service.c, or NULL */
 };
 
 static inline struct replica *group_replica(const struct group *g)

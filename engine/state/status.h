@@ -101,6 +101,11 @@ struct group_peer_status {
 	struct wall_ns last_verified; /* to hold the same, by this boot; 0: not yet */
 };
 
+/* The first service of a group to which something applies. */
+struct service_fact {
+	char name[NAME_BYTES_MAX + 1], detail[FACT_TEXT_BYTES];
+};
+
 /* The facts for engine/diagnosis.  Times count from now.  A site of 0, NULL and "" mean none. */
 struct group_outlook {
 	uint64_t suspended_ms; /* this primary serves nobody for so long; 0: it serves */
@@ -142,6 +147,7 @@ struct group_outlook {
 		[FACT_TEXT_BYTES]; /* a client that would not find the group after a move */
 	char excluded_client[FACT_TEXT_BYTES]; /* one that the allow list would now refuse */
 	char silent_holder[FACT_TEXT_BYTES];   /* the first that has been silent for a minute */
+	struct service_fact service_down, service_failing, service_alone, service_stopped;
 	bool branch_failed, beyond_hole, map_corrupt;
 	char corrupt_snapshot[NAME_BYTES_MAX + 1];
 	uint64_t stale_bytes; /* committed writes that the store lacks */

@@ -4,7 +4,8 @@
  *
  * A role is a URI among the alternative names, and the common name identifies its holder.  Admin
  * and site certificates exclude each other: one that is valid for servers has no admin rights, and
- * one with a role is not a site (trust.c).
+ * one with a role is not a site (trust.c).  A client's certificate without a role is identified too,
+ * for the requests of services.
  */
 #include "engine/tls/principal.h"
 
@@ -83,5 +84,5 @@ const char *principal_identify(struct net_conn *conn, struct admin_principal *re
 	if (name[0] == '\0')
 		return "the certificate has no common name";
 	ret->role = principal_role(cert);
-	return ret->role == ADMIN_ROLE_NONE ? "the certificate has no admin role" : NULL;
+	return NULL;
 }

@@ -91,6 +91,7 @@ void fence_volume(struct volume *v);
 void fence_holder(struct volume *v, const char *token);
 /* End the sessions that the committed deny list names.  Returns true while fenced clients remain. */
 bool fence_progress(struct group *g);
+bool fence_denies(const struct group *g, const struct volume_client *client);
 
 /* group_state.c */
 void group_io_open(struct group *g);

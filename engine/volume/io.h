@@ -114,7 +114,6 @@ void slow_peer_note(struct group *g, const struct sync_peer *p, enum io_stage st
 /* May a client open the volume?  `suffix` is "" or "+TOKEN".  0, or an error with a message. */
 MUST_CHECK int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_bytes,
 			   char *message, uint32_t message_bytes);
-bool fence_denies(const struct group *g, const struct volume_client *client);
 /* Fill in who may open an export of the group. */
 void currency_access(const struct group *g, struct volume_info *ret);
 

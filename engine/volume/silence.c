@@ -32,7 +32,7 @@ struct volume_silence {
 	} tokens[HOLDERS_MAX];
 };
 
-static uint64_t running_ns(const struct conductor *c)
+uint64_t silence_clock_ns(const struct conductor *c)
 {
 	uint64_t late_ns = max_u64(LATE_MIN_NS, LATE_PINGS * c->o.timers.ping_ms * MS_NS);
 
@@ -42,7 +42,7 @@ static uint64_t running_ns(const struct conductor *c)
 
 void silence_poll(struct conductor *c)
 {
-	c->silence.running_ns = running_ns(c);
+	c->silence.running_ns = silence_clock_ns(c);
 	c->silence.polled = clock_now(c->env->clock);
 }
 
@@ -57,7 +57,7 @@ void silence_note(struct group *g)
 
 	if (known && g->io.silence.epoch != g->open_epoch &&
 	    !SEEDED_BUG(g->c->o.mutant, SILENCE_MUTANT_INHERIT))
-		g->io.silence.since_ns = running_ns(g->c);
+		g->io.silence.since_ns = silence_clock_ns(g->c);
 	g->io.silence.epoch = known ? g->open_epoch : 0;
 }
 
@@ -97,19 +97,19 @@ static void remember(struct volume *v, const char *token, uint64_t heard_ns)
 
 void silence_granted(struct volume *v, const char *token)
 {
-	remember(v, token, running_ns(v->g->c));
+	remember(v, token, silence_clock_ns(v->g->c));
 }
 
 void silence_heard(struct volume_client *client)
 {
 	if (client->token[0] != '\0')
-		client->heard_ns = running_ns(client->volume->g->c);
+		client->heard_ns = silence_clock_ns(client->volume->g->c);
 }
 
 static uint64_t heard_ns(const struct volume_client *client)
 {
 	return !client->follows || client->in_flight != 0 || client->awaits_server
-		       ? running_ns(client->volume->g->c)
+		       ? silence_clock_ns(client->volume->g->c)
 		       : client->heard_ns;
 }
 
@@ -141,5 +141,5 @@ uint64_t silence_ns(const struct volume *v, const char *token)
 		if (strcmp(client->token, token) == 0)
 			last_ns = max_u64(last_ns, heard_ns(client));
 	}
-	return sub_or_zero(running_ns(g->c), last_ns);
+	return sub_or_zero(silence_clock_ns(g->c), last_ns);
 }

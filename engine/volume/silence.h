@@ -11,6 +11,8 @@ struct group;
 /* A seeded bug, which shares its selector with enum rules_mutant. */
 enum { SILENCE_MUTANT_INHERIT = 7000 }; /* a new primary's clock does not start again */
 
+/* It runs like the monotonic clock, except while the shard's steps are late. */
+uint64_t silence_clock_ns(const struct conductor *c);
 void silence_poll(struct conductor *c); /* in each step of the shard */
 void silence_note(struct group *g);	/* in each step of a group */
 

@@ -43,6 +43,21 @@ static void add_problems(struct writer *w, const char *group, size_t count,
 			w->incomplete = true;
 }
 
+/* Such as "running on east", or "" for a volume that no service has. */
+static json_t *service_of(const Adm__Group *g, const char *volume)
+{
+	for (size_t i = 0; i < g->n_services; i++) {
+		const Adm__Service *s = g->services[i];
+		bool names_machine = s->machine[0] != '\0' && strcmp(s->state, "unknown") != 0;
+
+		for (size_t k = 0; k < s->n_volumes; k++)
+			if (strcmp(s->volumes[k], volume) == 0)
+				return json_sprintf("%s%s%s", s->state, names_machine ? " on " : "",
+						    names_machine ? s->machine : "");
+	}
+	return json_string("");
+}
+
 static void add_group(struct writer *w, const Adm__Group *g)
 {
 	json_t *volumes = json_array(), *entry;
@@ -53,9 +68,10 @@ static void add_group(struct writer *w, const Adm__Group *g)
 			backup_s = g->tasks[i]->point_s;
 	for (size_t i = 0; i < g->n_volumes; i++)
 		w->failed |= json_array_append_new(
-				     volumes, json_pack("[oII]", text_to_json(g->volumes[i]->name),
+				     volumes, json_pack("[oIIo]", text_to_json(g->volumes[i]->name),
 							(json_int_t)g->volumes[i]->size,
-							(json_int_t)g->volumes[i]->used)) < 0;
+							(json_int_t)g->volumes[i]->used,
+							service_of(g, g->volumes[i]->name))) < 0;
 	entry = json_pack("{sI ss sI so}", "rank", 2 * (json_int_t)g->epoch + !g->is_stale,
 			  "primary", g->primary, "backup_s", (json_int_t)backup_s, "volumes",
 			  volumes);
@@ -250,11 +266,12 @@ static json_t *list_volumes(struct reader *r, const char *filter)
 
 			r->failed |=
 				json_array_append_new(
-					rows, json_pack("{sb ss sO? sO? sO? sO? sI}", "stale",
+					rows, json_pack("{sb ss sO? sO? sO? sO? sO? sI}", "stale",
 							json_object_get(group, "stale") != NULL,
 							"group", name, "name", json_array_get(v, 0),
 							"size", json_array_get(v, 1), "used",
-							json_array_get(v, 2), "primary",
+							json_array_get(v, 2), "service",
+							json_array_get(v, 3), "primary",
 							json_object_get(group, "primary"),
 							"last_backup_s",
 							number_of(group, "backup_s"))) < 0;

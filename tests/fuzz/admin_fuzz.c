@@ -9,6 +9,7 @@
 #include "engine/admin/admin_server.h"
 #include "engine/admin/frame.h"
 #include "engine/port/net.h"
+#include "engine/ops/service.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/admin/fake_rooms.h"
 
@@ -32,7 +33,9 @@ static void answer_requests(struct fake *f)
 {
 	fake_run_for(f, 200 * MS_NS);
 	while (rooms.conductor.request != NULL) {
-		assert(role >= ADMIN_ROLE_OPERATOR);
+		assert(role >= ADMIN_ROLE_OPERATOR || rooms.conductor.request->excluded ||
+		       service_args(rooms.conductor.request)->action ==
+			       ADM__SERVICE_REQUEST__ACTION__QUERY);
 		fake_request_answer(&rooms, 0, "");
 		fake_run_for(f, 200 * MS_NS);
 	}

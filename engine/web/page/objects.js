@@ -38,16 +38,18 @@ export const snapshots = (data) => list(data, "snapshots", ["Snapshot", "State",
 export function inventory({overview, time}, matches) {
   if (!overview?.reports) return [note("Not known.")];
   const {volumes: all, unreported_groups: unreported, unknown, incomplete} = overview.reports;
+  const ifServices = (cell) => all.some((volume) => volume.service) ? [cell] : [];
   const row = (volume) => [
     element("span", "", groupName(volume.group), `/${volume.name}`), `${volume.primary || "unknown"}${volume.stale ? " (down; last report)" : ""}`,
     bytes(volume.size), bytes(volume.used),
     volume.last_backup_s ? `${timestamp(volume.last_backup_s)} (${relative(volume.last_backup_s, time)})` : "none",
+    ...ifServices(!volume.service ? NONE : volume.stale ? "unknown" : volume.service),
   ];
-  const placeholder = ({group}) => [element("span", "", groupName(group), "/…"), "down; no report", NONE, NONE, "unknown"];
+  const placeholder = ({group}) => [element("span", "", groupName(group), "/…"), "down; no report", NONE, NONE, "unknown", ...ifServices("unknown")];
   const rows = [...all, ...unreported.map((group) => ({group}))].filter(({group}) => matches(group))
     .sort((a, b) => a.group.localeCompare(b.group, "en", {numeric: true})).map((entry) => entry.name ? row(entry) : placeholder(entry));
   return [
-    ...table(["Volume", "Primary", "Size", "Used", "Last backup of its group"], rows, unknown.length ? "" : "No volumes.", "There are more; use the filter."),
+    ...table(["Volume", "Primary", "Size", "Used", "Last backup of its group", ...ifServices("Service")], rows, unknown.length ? "" : "No volumes.", "There are more; use the filter."),
     unknown.length ? note(`Not reported: the volumes of ${unknown.join(", ")}.`) : "",
     incomplete ? note("A site has more volumes or problems than it can report; see twinshore volume list and twinshore doctor.") : "",
   ];

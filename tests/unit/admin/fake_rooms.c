@@ -8,6 +8,7 @@
 
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
+#include "engine/ops/service.h"
 #include "engine/ops/catalog.h"
 #include "engine/ops/clients.h"
 #include "engine/ops/relay.h"
@@ -251,6 +252,12 @@ bool conductor_group_status(struct conductor *c, uint32_t index, struct group_st
 		return false;
 	*ret = c->groups[index];
 	return true;
+}
+
+bool conductor_service_next(struct conductor *c, const char *group, uint32_t *cursor,
+			    struct service_report *ret)
+{
+	return false;
 }
 
 bool conductor_volume_status(struct conductor *c, const char *group, uint32_t index,
