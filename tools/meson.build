@@ -2,6 +2,7 @@
 subdir('client')
 subdir('common')
 subdir('attach')
+subdir('service')
 subdir('ctl')
 subdir('backup')
 subdir('protect')

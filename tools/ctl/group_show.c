@@ -12,6 +12,7 @@
 #include "engine/base/types.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
+#include "tools/ctl/service_show.h"
 #include "tools/ctl/task_show.h"
 
 #define LABEL "%-15s"
@@ -90,6 +91,7 @@ void show_group(FILE *out, const struct snapshot *s)
 		if (g->n_tasks != 0)
 			fputs("protection\n", out);
 		tasks_print(out, g, true);
+		services_print(out, g);
 		fputc('\n', out);
 		print_settings(out, g);
 		fputc('\n', out);

@@ -13,6 +13,7 @@
 #include "tools/client/twinshore.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/problem_show.h"
+#include "tools/ctl/service_show.h"
 #include "tools/ctl/task_show.h"
 
 static void quorum_json(struct json *j, const Adm__Quorum *q)
@@ -212,6 +213,7 @@ static void group_head_json(struct json *j, const Adm__Group *g)
 	json_bool(j, "taken_without_quorum", g->taken);
 	json_fields(j, &g->base, "demoted split_brain");
 	tasks_json(j, g);
+	services_json(j, g);
 	json_real(j, "age_seconds", g->is_stale ? g->age_seconds : -1);
 }
 

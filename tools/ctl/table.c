@@ -14,6 +14,7 @@
 #include "tools/ctl/columns.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
+#include "tools/ctl/service_show.h"
 #include "tools/ctl/task_show.h"
 
 #define CERTIFICATE_SOON_DAYS 30u
@@ -231,6 +232,7 @@ void show_status(FILE *out, const struct snapshot *s)
 		trouble_line(out, s->groups[i]);
 		integrity_lines(out, s->groups[i]);
 		tasks_print(out, s->groups[i], false);
+		services_print(out, s->groups[i]);
 	}
 	columns_end(&table);
 }

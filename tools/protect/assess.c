@@ -300,6 +300,18 @@ static void check_undelete(struct assessment *a)
 			  span_text(a->status->keep_deleted_seconds, period));
 }
 
+static void check_services(struct assessment *a)
+{
+	for (size_t i = 0; i < a->status->n_services; i++) {
+		const Adm__Service *s = a->status->services[i];
+		bool runs = strcmp(s->state, "running") == 0;
+
+		add_check(a, "service", runs && s->standbys != 0 ? OK : WARNING,
+			  "%s is %s%s%s; machines that stand by: %u", s->name, s->state,
+			  s->machine[0] != '\0' ? " on " : "", s->machine, s->standbys);
+	}
+}
+
 void assess_group(struct assessment *a)
 {
 	a->checks = json_array();
@@ -310,4 +322,5 @@ void assess_group(struct assessment *a)
 	check_tasks(a);
 	check_sites(a);
 	check_undelete(a);
+	check_services(a);
 }

@@ -1,0 +1,334 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Machines in namespaces on one switch, for services that fail over.  This needs root.
+
+A machine has its own network, host name, processes and /run, and its changes to /etc and /var/lib outlast a reboot.  It
+has no nbd driver and no systemd, so the service uses a socket, and services/systemctl stands in.  The switch is also
+the workstation, and the client of the service's address.
+
+Two observers do not rely on what Twinshore reports: a thread that reads the kernels' addresses, and the log of the
+application, services/counter.py.
+"""
+import contextlib
+import ctypes
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import threading
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from cluster import BUILD, Cluster, Failed, expect, find_bin, wait_for
+from daemons import Daemon, die_with_parent
+
+HERE = Path(__file__).resolve().parent / "services"
+HOSTS = {"east": 1, "west": 2, "witness": 3, "south": 4}
+ADDRESS, ADDRESS6, SOCKET, UNIT = "10.78.0.50", "fd78::50", "/run/db.sock", "counter.service"
+RUNNER = "twinshore-service@pg:db.service"
+OPTIONS = ("--socket", SOCKET, "--address", f"{ADDRESS}/24", "--start", UNIT)
+CLONE_NEWNET = 0x40000000
+BOOT = """
+mount -t tmpfs run /run && mkdir -p /run/systemd/system && hostname "$1" && ip link set lo up
+for dir in etc var/lib; do
+    mount -t overlay overlay -o "lowerdir=/$dir,upperdir=$0/upper/$dir,workdir=$0/work/$dir" "/$dir"
+done
+echo up
+while :; do sleep 1000; done
+"""
+
+
+def address_of(name):
+    return f"10.78.0.{HOSTS[name]}"
+
+
+def processes_in(namespace):
+    found = []
+    for link in Path("/proc").glob("[0-9]*/ns/net"):
+        with contextlib.suppress(OSError):
+            found += [int(link.parts[2])] if os.readlink(link) == namespace else []
+    return found
+
+
+class Machine:
+    def __init__(self, bed, name):
+        self.bed, self.name, self.directory = bed, name, bed.work / "machines" / name
+        self.init = self.pid = self.server = None
+        for layer in "upper/etc/systemd/system", "upper/var/lib", "work/etc", "work/var/lib":
+            (self.directory / layer).mkdir(parents=True)
+        self.write("/etc/fstab", "")
+        self.write_unit(UNIT, f"ExecStart={HERE}/counter.py {SOCKET} {bed.work}/writes")
+        self.write_unit("twinshore-service@.service", f"ExecStart={bed.twinshore} service run %i", "Restart=always")
+
+    def path(self, path):
+        """Where the test finds a file of the machine."""
+        return Path(f"/proc/{self.pid}/root{path}") if self.pid else self.directory / "upper" / path[1:]
+
+    def write(self, path, text):
+        self.path(path).parent.mkdir(parents=True, exist_ok=True)
+        self.path(path).write_text(text)
+
+    def write_unit(self, name, *lines):
+        self.write(f"/etc/systemd/system/{name}", "\n".join(("[Service]", *lines, "")))
+
+    def boot(self):
+        self.init = subprocess.Popen(["unshare", "--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child",
+                                      "sh", "-ec", BOOT, self.directory, self.name], stdout=subprocess.PIPE,
+                                     stderr=subprocess.STDOUT, preexec_fn=die_with_parent)
+        expect(f"{self.name} boots", (said := self.init.stdout.readline()) == b"up\n", said)
+        self.pid = int(Path(f"/proc/{self.init.pid}/task/{self.init.pid}/children").read_text())
+        self.port = f"{self.name[:4]}{self.pid}"
+        host = HOSTS[self.name]
+        self.bed.on_switch("ip", "link", "add", self.port, "up", "master", "lan", "type", "veth", "peer", "eth0",
+                           "address", f"02:00:00:00:00:{host:02x}", "netns", str(self.pid))
+        self.sh(f"ip address add {address_of(self.name)}/24 dev eth0; ip address add fd78::{host}/64 dev eth0 nodad; "
+                "ip link set eth0 up")
+        self.start_server()
+        self.sh("ls /etc/systemd/system/enabled 2>/dev/null | xargs -r systemctl start")
+
+    def start_server(self):
+        """It is only in the machine's network, so that the test remains its parent."""
+        program, config = ("twinshore-witness", "witness") if self.name == "witness" else ("twinshored", "twinshored")
+        self.server = Daemon(["nsenter", "--net", "-t", str(self.pid), find_bin(self.bed.build, program), "--config",
+                              self.bed.work / f"cluster/{self.name}/{config}.yaml"], self.directory / "server.log")
+
+    def stop_server(self, how=signal.SIGTERM):
+        self.server.send_signal(how)
+        self.server.wait(120)
+
+    def power_off(self):
+        if self.pid is None:
+            return
+        pid, self.pid = self.pid, None
+        subprocess.run([*self.bed.enter_switch, "ip", "link", "delete", self.port], check=False, capture_output=True)
+        if self.server:
+            self.stop_server(signal.SIGKILL)
+        os.kill(pid, signal.SIGKILL)
+        self.init.send_signal(signal.SIGCONT)
+        self.init.communicate(timeout=120)
+
+    def signal_all(self, how):
+        """Its kernel keeps running."""
+        self.server.send_signal(how)
+        for _ in range(2):  # a process may have forked meanwhile
+            for pid in processes_in(os.readlink(f"/proc/{self.pid}/ns/net")):
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, how)
+
+    def cut(self, cut=True):
+        self.bed.on_switch("ip", "link", "set", self.port, *(["nomaster"] if cut else ["master", "lan"]))
+
+    def run(self, *command):
+        return subprocess.run(["nsenter", "--all", "-t", str(self.pid), *map(str, command)], env=self.bed.environment,
+                              capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=600, check=False)
+
+    def sh(self, script):
+        done = self.run("sh", "-ec", script)
+        expect(f"{self.name}: {script}", done.returncode == 0, done.stdout + done.stderr)
+        return done.stdout.strip()
+
+    def ctl(self, *args):
+        """The exit status and the document of a command that has only the client's certificate."""
+        done = self.run(self.bed.twinshore, "--json", *args)
+        expect(f"{args} prints a document", done.stdout, f"exit {done.returncode}: {done.stderr}")
+        return done.returncode, json.loads(done.stdout)
+
+    def ok(self, *args):
+        status, document = self.ctl(*args)
+        expect(f"{args} succeeds on {self.name}", status == 0, document)
+        return document
+
+    def has_address(self, address=ADDRESS):
+        try:
+            if ":" in address:
+                table = Path(f"/proc/{self.pid}/net/if_inet6").read_text()
+                return socket.inet_pton(socket.AF_INET6, address).hex() in table
+            return f"-- {address}\n" in Path(f"/proc/{self.pid}/net/fib_trie").read_text()
+        except OSError:
+            return False
+
+    def is_active(self, unit=UNIT):
+        with contextlib.suppress(OSError):
+            return self.pid is not None and self.path(f"/run/units/{unit}.state").read_text() == "active\n"
+        return False
+
+    def signal_unit(self, unit, how):
+        self.sh(f"kill -{int(how)} $(cat /run/units/{unit}.pid)")
+
+    def journal(self):
+        path = self.directory / "upper/var/lib/journal"
+        return path.read_text(errors="replace") if path.exists() else ""
+
+
+class Bed(contextlib.ExitStack):
+    """The first tutorial's cluster with the volume pg/db.  With `distant`, south has an asynchronous replica."""
+
+    def __init__(self, build=BUILD, distant=False):
+        super().__init__()
+        self.build, self.distant, self.twinshore = str(build), distant, find_bin(str(build), "twinshore")
+        self.machines, self.conflicts, self.done = {}, [], threading.Event()
+
+    def __enter__(self):
+        super().__enter__()
+        try:
+            self._set_up()
+        except BaseException:
+            self.__exit__(Failed, None, None)
+            raise
+        return self
+
+    def __exit__(self, kind, value, trace):
+        for m in self.machines.values() if kind else ():
+            print(f"--- the journal of {m.name}\n{m.journal()[-3000:]}")
+        return super().__exit__(kind, value, trace)
+
+    def _set_up(self):
+        self.work = Path(tempfile.mkdtemp(prefix="ts-service-"))
+        self.callback(shutil.rmtree, self.work)
+        (self.work / "bin").mkdir()
+        (self.work / "bin/systemctl").symlink_to(HERE / "systemctl")
+        self.environment = {**os.environ, "PATH": f"{self.work}/bin:{os.environ['PATH']}", "HOME": str(self.work)}
+        self.environment.pop("TWINSHORE_CLIENT_CONFIG", None)
+        self._make_switch()
+        names = [name for name in HOSTS if name != "south" or self.distant]
+        Cluster.sh([self.twinshore, "init", "cluster", "--in-place", "--cluster", "--cluster-allow", "--witness",
+                    address_of("witness"), *(f"--{'async' if name == 'south' else 'site'}={name}={address_of(name)}"
+                                             for name in names if name != "witness")], cwd=self.work)
+        for name in names:
+            if name != "witness":
+                Cluster.sh([self.twinshore, "store", "format", f"cluster/{name}/store", "--size", "128MiB",
+                            *os.environ.get("TS_FORMAT_OPTIONS", "").split()], cwd=self.work)
+                with open(self.work / f"cluster/{name}/twinshored.yaml", "a", encoding="utf-8") as config:
+                    config.write("metrics: {listen: '127.0.0.1:9780'}\n")
+            m = self.machines[name] = Machine(self, name)
+            self.callback(m.power_off)
+            m.boot()
+            m.sh(f"sh {self.work}/cluster/client/install.sh")
+        observer = threading.Thread(target=self._watch_addresses)
+        observer.start()
+        self.callback(observer.join)
+        self.callback(self.done.set)
+        for command in (("wait", "--for", "sites-up"), ("allow", "add", "client"),
+                        ("group", "create", "pg", "--primary", "east", "--sync", "west", "--keep-deleted", "3d",
+                         *(("--async", "south") if self.distant else ())),
+                        ("volume", "create", "pg/db", "--size", "8MiB")):
+            wait_for(" ".join(command), 120, lambda command=command: self.ctl(*command)[0] == 0)
+        self.await_copies()
+
+    def _make_switch(self):
+        switch = subprocess.Popen(["unshare", "--net", "sh", "-ec", "ip link set lo up; ip link add lan up address "
+                                   "02:00:00:00:00:fe type bridge; ip address add 10.78.0.254/24 dev lan; "
+                                   "ip address add fd78::fe/64 dev lan nodad; echo up; exec sleep infinity"],
+                                  stdout=subprocess.PIPE, preexec_fn=die_with_parent)
+        self.callback(switch.communicate)
+        self.callback(switch.kill)
+        expect("the switch starts", switch.stdout.readline() == b"up\n")
+        self.switch, self.enter_switch = switch.pid, ["nsenter", "--net", "-t", str(switch.pid)]
+
+    def _watch_addresses(self):
+        """The machines are not read at one instant, so the first must still have the address after the second."""
+        while not self.done.wait(0.05):
+            for address in ADDRESS, ADDRESS6:
+                having = [m for m in self.machines.values() if m.has_address(address)]
+                if len(having) > 1 and having[0].has_address(address):
+                    self.conflicts.append(f"{having[0].name} and {having[1].name} both have {address}")
+
+    def __getitem__(self, name):
+        return self.machines[name]
+
+    def on_switch(self, *command):
+        return Cluster.sh([*self.enter_switch, *command])
+
+    def ctl(self, *args):
+        """As the administrator, on the workstation."""
+        done = subprocess.run([*self.enter_switch, self.twinshore, "--client-config",
+                               self.work / "cluster/admin/client.yaml", "--json", *args], capture_output=True,
+                              text=True, timeout=600, check=False)
+        expect(f"{args} prints a document", done.stdout, f"exit {done.returncode}: {done.stderr}")
+        return done.returncode, json.loads(done.stdout)
+
+    def ok(self, *args):
+        status, document = self.ctl(*args)
+        expect(f"{args} succeeds", status == 0, document)
+        return document
+
+    def await_copies(self):
+        wait_for("the group is in sync", 180, lambda: self.ctl("wait", "pg", "--for", "in-sync")[0] == 0)
+
+    def group(self):
+        return self.ok("group", "show", "pg")["groups"][0]
+
+    def service(self):
+        status, document = self.ctl("service", "list", "pg")
+        return document["services"][0] if status == 0 and document["services"] else {}
+
+    def problems(self):
+        return {problem["cause"]: problem for problem in self.group()["problems"]}
+
+    @staticmethod
+    def in_network_of(pid, function):
+        def call():
+            with open(f"/proc/{pid}/ns/net", "rb") as namespace:
+                expect("setns succeeds", ctypes.CDLL(None).setns(namespace.fileno(), CLONE_NEWNET) == 0)
+            return function()
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(call).result()
+
+    def page(self, site, route):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        return self.in_network_of(self[site].pid, lambda: opener.open(f"http://127.0.0.1:9780{route}", timeout=30)
+                                  .read().decode())
+
+    def responder(self, address=ADDRESS):
+        """The machine that a client of the address reaches, or None."""
+        def ask():
+            with contextlib.suppress(OSError), socket.create_connection((address, 5000), timeout=1) as peer:
+                return peer.recv(64).decode()
+            return None
+        return self.in_network_of(self.switch, ask)
+
+    def add(self, *names, options=()):
+        for name in names:
+            self[name].ok("service", "add", "pg/db", *OPTIONS, *options)
+
+    def records(self):
+        path = self.work / "writes"
+        return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
+
+    def starts(self):
+        return [record["run"] for record in self.records() if record["kind"] == "start"]
+
+    def await_service(self, among=None, seconds=120):
+        """Returns the machine on which a client of the address finds it, once that has made a new write."""
+        seen = len(self.records())
+
+        def writer():
+            name = self.responder()
+            return name in (among or self.machines) and any(
+                r["kind"] == "write" and r["run"].startswith(f"{name}/") for r in self.records()[seen:]) and name
+        return wait_for(f"the service runs on one of {among or 'its machines'}", seconds, writer)
+
+    def await_settled(self, count):
+        """One of so many machines runs it, and all others stand by and have nothing of it left."""
+        def settled():
+            service = self.service()
+            owner = service.get("machine")
+            return service.get("state") == "running" and not service["target"] and service["standbys"] == count - 1 \
+                and [m.name for m in self.machines.values() if m.is_active() or m.has_address()] == [owner] \
+                and self.responder() == owner and owner
+        return self.await_service([wait_for("the service has settled", 180, settled)])
+
+    def check_safety(self, discards=0):
+        """`discards` is how often acknowledged writes were discarded on purpose."""
+        expect("the address is never up at two machines", not self.conflicts, self.conflicts[:1])
+        records, losses = self.records(), 0
+        starts = sorted((r for r in records if r["kind"] == "start"), key=lambda r: r["ended"])
+        for earlier, start in zip(starts, starts[1:]):
+            writes = [r for r in records if r["run"] == earlier["run"]]
+            late = [r for r in writes if r["kind"] == "write" and r["began"] > start["ended"]]
+            expect("two machines never have writes acknowledged at once", not late, (start, late[:1]))
+            losses += start["value"] < max(r["value"] for r in writes)
+        expect("each start finds all acknowledged writes", losses <= discards, starts)

@@ -1,0 +1,231 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A service runs where the hold is: it leaves a machine that fails, and stays through whatever the storage does."""
+import json
+import shutil
+import signal
+
+import pytest
+
+from alerting import alerts_for
+from cluster import wait_for
+from marks import needs_root
+from service_bed import ADDRESS, ADDRESS6, OPTIONS, RUNNER, SOCKET, UNIT, Bed
+
+pytestmark = needs_root()
+QUICK = ("--after", "5s")
+
+
+def await_problem(bed, cause):
+    problem = wait_for(f"status reports {cause}", 90, lambda: bed.problems().get(cause))
+    primary = bed.group()["primary"]
+    if problem["severity"] != "notice" and shutil.which("promtool"):
+        assert alerts_for(cause, primary, bed.page(primary, "/metrics"))
+    return problem
+
+
+def refused(result, cause):
+    status, document = result
+    assert status != 0 and cause in document["error"]["message"], document
+    return document["error"]
+
+
+def test_it_leaves_a_machine_that_loses_power_and_that_one_stands_by_again():
+    with Bed() as bed:
+        bed.add("east", "west", options=(*QUICK, "--address", ADDRESS6))
+        assert bed.await_settled(2) == bed.responder(ADDRESS6) == "east"
+        bed["east"].power_off()
+        assert bed.await_service() == "west"
+        wait_for("the neighbors have learned the IPv6 address", 10, lambda: bed.responder(ADDRESS6) == "west")
+        await_problem(bed, "service-no-standby")
+        assert any(e["kind"] == "service" and (e["from"], e["to"]) == ("east", "west")
+                   for e in bed.ok("events", "--on", "west")["events"])
+        bed["east"].boot()
+        assert bed.await_settled(2) == "west" and "service-no-standby" not in bed.problems()
+        assert 'twinshore_service_running{group="pg",service="db",machine="west"} 1' in bed.page("west", "/metrics")
+        assert {"check": "service", "result": "ok", "detail": "db is running on west; machines that stand by: 1"} \
+            in bed.ctl("assess", "pg")[1]["groups"][0]["checks"]
+        wait_for("the secondary's page says where it runs", 60,
+                 lambda: '"running on west"' in bed.page("east", "/cluster.json"))
+        bed.check_safety()
+
+
+def test_the_storage_only_pauses_it_and_commands_move_and_stop_it():
+    with Bed() as bed:
+        bed.add("witness", "west")
+        assert bed.await_settled(2) == "witness"
+        bed.ok("switchover", "pg", "--to", "west")
+        bed["west"].stop_server(signal.SIGKILL)
+        bed.await_service()
+        bed["east"].stop_server()
+        wait_for("the address lapses while no site serves", 60, lambda: not bed["witness"].has_address())
+        assert bed["west"].ok("service", "list")["services"][0]["state"] == "unknown"
+        for site in "east", "west":
+            bed[site].start_server()
+        bed.await_service()
+        bed["witness"].signal_unit(RUNNER, signal.SIGKILL)
+        wait_for("the runner has adopted it", 60, lambda: "resuming" in bed["witness"].journal())
+        assert bed.await_settled(2) == "witness" and len(bed.starts()) == 1
+
+        refused(bed.ctl("service", "move", "pg/db", "--to", "east"), "east is not one of its machines")
+        assert bed["witness"].ok("service", "move", "pg/db", "--to", "west")["service"]["machine"] == "west"
+        assert bed.ok("service", "stop", "pg/db")["service"]["state"] == "stopped"
+        assert not bed["west"].is_active() and not bed["west"].has_address()
+        assert bed.ok("holder", "list")["objects"] == [] and "service-stopped" in bed.problems()
+        assert bed["west"].run("systemctl", "start", UNIT).returncode != 0, "it cannot start without its volume"
+        for what, name, new in ("volume", "pg/db", "other"), ("group", "pg", "other"):
+            refused(bed.ctl(what, "rename", name, new), "service pg/db depends on its name")
+        owner = bed.ok("service", "start", "pg/db")["service"]["machine"]
+        other, = {"west", "witness"} - {owner}
+        refused(bed.ctl("service", "remove", "pg/db", "--machine", owner), f"it runs on {owner}")
+        bed[owner].ok("service", "remove", "pg/db")
+        assert bed.await_settled(1) == other
+        assert bed[other].ok("service", "remove", "pg/db")["service"] is None
+        assert bed.ok("service", "list")["services"] == [] == bed.ok("holder", "list")["objects"]
+        assert bed[other].sh("find /etc/twinshore/services /etc/systemd/system -name '*pg:db*' -o -name "
+                             "twinshore-service.conf") == ""
+        bed.ok("volume", "rename", "pg/db", "other")
+        bed.check_safety()
+
+
+def test_the_address_stays_unique_when_the_hold_is_revoked_by_hand():
+    with Bed() as bed:
+        bed.add("witness", "west")
+        assert bed.await_settled(2) == "witness"
+        bed["witness"].cut()
+        bed.ok("holder", "release", "pg/db")
+        assert bed.await_service() == "west"
+        assert bed["witness"].is_active(), "it cannot know yet"
+        bed["witness"].cut(False)
+        assert bed.await_settled(2) == "west" and bed.service()["failures"] == 0
+        bed.check_safety()
+
+
+def test_a_failing_unit_goes_to_another_machine_and_is_reported():
+    with Bed() as bed:
+        bed.add("east", "west")
+        assert bed.await_settled(2) == "east"
+        bed["east"].signal_unit(UNIT, signal.SIGKILL)
+        assert bed.await_service(["west"]) == "west"
+        assert bed.service()["last_failure"]["reason"] == f"{UNIT} has failed"
+        for name in "east", "west":
+            bed[name].write(f"/etc/refuse-{UNIT}", "")
+        bed["west"].signal_unit(UNIT, signal.SIGKILL)
+        await_problem(bed, "service-failing")
+        await_problem(bed, "service-down")
+        refused(bed.ctl("service", "start", "pg/db"), f"cannot start {UNIT}")
+        for name in "east", "west":
+            bed[name].sh(f"rm /etc/refuse-{UNIT}")
+        wait_for("it starts after the repair", 120, lambda: bed.ctl("service", "start", "pg/db")[0] == 0)
+        bed.await_settled(2)
+        assert not {"service-failing", "service-down"} & set(bed.problems())
+        bed.check_safety()
+
+
+def test_add_refuses_what_would_fail_later_and_changes_nothing():
+    with Bed() as bed:
+        m = bed["west"]
+        m.write_unit("wrapper.service", "Type=oneshot", "RemainAfterExit=yes", "ExecStart=/bin/true")
+        m.write_unit("once.service", "Type=oneshot", "ExecStart=/bin/date")
+        m.write_unit("enabled.service", "ExecStart=/bin/date")
+        m.write_unit("broken.service", "ExecStart=/bin/date")
+        m.write("/etc/refuse-broken.service", "")
+        m.sh("systemctl enable enabled.service")
+        for volume in "listed", "attached", "held":
+            bed.ok("volume", "create", f"pg/{volume}", "--size", "8MiB")
+        bed.ok("holder", "set", "pg/held", "somebody")
+        m.write("/etc/fstab", "/dev/twinshore/pg/listed /srv/x ext4 _netdev 0 2\n")
+        m.write("/etc/twinshore/attach/pg:attached.conf", "VOLUME=pg/attached\nOPTIONS=--device auto\n")
+        listing = "find /etc/twinshore /etc/systemd/system -type f | sort"
+        before = m.sh(listing)
+        for cause, name, *options in (
+                ("cannot be loaded", "pg/db", "--start", "typo"), ("is enabled", "pg/db", "--start", "enabled"),
+                ("only wraps others", "pg/db", "--start", "wrapper"), ("stay active", "pg/db", "--start", "once"),
+                ("invalid unit", "pg/db", "--start=--root=/"), ("named twice", "pg/db", "--start=once", "--start=once"),
+                ("/etc/fstab mounts", "pg/listed"), ("attaches pg/attached at boot", "pg/attached"),
+                ("outside every network", "pg/db", "--address", "192.0.2.1/24"),
+                ("already has the address", "pg/db", "--address", "10.78.0.2"),
+                ("broadcast address", "pg/db", "--address", "10.78.0.255/24"),
+                ("invalid address", "pg/db", "--address", "10.78.0.50/33"), ("invalid --after", "pg/db", "--after", "4s"),
+                ("same group", "pg/db", "--volume", "other/wal:/srv/wal"), ("no site typo", "pg/db", "--near", "typo"),
+                ("cannot be combined", "pg/db", "--mount", "/srv/db"), ("has no volume typo", "pg/typo"),
+                ("no group named typo", "typo/db"), ("is held by somebody", "pg/held"),
+                ("cannot start broken.service", "pg/db", "--start", "broken")):
+            refused(m.ctl("service", "add", name, "--socket", SOCKET, *options), cause)
+        bed.ok("group", "set", "pg", "--allow", "client:ro")
+        refused(m.ctl("service", "add", "pg/db", *OPTIONS), "the certificate 'client' may not write to group pg")
+        assert m.sh(listing) == before and bed.ok("service", "list")["services"] == []
+        bed.ok("group", "set", "pg", "--allow", "off")
+        bed.add("west", "west")
+        refused(m.ctl("service", "add", "pg/db", "--socket", SOCKET), "with other options")
+        refused(m.ctl("service", "add", "pg/held", "--socket", "/run/x", "--address", ADDRESS), "belongs to service")
+        refused(bed["east"].ctl("service", "add", "pg/db", *OPTIONS, "--machine", "west"), "already named west")
+        assert len(bed.starts()) <= 1
+
+
+def test_a_clients_certificate_acts_only_on_the_services_of_its_groups():
+    with Bed() as bed:
+        bed.add("witness", "west")
+        bed.await_settled(2)
+        bed.ok("snapshot", "create", "pg@good")
+        m, certs = bed["east"], "/etc/twinshore/client"
+        as_client = ("--admin", "10.78.0.1:7782", "--admin-ca", f"{certs}/ca-cert.pem",
+                     "--admin-cert", f"{certs}/client-cert.pem", "--admin-key", f"{certs}/client-key.pem")
+        for command in ("status", "events", "group delete pg --force", "rollback pg@good --force",
+                        "snapshot delete pg@good", "holder release pg/db", "label set pg a=b", "switchover pg --to west"):
+            refused(m.ctl(*as_client, *command.split()), "the certificate has no admin role")
+        bed.ok("deny", "add", "pg", "10.78.0.1")
+        refused(m.ctl(*as_client, "service", "stop", "pg/db"), "deny list")
+        assert UNIT not in json.dumps([bed.ok("label", "list"), bed.group()]), "the cluster knows no programs"
+        bed.ok("deny", "add", "pg", "10.78.0.3")
+        assert bed.await_service(["west"]) == "west"
+        wait_for("the denied machine has stopped it", 60, lambda: not bed["witness"].is_active())
+        bed.check_safety()
+
+
+def test_it_follows_its_volume_through_rollbacks_and_an_undelete():
+    with Bed() as bed:
+        bed.add("east", "west")
+        bed.await_settled(2)
+        bed.ok("snapshot", "create", "pg@good")
+        for name in "pg@good", "pg/db@good":
+            starts = len(bed.starts())
+            bed.ok("rollback", name, "--force")
+            wait_for("it has started again", 120, lambda starts=starts: len(bed.starts()) > starts)
+            bed.await_settled(2)
+        bed.ok("service", "stop", "pg/db")
+        bed.ok("volume", "delete", "pg/db")
+        refused(bed.ctl("service", "start", "pg/db"), "volume db does not exist")
+        bed.ok("volume", "undelete", "pg/db")
+        bed.await_settled(2)
+        bed.ok("group", "delete", "pg", "--force")
+        wait_for("it has stopped", 120, lambda: not any(m.is_active() or m.has_address() for m in bed.machines.values()))
+        bed.ok("group", "undelete", "pg")
+        bed.await_settled(2)
+        bed.check_safety(discards=2)
+
+
+@pytest.mark.full
+def test_a_distant_machine_takes_over_only_with_its_site():
+    with Bed(distant=True) as bed:
+        bed.add("witness", "south", options=QUICK)
+        assert [m["state"] for m in bed.service()["machines"]] == ["running", "distant"]
+        bed["witness"].power_off()
+        await_problem(bed, "service-down")
+        assert not bed["south"].is_active()
+        bed["witness"].boot()
+        bed.await_service(["witness"])
+        bed.await_copies()
+        bed.ok("switchover", "pg", "--to", "south")
+        starts = len(bed.starts())
+        assert bed.await_settled(2) == "witness" and len(bed.starts()) == starts
+        bed.ok("switchover", "pg", "--to", "east")
+        bed.await_copies()
+        for name in "east", "west", "witness":
+            bed[name].power_off()
+        bed.ok("failover", "pg", "--to", "south", "--on", "south", "--without-quorum", "--accept-loss", "unknown",
+               "--fenced", "east", "--fenced", "west")
+        assert bed.await_service() == "south"
+        for name in "east", "west", "witness":
+            bed[name].boot()
+        assert bed.await_settled(2) == "south"
+        bed.check_safety(discards=1)
