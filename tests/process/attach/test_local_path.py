@@ -85,7 +85,8 @@ def network_bytes(c):
     return sum(int(line.partition(":")[2].split()[8]) for line in lines)
 
 
-@pytest.mark.parametrize("path, per_read, per_write", [("tls", (1, 1.1), (2, 2.2)), ("local", (0, 0.1), (1, 1.2))])
+@pytest.mark.parametrize("path, per_read, per_write", [
+    ("tls", (1, 1.1), (2, 2.2)), ("local", (0, 0.1), (1, 1.2)), ("direct", (0, 0.1), (1, 1.2))])
 def test_network_bytes_per_byte(cluster, path, per_read, per_write):
     c = cluster(netns=True, timers=PATIENT)
     c.create("32MiB")
