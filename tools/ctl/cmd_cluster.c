@@ -20,6 +20,7 @@
 #include "tools/ctl/excluded_clients.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/problem_show.h"
+#include "tools/ctl/service_show.h"
 
 static bool has_better_site(const struct ctl *ctl, const Adm__ClusterRequest *asked,
 			    const Adm__ClusterReply *r)
@@ -48,6 +49,7 @@ int cluster_query(const struct ctl *ctl, Adm__Request *request, const Adm__Clust
 struct problem_list {
 	Adm__Problem **items;
 	size_t count;
+	const Adm__Group *status; /* of a group: from its primary, or else from any site; or NULL */
 };
 
 /* The problems of each site and each group of a reply, in its order. */
@@ -104,6 +106,9 @@ static void survey_status(const struct ctl *ctl, const Adm__ClusterReply *r, str
 						  : bsearch(g->name, r->groups, r->n_groups,
 							    sizeof(void *), compare_name);
 
+		if (row != NULL && (s->groups[row - r->groups].status == NULL ||
+				    (!g->is_stale && strcmp(g->primary, (*row)->primary) == 0)))
+			s->groups[row - r->groups].status = g;
 		for (size_t k = 0; k < g->n_problems; k++) {
 			if (row == NULL)
 				name_group(g->problems[k], g->name);
@@ -148,7 +153,7 @@ static int survey_sites(const struct ctl *ctl, const Adm__ClusterReply *r, const
 }
 
 static void group_json(struct json *j, const Adm__ClusterGroup *g, size_t problem_count,
-		       Adm__Problem *const *problems)
+		       Adm__Problem *const *problems, const Adm__Group *status)
 {
 	json_object(j, NULL);
 	json_text(j, "name", g->name);
@@ -171,6 +176,8 @@ static void group_json(struct json *j, const Adm__ClusterGroup *g, size_t proble
 	json_bool(j, "blocked", g->blocks);
 	json_text_or_null(j, "note", g->note);
 	problems_json(j, problem_count, problems);
+	if (status != NULL)
+		services_json(j, status);
 	if (g->plan_from[0] != '\0') {
 		json_text(j, "from", g->plan_from);
 		json_text_or_null(j, "to", g->plan_to);
@@ -180,7 +187,7 @@ static void group_json(struct json *j, const Adm__ClusterGroup *g, size_t proble
 
 void cluster_group_json(struct json *j, const Adm__ClusterGroup *g)
 {
-	group_json(j, g, g->problem != NULL, &g->problem);
+	group_json(j, g, g->problem != NULL, &g->problem, NULL);
 }
 
 static const struct ts_site *site_named(const struct ctl *ctl, const char *name)
@@ -234,7 +241,8 @@ static void status_json(const struct ctl *ctl, const Adm__ClusterReply *r,
 	json_close_array(&j);
 	json_array(&j, "groups");
 	for (size_t i = 0; i < r->n_groups; i++)
-		group_json(&j, r->groups[i], found->groups[i].count, found->groups[i].items);
+		group_json(&j, r->groups[i], found->groups[i].count, found->groups[i].items,
+			   found->groups[i].status);
 	json_end(&j);
 }
 
@@ -343,6 +351,8 @@ static void print_groups(const Adm__ClusterReply *r, const struct survey *found)
 		print_remarks(out, g);
 		for (size_t k = g->problem != NULL; k < found->groups[i].count; k++)
 			print_problem(out, found->groups[i].items[k]);
+		if (found->groups[i].status != NULL)
+			services_print(out, found->groups[i].status);
 	}
 	columns_end(&table);
 }

@@ -5,9 +5,13 @@
  * A standby may not start the service for years, so we look now for whatever would then be in the way, or would
  * start it behind the runner's back.  Each unit also gets a drop-in that keeps it from starting without its
  * volumes, as it otherwise would after a package upgrade.
+ *
+ * A mount gets a unit file that nothing enables.  A transient unit could not be created a second time while any other
+ * unit still refers to it.
  */
 #include "tools/service/install.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <glob.h>
@@ -24,19 +28,36 @@
 #include "tools/service/resources.h"
 
 #define UNIT_DIRECTORY "/etc/systemd/system"
+#define SERVICE_UNIT_BYTES (SERVICE_NAME_BYTES + 32)
 #define DROP_IN "twinshore-service.conf"
 #define DEVICE_DIRECTORY "/dev/twinshore"
 #define SYSTEMCTL_MS 120000U
 #define STOP_MS 1260000U /* longer than the unit's TimeoutStopSec */
 #define PROPERTIES_BYTES 8192U
+#define UNIT_FILE_BYTES 4096U
 
-const char *service_unit(const struct service_definition *d, char ret[SERVICE_UNIT_BYTES])
+static const char *service_unit(const struct service_definition *d, char ret[SERVICE_UNIT_BYTES])
 {
 	format_into(ret, SERVICE_UNIT_BYTES, "twinshore-service@%s.service", SERVICE_FILE_NAME(d));
 	return ret;
 }
 
 /* --- units --- */
+
+/* As systemd.unit(5) escapes a path. */
+static const char *mount_unit(const char *path, char ret[PATH_BYTES])
+{
+	ret[0] = '\0';
+	for (const char *c = path + 1; *c != '\0'; c++) {
+		bool is_plain = isalnum((unsigned char)*c) || *c == ':' || *c == '_' || *c == '/' ||
+				(*c == '.' && c != path + 1);
+
+		format_into(ret + strlen(ret), PATH_BYTES - strlen(ret),
+			    is_plain ? "%c" : "\\x%02x", *c == '/' ? '-' : (unsigned char)*c);
+	}
+	format_into(ret + strlen(ret), PATH_BYTES - strlen(ret), ".mount");
+	return ret;
+}
 
 /* Each line of the result follows a newline. */
 static int show_unit(const char *unit, char ret[PROPERTIES_BYTES], struct ts_error *error)
@@ -211,7 +232,7 @@ static int check_attachments(const char *volume, struct ts_error *error)
 
 static int check_mount_point(const char *path, struct ts_error *error)
 {
-	char source[PATH_BYTES];
+	char source[PATH_BYTES], unit[PATH_BYTES], properties[PROPERTIES_BYTES];
 	const struct dirent *entry;
 	int rc = 0;
 	DIR *dir;
@@ -219,6 +240,13 @@ static int check_mount_point(const char *path, struct ts_error *error)
 	if (mount_source(path, source)[0] != '\0')
 		return FAIL_HINT(error, "in_use", "Unmount it.", "%s is mounted at %s", source,
 				 path);
+	if (strlen(mount_unit(path, unit)) > NAME_MAX)
+		return FAIL(error, "invalid", "the mount point %s is too long for a unit", path);
+	if (show_unit(unit, properties, error) < 0)
+		return -1;
+	if (strcmp(PROPERTY("LoadState"), "not-found") != 0)
+		return FAIL_HINT(error, "in_use", "Delete it, and run 'systemctl daemon-reload'.",
+				 "there is already a unit %s", unit);
 	dir = opendir(path);
 	if (dir == NULL)
 		return errno == ENOENT ? 0 : FAIL_ERRNO(error, "use the mount point", path);
@@ -325,22 +353,44 @@ int service_check_machine(const struct service_definition *d, struct ts_error *e
 
 /* --- changes --- */
 
+static int write_unit_file(const struct service_definition *d, const char *name, const char *body,
+			   struct ts_error *error)
+{
+	char path[2 * PATH_BYTES], text[UNIT_FILE_BYTES + PATH_BYTES];
+
+	FORMAT(path, UNIT_DIRECTORY "/%s", name);
+	FORMAT(text,
+	       "# Written by 'twinshore service add %s'. Only its runner starts this unit.\n%s",
+	       SERVICE_NAME(d), body);
+	if (file_publish(path, text, strlen(text), false, error) < 0)
+		return -1;
+	return chmod(path, 0644) == 0 ? 0 : FAIL_ERRNO(error, "change the mode of", path);
+}
+
+/* With _netdev, a shutdown unmounts it while the runner and the network are still there. */
+static int write_mount(const struct service_definition *d, uint32_t index, struct ts_error *error)
+{
+	const char *path = d->mounts.items[index];
+	char unit[PATH_BYTES], text[UNIT_FILE_BYTES];
+
+	FORMAT(text, "[Mount]\nWhat=" DEVICE_DIRECTORY "/%s/%s\nWhere=%s\nOptions=_netdev,nofail\n",
+	       d->group, d->volumes.items[index], path);
+	return path[0] != '\0' ? write_unit_file(d, mount_unit(path, unit), text, error) : 0;
+}
+
 static int write_drop_in(const struct service_definition *d, const char *unit,
 			 struct ts_error *error)
 {
-	char path[PATH_BYTES], text[4 * PATH_BYTES];
+	char path[PATH_BYTES], text[UNIT_FILE_BYTES] = "[Unit]\n";
 
-	FORMAT(text,
-	       "# Written by 'twinshore service add %s'. Only its runner starts this unit.\n[Unit]\n",
-	       SERVICE_NAME(d));
 	for (uint32_t i = 0; i < d->volumes.count; i++) {
 		const char *mount = d->mounts.items[i];
 		size_t used = strlen(text);
 
 		if (mount[0] != '\0')
 			format_into(text + used, sizeof(text) - used,
-				    "RequiresMountsFor=%s\nAssertPathIsMountPoint=%s\n", mount,
-				    mount);
+				    "After=%s\nAssertPathIsMountPoint=%s\n",
+				    mount_unit(mount, path), mount);
 		else if (i == 0 && d->socket[0] != '\0')
 			format_into(text + used, sizeof(text) - used, "AssertPathExists=%s\n",
 				    d->socket);
@@ -352,19 +402,15 @@ static int write_drop_in(const struct service_definition *d, const char *unit,
 	FORMAT(path, UNIT_DIRECTORY "/%s.d", unit);
 	if (mkdir(path, 0755) < 0 && errno != EEXIST)
 		return FAIL_ERRNO(error, "create", path);
-	FORMAT(path, UNIT_DIRECTORY "/%s.d/" DROP_IN, unit);
-	if (file_publish(path, text, strlen(text), false, error) < 0)
-		return -1;
-	return chmod(path, 0644) == 0 ? 0 : FAIL_ERRNO(error, "change the mode of", path);
+	FORMAT(path, "%s.d/" DROP_IN, unit);
+	return write_unit_file(d, path, text, error);
 }
 
-/* `d` is NULL for a verb without a unit. */
-static int systemctl(const char *verb, const struct service_definition *d, uint64_t timeout_ms,
+/* `unit` may be NULL. */
+static int systemctl(const char *verb, const char *unit, uint64_t timeout_ms,
 		     struct ts_error *error)
 {
-	char unit[SERVICE_UNIT_BYTES];
-	const char *const argv[] = {"systemctl", verb, d != NULL ? service_unit(d, unit) : NULL,
-				    NULL};
+	const char *const argv[] = {"systemctl", verb, "--", unit, NULL};
 
 	return child_run(&(struct child){.argv = argv, .timeout_ms = timeout_ms}, error);
 }
@@ -372,15 +418,21 @@ static int systemctl(const char *verb, const struct service_definition *d, uint6
 /* The definition comes first and goes last, so that `service remove` can undo an interrupted command. */
 int service_install(const struct service_definition *d, struct ts_error *error)
 {
+	char unit[SERVICE_UNIT_BYTES];
+
+	service_unit(d, unit);
 	if (service_definition_save(d, error) < 0)
 		return -1;
+	for (uint32_t i = 0; i < d->mounts.count; i++)
+		if (write_mount(d, i, error) < 0)
+			return -1;
 	for (uint32_t i = 0; i < d->units.count; i++)
 		if (write_drop_in(d, d->units.items[i], error) < 0)
 			return -1;
 	/* Enabling reloads the unit files. */
-	if (systemctl("enable", d, SYSTEMCTL_MS, error) < 0)
+	if (systemctl("enable", unit, SYSTEMCTL_MS, error) < 0)
 		return -1;
-	return systemctl("start", d, SYSTEMCTL_MS, error);
+	return systemctl("start", unit, SYSTEMCTL_MS, error);
 }
 
 int service_stop_runner(const struct service_definition *d, struct ts_error *error)
@@ -393,17 +445,25 @@ int service_stop_runner(const struct service_definition *d, struct ts_error *err
 		return 0;
 	/* A runner that was killed has left the units running, and only a runner stops them. */
 	FORMAT(state, SERVICE_RUN_DIRECTORY "/%s.json", SERVICE_FILE_NAME(d));
-	if (access(state, F_OK) == 0 && systemctl("start", d, SYSTEMCTL_MS, error) < 0)
+	if (access(state, F_OK) == 0 && systemctl("start", unit, SYSTEMCTL_MS, error) < 0)
 		return -1;
-	if (systemctl("stop", d, STOP_MS, error) < 0)
+	if (systemctl("stop", unit, STOP_MS, error) < 0)
 		return -1;
-	return systemctl("disable", d, SYSTEMCTL_MS, error);
+	return systemctl("disable", unit, SYSTEMCTL_MS, error);
 }
 
 int service_uninstall(const struct service_definition *d, struct ts_error *error)
 {
-	char path[PATH_BYTES];
+	char path[2 * PATH_BYTES], unit[PATH_BYTES];
 
+	for (uint32_t i = 0; i < d->mounts.count; i++) {
+		if (d->mounts.items[i][0] == '\0')
+			continue;
+		FORMAT(path, UNIT_DIRECTORY "/%s", mount_unit(d->mounts.items[i], unit));
+		if (unlink(path) < 0 && errno != ENOENT)
+			return FAIL_ERRNO(error, "delete", path);
+		(void)!systemctl("reset-failed", unit, SYSTEMCTL_MS, error);
+	}
 	for (uint32_t i = 0; i < d->units.count; i++) {
 		FORMAT(path, UNIT_DIRECTORY "/%s.d/" DROP_IN, d->units.items[i]);
 		if (unlink(path) < 0 && errno != ENOENT)

@@ -5,9 +5,6 @@
 
 #include "tools/service/definition.h"
 
-#define SERVICE_UNIT_BYTES (SERVICE_NAME_BYTES + 32)
-const char *service_unit(const struct service_definition *d, char ret[SERVICE_UNIT_BYTES]);
-
 /* Replaces the names of the units and mount points by those that the system uses. */
 MUST_CHECK int service_resolve(struct service_definition *d, struct ts_error *error);
 /* For a service that this machine does not have yet.  It changes nothing. */

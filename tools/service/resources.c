@@ -277,24 +277,29 @@ static bool start_attach(struct resources *r, uint32_t index)
 	return true;
 }
 
-/* With _netdev, systemd unmounts it at a shutdown while the runner and the network are still there. */
+/* Whether the volume is mounted.  The mount unit finds it by a link, so this checks that it was the right device. */
+static bool check_mount(struct resources *r, uint32_t index)
+{
+	const char *path = r->definition->mounts.items[index];
+	char source[PATH_BYTES];
+	struct attachment a;
+
+	if (mount_source(path, source)[0] == '\0')
+		return false;
+	if (!find_attachment(r, index, &a) || strcmp(source, a.device) != 0)
+		fail(r, "cannot use %s: %s is mounted there, which is not its volume", path,
+		     source);
+	return true;
+}
+
 static bool start_mount(struct resources *r, uint32_t index)
 {
 	const char *path = r->definition->mounts.items[index];
 	struct command_line c = {0};
-	char source[PATH_BYTES];
-	struct attachment a;
 
-	if (path[0] == '\0')
+	if (path[0] == '\0' || check_mount(r, index))
 		return false;
-	if (!find_attachment(r, index, &a))
-		fail(r, "cannot mount %s: its volume was detached", path);
-	else if (mount_source(path, source)[0] != '\0' && strcmp(source, a.device) != 0)
-		fail(r, "cannot mount %s: %s is mounted there", path, source);
-	if (r->failure[0] != '\0' || source[0] != '\0')
-		return false;
-	ADD(&c, "systemd-mount", "--quiet", "--collect", "--fsck=no", "--automount=no",
-	    "--options=_netdev,nofail", a.device, path);
+	ADD(&c, "systemctl", "start", path);
 	service_task_start(&r->task, c.argv);
 	return true;
 }
@@ -395,6 +400,9 @@ static bool judge_start(struct resources *r, struct resource_step step)
 	const struct service_definition *d = r->definition;
 	const char *output = r->task.output;
 
+	if (r->task.status == 0 && step.kind == STEP_MOUNT && !check_mount(r, step.index))
+		fail(r, "cannot mount %s: its unit has mounted nothing",
+		     d->mounts.items[step.index]);
 	if (r->task.status == 0 || step.kind == STEP_RESET_UNITS)
 		return true;
 	if (step.kind == STEP_ATTACH && r->task.status == EXIT_TIMEOUT)

@@ -6,12 +6,28 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* Only the runner speaks for its unit.  The caller frees the list. */
+static char **child_environment(void)
+{
+	char **list = NULL;
+	size_t count = 0;
+
+	for (char **variable = environ; *variable != NULL; variable++)
+		if (!starts_with(*variable, "NOTIFY_SOCKET=") &&
+		    !starts_with(*variable, "WATCHDOG_"))
+			*APPEND(list, count) = *variable;
+	*APPEND(list, count) = NULL;
+	return list;
+}
+
 static int spawn(struct service_task *t, const char *const *argv)
 {
+	char **environment = child_environment();
 	posix_spawn_file_actions_t files;
 	posix_spawnattr_t attributes;
 	sigset_t none;
@@ -25,7 +41,9 @@ static int spawn(struct service_task *t, const char *const *argv)
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
 	posix_spawn_file_actions_adddup2(&files, t->output_fd, STDOUT_FILENO);
 	posix_spawn_file_actions_adddup2(&files, t->output_fd, STDERR_FILENO);
-	cause = posix_spawnp(&t->pid, argv[0], &files, &attributes, (char *const *)argv, environ);
+	cause = posix_spawnp(&t->pid, argv[0], &files, &attributes, (char *const *)argv,
+			     environment);
+	free(environment);
 	posix_spawn_file_actions_destroy(&files);
 	posix_spawnattr_destroy(&attributes);
 	return cause;

@@ -41,6 +41,7 @@ def test_it_leaves_a_machine_that_loses_power_and_that_one_stands_by_again():
                    for e in bed.ok("events", "--on", "west")["events"])
         bed["east"].boot()
         assert bed.await_settled(2) == "west" and "service-no-standby" not in bed.problems()
+        assert bed.ok("status")["groups"][0]["services"][0]["machine"] == "west"
         assert 'twinshore_service_running{group="pg",service="db",machine="west"} 1' in bed.page("west", "/metrics")
         assert {"check": "service", "result": "ok", "detail": "db is running on west; machines that stand by: 1"} \
             in bed.ctl("assess", "pg")[1]["groups"][0]["checks"]
@@ -222,8 +223,9 @@ def test_a_distant_machine_takes_over_only_with_its_site():
         bed.await_copies()
         for name in "east", "west", "witness":
             bed[name].power_off()
-        bed.ok("failover", "pg", "--to", "south", "--on", "south", "--without-quorum", "--accept-loss", "unknown",
-               "--fenced", "east", "--fenced", "west")
+        wait_for("south has lost east, and is promoted", 120, lambda: bed.ctl(
+            "failover", "pg", "--to", "south", "--on", "south", "--without-quorum", "--accept-loss", "unknown",
+            "--fenced", "east", "--fenced", "west")[0] == 0)
         assert bed.await_service() == "south"
         for name in "east", "west", "witness":
             bed[name].boot()
