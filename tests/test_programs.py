@@ -61,6 +61,7 @@ PROGRAMS = [
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
     ("vm-lvm", "vm", "tests/vm/lvm_test.py BUILD"),
     ("vm-direct", "vm", "tests/vm/direct.py BUILD"),
+    ("vm-local-path", "vm", "tests/vm/local_path.py BUILD"),
     ("vm-power-cut", "vm", "tests/vm/power_cut_test.py BUILD"),
     ("pgbench", "pgbench", "tests/vm/pgbench_test.py BUILD"),
     ("applications", "applications", "tests/kubernetes/app_test.py BUILD"),
