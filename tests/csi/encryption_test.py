@@ -9,7 +9,7 @@ from csi_client import MIB, capability
 from csi_driver import Controller, Pool
 from csi_guest import HOST, Guest
 from machine import outcome
-from node_test import NODE, Claim, expect_clean, interrupt
+from node_test import NODE, Claim, expect_clean, interrupt, replace_failed_staging
 from scenes import expect, play
 
 LUKS = {"encryption": "luks2"}
@@ -112,6 +112,24 @@ def data_is_never_formatted(csi):
     csi.DeleteSnapshot(snapshot_id=snapshot)
 
 
+def publishing_replaces_a_failed_staging_without_the_passphrase(csi):
+    for kind in "ext4", "block":
+        replace_failed_staging(csi, claim(csi, kind, kind))
+    v = claim(csi, "open").mount()
+    expect("written", v.write(TEXT))
+    csi.sh(f"mkdir /mnt/other && mount --bind {v.path} /mnt/other")
+    csi.ControllerUnpublishVolume(volume_id=v.id, node_id=NODE)
+    expect("a revoked node cannot write", not v.write("lost", f"{v.path}/lost"))
+    csi.NodeUnpublishVolume(**v.unpublish)
+    v.publish["publish_context"] = csi.publish(v.id, NODE)
+    v.grow(96 * MIB)
+    csi.refuses("UNAVAILABLE", "NodePublishVolume", "still in use", **v.publish)
+    csi.sh("umount /mnt/other")
+    csi.NodePublishVolume(**v.publish)
+    expect("it has its data and its new size", v.read() == TEXT and v.stats().usage[0].total > 64 * MIB)
+    v.unmount()
+
+
 def interrupt_mkfs(csi, v, kind):
     """mkfs is killed at its sixth write."""
     program = f"/bin/mkfs.{kind}"
@@ -155,7 +173,8 @@ def the_other_cluster_recovers_it(csi):
 
 
 CASES = (a_filesystem_is_encrypted_expanded_and_trimmed, passphrases_rotate_and_copies_keep_theirs,
-         data_is_never_formatted, an_interrupted_format_is_repeated, the_other_cluster_recovers_it)
+         data_is_never_formatted, an_interrupted_format_is_repeated,
+         publishing_replaces_a_failed_staging_without_the_passphrase, the_other_cluster_recovers_it)
 
 
 def run(arguments):

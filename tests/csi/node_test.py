@@ -33,7 +33,8 @@ class Claim:
 
     def mount(self, call=None):
         (call or self.csi.call)("NodeStageVolume", **self.stage)
-        (call or self.csi.call)("NodePublishVolume", **self.publish)
+        (call or self.csi.call)("NodePublishVolume",
+                                **dict(self.publish, publish_context=self.stage["publish_context"]))
         return self
 
     def unmount(self, call=None):
@@ -256,6 +257,38 @@ def attachments_resume_unless_they_are_revoked(csi):
     revoked.unmount()
 
 
+def replace_failed_staging(csi, v):
+    """kubelet only publishes a volume for a pod that arrives before the previous one has left."""
+    kind = "block" if "block" in v.stage["volume_capability"] else "ext4"
+    file = v.path if kind == "block" else f"{v.path}/file"
+    expect("written", v.mount().write("one", file))
+    csi.ControllerUnpublishVolume(volume_id=v.id, node_id=NODE)
+    expect("a revoked node cannot write", not v.write("two", f"{file}.lost" if kind == "ext4" else file))
+    successor = dict(v.publish, target_path=f"{v.path}-next", publish_context=csi.publish(v.id, NODE, kind))
+    csi.refuses("FAILED_PRECONDITION", "NodePublishVolume", "still published", **successor)
+    csi.NodeUnpublishVolume(**v.unpublish)
+    csi.refuses("FAILED_PRECONDITION", "NodePublishVolume", "has failed", **v.publish)
+    v.publish["publish_context"] = successor["publish_context"]
+    interrupt(csi, "connect", 1, "NodePublishVolume", v.publish)  # before it reaches the supervisor
+    csi.race("NodePublishVolume", **v.publish)
+    expect("the next pod has the data, and writes", csi.sh(f"head -c 3 {file}") == "one" and v.write("three", file))
+    csi.refuses("ABORTED", "NodePublishVolume", "another token",
+                **dict(v.publish, publish_context=v.stage["publish_context"]))
+    v.unmount()
+
+
+def publishing_replaces_a_failed_staging(csi):
+    for kind in "ext4", "block":
+        replace_failed_staging(csi, Claim(csi, kind, kind))
+
+
+def a_missing_nbd_module_is_named(csi):
+    v = Claim(csi, "unstaged")
+    csi.sh("mount -t tmpfs none /sys/module")
+    csi.refuses("INTERNAL", "NodeStageVolume", "this node's image may lack it", **v.stage)
+    csi.sh("umount /sys/module")
+
+
 def a_deleted_volume_can_be_unstaged(csi):
     csi.create("remaining")
     claims = [Claim(csi, "shared", "block").mount(),
@@ -309,6 +342,7 @@ def a_shutdown_never_leaves_umount_waiting(csi):
 CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, every_call_survives_a_kill,
          *unless_sampled(xfs_restores_beside_its_source, an_interrupted_format_never_erases_later_data,
                          attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged,
+                         publishing_replaces_a_failed_staging, a_missing_nbd_module_is_named,
                          a_raw_volume_is_shared_with_another_node, a_shutdown_never_leaves_umount_waiting))
 
 

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "engine/uring/file.h"
+#include "tools/csi/crypt_table.h"
 #include "tools/csi/format.h"
 #include "tools/csi/id.h"
 #include "tools/csi/system.h"
@@ -30,6 +31,8 @@
 #define WRONG_PASSPHRASE 2 /* the exit status */
 
 #define HEADER_MAGIC "LUKS\xba\xbe"
+#define HEADER_UUID_OFFSET 168u
+#define HEADER_UUID_CHARS 36u
 #define HEADER_SUBSYSTEM_OFFSET 208u
 #define SUBSYSTEM_FORMATTING "twinshore-formatting"
 /* The two copies of the metadata and seven key slots leave this gap before the data. */
@@ -193,6 +196,20 @@ int luks_open(struct call *call, const struct attachment *attachment, struct pai
 		if (is_previous(secrets, secrets.items[i]))
 			rc = run_with_key(call, secrets.items[i]->value, key, argv);
 	return rc == GRPC_PERMISSION_DENIED ? no_passphrase_fits(call, attachment->volume) : rc;
+}
+
+int luks_reopen(struct call *call, const struct attachment *attachment)
+{
+	char header[SIZE_UNIT_BYTES], uuid[HEADER_UUID_CHARS + 1] = "";
+	int rc = read_header(call, attachment, header);
+
+	if (rc != 0)
+		return rc;
+	for (size_t i = 0, length = 0; i < HEADER_UUID_CHARS; i++)
+		if (header[HEADER_UUID_OFFSET + i] != '-')
+			uuid[length++] = header[HEADER_UUID_OFFSET + i];
+	return crypt_table_move(call, mapping_name(call, attachment->volume),
+				call_printf(call, "CRYPT-LUKS2-%s-", uuid), attachment);
 }
 
 static int test_passphrase(struct call *call, char *device, const char *passphrase)

@@ -24,6 +24,8 @@ MUST_CHECK int luks_format(struct call *call, const struct attachment *attachmen
 /* Map it with the current or a previous passphrase; GRPC_PERMISSION_DENIED if none fits. */
 MUST_CHECK int luks_open(struct call *call, const struct attachment *attachment,
 			 struct pairs secrets, bool read_only);
+/* Move the mapping of a failed attachment to its successor.  This needs no passphrase. */
+MUST_CHECK int luks_reopen(struct call *call, const struct attachment *attachment);
 /* Afterwards the current passphrase opens the volume, and the previous ones do not. */
 MUST_CHECK int luks_rotate(struct call *call, const struct attachment *attachment,
 			   struct pairs secrets);

@@ -16,8 +16,8 @@ csi_c_args = admin_c_args + ['-Wno-write-strings', '-DCSI_VENDOR_VERSION="@0@"'.
 csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discards-qualifiers')
 csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
 csi_exe = executable('twinshore-csi', csi_framing_sources,
-  files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'discovery.c', 'encryption.c', 'filesystem.c', 'format.c', 'groups.c',
-        'failover.c', 'failover_holds.c', 'failover_pods.c', 'failover_rules.c',
+  files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'crypt_table.c', 'discovery.c', 'encryption.c', 'filesystem.c', 'format.c',
+        'groups.c', 'failover.c', 'failover_holds.c', 'failover_pods.c', 'failover_rules.c',
         'grpc_server.c', 'health.c', 'id.c', 'identity.c', 'listing.c', 'luks.c', 'main.c', 'metrics.c', 'mounts.c', 'network_fence.c', 'node.c',
         'ownership.c', 'placement.c', 'pool.c', 'provision.c', 'registry.c', 'replicas.c', 'replication.c',
         'roles.c', 'snapshot.c', 'snapshot_metadata.c', 'spread.c', 'staging.c', 'storage_class.c', 'shutdown.c', 'supervisor.c', 'system.c',

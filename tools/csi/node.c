@@ -8,6 +8,9 @@
  * is torn down and done again, but never while a pod still has it mounted.  The node has no access to
  * the admin API.
  *
+ * kubelet does not stage a volume again if the next pod arrives before the last one has left.  So publishing
+ * also replaces a failed staging, once it brings a new token.
+ *
  * I/O blocks while no site serves a volume, so the attachment is checked before the device is used.
  */
 #include <fcntl.h>
@@ -172,11 +175,11 @@ static int close_mapping(struct call *call, const Staging__Volume *staged)
 	return rc != 0 ? rc : luks_close(call, staged->id);
 }
 
-static int tear_down(struct call *call, const Staging__Volume *staged)
+static int unmount_staging(struct call *call, const Staging__Volume *staged,
+			   struct attachment *attachment)
 {
-	struct attachment attachment = {0};
 	char *source;
-	int rc = check_served(call, staged->id, SERVED_WAIT_MS, &attachment);
+	int rc = check_served(call, staged->id, SERVED_WAIT_MS, attachment);
 
 	if (staged->n_targets > 0)
 		return call_fail(call, GRPC_FAILED_PRECONDITION, "%s is still published at %s",
@@ -184,8 +187,16 @@ static int tear_down(struct call *call, const Staging__Volume *staged)
 	if (rc == GRPC_UNAVAILABLE)
 		return rc;
 	rc = mount_source(call, staged->path, &source);
-	if (rc == 0 && !is_block(staged) && is_own_mount(call, staged, &attachment, source))
+	if (rc == 0 && !is_block(staged) && is_own_mount(call, staged, attachment, source))
 		rc = mount_undo(call, staged->path);
+	return rc;
+}
+
+static int tear_down(struct call *call, const Staging__Volume *staged)
+{
+	struct attachment attachment = {0};
+	int rc = unmount_staging(call, staged, &attachment);
+
 	if (rc == 0 && staged->encrypted)
 		rc = close_mapping(call, staged);
 	if (rc == 0 && attachment_owns_device(&attachment))
@@ -195,8 +206,9 @@ static int tear_down(struct call *call, const Staging__Volume *staged)
 	return rc != 0 ? rc : supervisor_sync(call, staged->id);
 }
 
+/* Without `secrets`, an encrypted volume keeps the mapping that it has. */
 static int set_up(struct call *call, Staging__Volume *staged, struct access *access,
-		  struct pairs secrets, bool may_format)
+		  const struct pairs *secrets, bool may_format)
 {
 	struct attachment attachment = {0};
 	char *device;
@@ -209,7 +221,9 @@ static int set_up(struct call *call, Staging__Volume *staged, struct access *acc
 	if (rc == 0)
 		rc = protect_device(call, attachment.device, false);
 	if (rc == 0 && staged->encrypted)
-		rc = encryption_open(call, &attachment, secrets, access, may_format);
+		rc = secrets != NULL
+			     ? encryption_open(call, &attachment, *secrets, access, may_format)
+			     : luks_reopen(call, &attachment);
 	device = device_of(call, staged, &attachment);
 	if (rc == 0)
 		rc = filesystem_prepare(call, &attachment, device, access,
@@ -229,6 +243,20 @@ static int set_up(struct call *call, Staging__Volume *staged, struct access *acc
 	return rc != 0 ? rc : staging_save(call, staged);
 }
 
+static char *token_of(struct pairs context)
+{
+	char *token = pairs_get(context, CONTEXT_ENCRYPTED_TOKEN);
+
+	return token[0] != '\0' ? token : pairs_get(context, CONTEXT_TOKEN);
+}
+
+static bool is_formattable(const Csi__V1__NodeStageVolumeRequest *request,
+			   const struct access *access)
+{
+	return pairs_get(PAIRS(request, volume_context), CONTEXT_CLONED)[0] == '\0' &&
+	       !access->read_only;
+}
+
 static int parse_staging(struct call *call, const Csi__V1__NodeStageVolumeRequest *request,
 			 Staging__Volume *staged, struct access *access)
 {
@@ -244,12 +272,10 @@ static int parse_staging(struct call *call, const Csi__V1__NodeStageVolumeReques
 		return rc;
 	staged->id = request->volume_id;
 	staged->pool = pairs_get(context, CONTEXT_POOL);
-	staged->token = pairs_get(context, CONTEXT_ENCRYPTED_TOKEN);
+	staged->token = token_of(context);
 	staged->encrypted =
-		staged->token[0] != '\0' ||
+		pairs_get(context, CONTEXT_ENCRYPTED_TOKEN)[0] != '\0' ||
 		streq(pairs_get(PAIRS(request, volume_context), CONTEXT_ENCRYPTION), "luks2");
-	if (staged->token[0] == '\0')
-		staged->token = pairs_get(context, CONTEXT_TOKEN);
 	staged->device_read_only = pairs_get(context, CONTEXT_READ_ONLY)[0] != '\0';
 	staged->read_only = access->read_only |= staged->device_read_only;
 	staged->fs_type = access->fs_type;
@@ -260,11 +286,7 @@ static int parse_staging(struct call *call, const Csi__V1__NodeStageVolumeReques
 		return call_fail(call, GRPC_INVALID_ARGUMENT,
 				 "publish_context needs a token and a pool that this node knows; "
 				 "pass the result of ControllerPublishVolume");
-	if (staged->encrypted)
-		rc = encryption_check_access(call, access);
-	if (rc == 0 && staged->encrypted)
-		rc = luks_check_secrets(call, staged->id, PAIRS(request, secrets));
-	return rc;
+	return staged->encrypted ? encryption_check_access(call, access) : 0;
 }
 
 /* Returns 0 if the request is already fulfilled, and GRPC_NOT_FOUND once the way is clear for it. */
@@ -298,12 +320,13 @@ static int settle_earlier(struct call *call, const Staging__Volume *wanted)
 static int stage(struct call *call, const void *in, void *out)
 {
 	const Csi__V1__NodeStageVolumeRequest *request = in;
-	bool cloned = pairs_get(PAIRS(request, volume_context), CONTEXT_CLONED)[0] != '\0';
 	Staging__Volume staged = STAGING__VOLUME__INIT;
 	struct access access;
 	const char *cause;
 	int rc = parse_staging(call, request, &staged, &access);
 
+	if (rc == 0 && staged.encrypted)
+		rc = luks_check_secrets(call, staged.id, PAIRS(request, secrets));
 	if (rc != 0)
 		return rc;
 	rc = settle_earlier(call, &staged);
@@ -312,7 +335,8 @@ static int stage(struct call *call, const void *in, void *out)
 	rc = check_vacant(call, staged.path);
 	if (rc != 0)
 		return rc;
-	rc = set_up(call, &staged, &access, PAIRS(request, secrets), !cloned && !access.read_only);
+	rc = set_up(call, &staged, &access, &PAIRS(request, secrets),
+		    is_formattable(request, &access));
 	if (rc == 0)
 		return 0;
 	/* kubelet does not unstage after a final error, so nothing may be left behind then. */
@@ -361,6 +385,66 @@ static int add_target(struct call *call, Staging__Volume *staged, Staging__Targe
 	return rc;
 }
 
+/* After an error the staging stays on record as incomplete, so that the next call continues. */
+static int restage(struct call *call, const Csi__V1__NodePublishVolumeRequest *request,
+		   const Staging__Volume *failed)
+{
+	Csi__V1__NodeStageVolumeRequest again = CSI__V1__NODE_STAGE_VOLUME_REQUEST__INIT;
+	Staging__Volume staged = STAGING__VOLUME__INIT;
+	struct attachment attachment = {0};
+	struct access access;
+	int rc;
+
+	again.volume_id = request->volume_id;
+	again.staging_target_path = request->staging_target_path;
+	again.volume_capability = request->volume_capability;
+	for (size_t i = 0; i < request->n_publish_context; i++)
+		PUT(call, &again, publish_context, request->publish_context[i]->key,
+		    request->publish_context[i]->value);
+	for (size_t i = 0; i < request->n_volume_context; i++)
+		PUT(call, &again, volume_context, request->volume_context[i]->key,
+		    request->volume_context[i]->value);
+	rc = parse_staging(call, &again, &staged, &access);
+	if (rc != 0)
+		return rc;
+	if (!streq(staged.path, failed->path) || is_block(&staged) != is_block(failed) ||
+	    staged.encrypted != failed->encrypted)
+		return call_fail(call, GRPC_FAILED_PRECONDITION,
+				 "%s is staged at another path or with another access type",
+				 staged.id);
+	rc = unmount_staging(call, failed, &attachment);
+	if (rc == 0)
+		rc = check_vacant(call, staged.path);
+	if (rc != 0)
+		return rc;
+	if (attachment_owns_device(&attachment))
+		(void)protect_device(call, attachment.device, false);
+	csi_log("staging %s again, because its attachment has failed", staged.id);
+	return set_up(call, &staged, &access, NULL, is_formattable(&again, &access));
+}
+
+/* Load a staging that works with the request's token. */
+static int load_working(struct call *call, const Csi__V1__NodePublishVolumeRequest *request,
+			Staging__Volume **ret, struct attachment *ret_attachment)
+{
+	const char *token = token_of(PAIRS(request, publish_context));
+	int rc = load(call, request->volume_id, ret);
+
+	if (rc != 0)
+		return rc;
+	rc = check_staged(call, *ret, SERVED_WAIT_MS, ret_attachment);
+	if (token[0] == '\0' || (streq(token, (*ret)->token) && (*ret)->complete))
+		return rc;
+	if (rc == 0) /* its helper has yet to learn of the revocation */
+		return call_fail(call, GRPC_ABORTED, "%s is still attached with another token",
+				 request->volume_id);
+	if (rc == GRPC_FAILED_PRECONDITION)
+		rc = restage(call, request, *ret);
+	if (rc == 0)
+		rc = load(call, request->volume_id, ret);
+	return rc != 0 ? rc : check_staged(call, *ret, SERVED_WAIT_MS, ret_attachment);
+}
+
 static int publish(struct call *call, const void *in, void *out)
 {
 	const Csi__V1__NodePublishVolumeRequest *request = in;
@@ -382,9 +466,7 @@ static int publish(struct call *call, const void *in, void *out)
 		rc = id_parse(call, request->volume_id, ID_VOLUME, &id);
 	if (rc != 0)
 		return rc;
-	rc = load(call, request->volume_id, &staged);
-	if (rc == 0)
-		rc = check_staged(call, staged, SERVED_WAIT_MS, &attachment);
+	rc = load_working(call, request, &staged, &attachment);
 	if (rc != 0)
 		return rc == GRPC_NOT_FOUND ? GRPC_FAILED_PRECONDITION : rc;
 	target->read_only = access.read_only |= request->readonly || staged->read_only;
