@@ -8,9 +8,11 @@
  * detaches them at once.  On a Ready node, the pod gets its grace period and the VolumeAttachment is deleted.
  *
  * Each step is due because of what the earlier ones have left behind, and has a precondition.  The loop can
- * therefore be killed at any point, and every replica of the controller runs it.  It remembers only when
- * it has restarted the user of a volume.
+ * therefore be killed at any point, and every replica of the controller runs it.  The backoff of restarts
+ * is an annotation of the PersistentVolume, so the replicas share it.
  */
+#include <inttypes.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "tools/csi/failover_holds.h"
@@ -20,6 +22,7 @@
 #define ATTACHMENTS "/apis/storage.k8s.io/v1/volumeattachments"
 #define CACHED "?resourceVersion=0"
 #define ROUND_S 2U
+#define RESTARTS "twinshore/restarts" /* "COUNT TIME", of the latest one */
 #define RESTART_DELAY_S 30
 #define RESTART_DOUBLINGS_MAX 6
 #define RESTARTS_FORGOTTEN_S 7200
@@ -27,7 +30,6 @@
 struct loop {
 	struct holds holds;
 	struct kube *kube;
-	json_t *restarts; /* PersistentVolume: {count, time} */
 };
 
 struct suspect {
@@ -35,8 +37,8 @@ struct suspect {
 	const char *name;
 	bool is_ready;
 	json_t *node;
-	json_t *volumes; /* PersistentVolume: {attachment, handle, state, detail} */
-	json_t *pods;	 /* as from failover_pods, and "deleted" once that is done */
+	json_t *volumes; /* PersistentVolume: {volume, attachment, handle, state, detail, restarting} */
+	json_t *pods; /* as from failover_pods, and "deleted" once that is done */
 };
 
 static bool is_ready(const json_t *node)
@@ -74,6 +76,11 @@ static void tell_pod(struct suspect *s, const json_t *entry, const char *reason,
 		     const char *message)
 {
 	record(s, (struct kube_event){.kind = "Pod", reason, message, at(entry, "pod")});
+}
+
+static void tell_skipped(struct suspect *s, const json_t *entry, const char *cause)
+{
+	tell_pod(s, entry, "FailoverSkipped", format("the pod stays on %s: %s", s->name, cause));
 }
 
 /* Returns 1 if the call has made the change, 0 if the object has changed or is gone, and -1 otherwise. */
@@ -130,8 +137,9 @@ static int examine(struct suspect *s, json_t *attachment)
 		return -1;
 	if (is_attached(now) && equal(token_of(now), token_of(attachment)))
 		json_object_set(s->volumes, name,
-				PACK("{sO ss si so}", "attachment", now, "handle", handle, "state",
-				     (int)state, "detail", json_string_nocheck(l->holds.detail)));
+				PACK("{sO sO ss si so}", "volume", volume, "attachment", now,
+				     "handle", handle, "state", (int)state, "detail",
+				     json_string_nocheck(l->holds.detail)));
 	return 0;
 }
 
@@ -200,6 +208,8 @@ static bool fence(struct suspect *s, const json_t *entry, bool only_if_silent)
 		if (!holds_release(&s->loop->holds, text_at(volume, "handle"), s->name,
 				   only_if_silent)) {
 			failover_log(s->loop->holds.detail);
+			tell_skipped(s, entry,
+				     "the storage has not confirmed that the node is fenced");
 			return false;
 		}
 		set_state(volume, HOLD_REVOKED);
@@ -236,20 +246,55 @@ static int delete_pod(struct suspect *s, json_t *entry, const char *reason, cons
 	return rc;
 }
 
-/* The delay doubles while restarts do not help. */
-static bool claim_restart(struct loop *l, const json_t *entry)
+/* The delay doubles while restarts do not help.  Returns as `change` does. */
+static int claim_restart(struct suspect *s, const json_t *entry, const json_t *volume)
 {
-	const char *volume = json_object_iter_key(json_object_iter(at(entry, "volumes")));
-	const json_t *last = json_object_get(l->restarts, volume);
-	int64_t count = number_at(last, "count"), now_s = (int64_t)(monotonic_ns() / SEC_NS);
+	const char *last = text_of(json_object_get(at(volume, "metadata.annotations"), RESTARTS));
+	char *rest;
+	int64_t count = strtoll(last, &rest, 10), last_s = strtoll(rest, NULL, 10),
+		now_s = wall_s();
+	int64_t due_s = 0;
 
-	if (last != NULL &&
-	    now_s < number_at(last, "time") +
-			    (RESTART_DELAY_S << MIN(count - 1, RESTART_DOUBLINGS_MAX)))
-		return false;
-	json_object_set(l->restarts, volume,
-			PACK("{sI sI}", "count", (json_int_t)count + 1, "time", (json_int_t)now_s));
-	return true;
+	if (count < 1 || count > INT32_MAX || last_s < now_s - RESTARTS_FORGOTTEN_S ||
+	    last_s > now_s + RESTARTS_FORGOTTEN_S)
+		count = 0;
+	else
+		due_s = last_s + (RESTART_DELAY_S << MIN(count - 1, RESTART_DOUBLINGS_MAX));
+	if (now_s < due_s) {
+		tell_skipped(s, entry,
+			     format("an attachment has failed, and the next restart is due at %s",
+				    time_of(due_s)));
+		return 0;
+	}
+	return change(s, "PATCH",
+		      format("/api/v1/persistentvolumes/%s",
+			     url_escape(text_at(volume, "metadata.name"))),
+		      PACK("{s{sO s{ss}}}", "metadata", "resourceVersion",
+			   at(volume, "metadata.resourceVersion"), "annotations", RESTARTS,
+			   format("%" PRId64 " %" PRId64, count + 1, now_s)));
+}
+
+/* All pods of a failed volume restart in one round, because its attachment can go only when none is left. */
+static int restart_pod(struct suspect *s, json_t *entry, unsigned holds)
+{
+	json_t *failed = NULL;
+	int rc;
+
+	FOR_KEYS(name, at(entry, "volumes"))
+	if (failover_decide(true, state_of(s, name)) == POD_RESTART &&
+	    !has_key(failed, "restarting"))
+		failed = json_object_get(s->volumes, name);
+	rc = has_key(failed, "restarting") ? 1 : claim_restart(s, entry, at(failed, "volume"));
+	if (rc <= 0)
+		return rc;
+	FOR_KEYS(name, at(entry, "volumes"))
+	if (has_key(s->volumes, name))
+		set_at(json_object_get(s->volumes, name), "restarting", json_true());
+	return delete_pod(
+		s, entry, "AttachmentFailed",
+		(holds & HOLD_REVOKED) != 0
+			? "restarting the pod, because the node's hold on a volume was revoked"
+			: "restarting the pod, because a failover or rollback has discarded writes to a volume");
 }
 
 static int handle_pod(struct suspect *s, json_t *entry)
@@ -263,15 +308,9 @@ static int handle_pod(struct suspect *s, json_t *entry)
 		return 0;
 	}
 	if (action == POD_EXPLAIN)
-		tell_pod(s, entry, "FailoverSkipped",
-			 format("the pod stays on %s: %s", s->name,
-				or_else(reason, failover_reason(s->is_ready, holds))));
-	if (action == POD_RESTART && claim_restart(s->loop, entry))
-		return delete_pod(
-			s, entry, "AttachmentFailed",
-			(holds & HOLD_REVOKED) != 0
-				? "restarting the pod, because the node's hold on a volume was revoked"
-				: "restarting the pod, because a failover or rollback has discarded writes to a volume");
+		tell_skipped(s, entry, or_else(reason, failover_reason(s->is_ready, holds)));
+	if (action == POD_RESTART)
+		return restart_pod(s, entry, holds);
 	if ((action == POD_FENCE || action == POD_FENCE_IF_SILENT) &&
 	    fence(s, entry, action == POD_FENCE_IF_SILENT))
 		return delete_pod(
@@ -400,24 +439,11 @@ static json_t *attachments_by_node(struct loop *l)
 	return list != NULL ? nodes : NULL;
 }
 
-static void forget_old_restarts(struct loop *l)
-{
-	const char *volume;
-	json_t *last;
-	void *next;
-
-	json_object_foreach_safe(l->restarts, next, volume,
-				 last) if ((int64_t)(monotonic_ns() / SEC_NS) >
-					   number_at(last, "time") + RESTARTS_FORGOTTEN_S)
-		json_object_del(l->restarts, volume);
-}
-
 static int run_round(struct loop *l)
 {
 	SCOPE;
 	json_t *attachments = attachments_by_node(l), *unsuspected = PACK("{}"), *nodes;
 
-	forget_old_restarts(l);
 	if (json_object_size(attachments) == 0)
 		return attachments != NULL ? 0 : -1;
 	nodes = kube_request(l->kube, "GET", "/api/v1/nodes" CACHED, NULL);
@@ -460,7 +486,7 @@ bool failover_start(const struct csi_config *config, const char *driver, uint32_
 {
 	static struct loop loop;
 
-	loop = (struct loop){{config, driver, after_ms}, kube_open(NULL, NULL), json_object()};
+	loop = (struct loop){{config, driver, after_ms}, kube_open(NULL, NULL)};
 	if (loop.kube == NULL)
 		failover_log(failure.message);
 	return loop.kube != NULL && failover_spawn(run, &loop);
