@@ -290,6 +290,8 @@ def check_notes():
 
     expect("only the default image gets a warning",
            "Docker Hub" in notes() and "Docker Hub" not in notes("--set=image.repository=example.com/twinshore"))
+    expect("they say when node failover is off",
+           "Node failover is off" in notes() and "Node failover" not in notes("--set=nodeFailover.enabled=true"))
 
 
 def run(arguments):

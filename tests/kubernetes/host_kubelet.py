@@ -328,7 +328,7 @@ class Pod(threading.Thread):
         """In a power cut, what the node has cached is lost."""
         for volume in list(self.volumes.values()) if power_cut else ():
             volume.kill()
-        if self.process:
+        if self.process and self not in self.node.frozen:
             if not self.send(signal.SIGKILL):
                 self.process.kill()
             self.process.wait()
@@ -338,6 +338,7 @@ class Node:
     def __init__(self, kubelets, name, address, labels, annotations):
         self.kubelets, self.name, self.address, self.lost = kubelets, name, address, False
         self.silent = False  # its kubelet neither reports nor learns anything, while its pods keep running
+        self.frozen = []  # the pods that `cut_power` has stopped
         self.root, self.path = kubelets.dir / name, f"/api/v1/nodes/{name}"
         resources = {"cpu": "8", "memory": "16Gi", "pods": "100"}
         kubelets.plane.request("POST", "/api/v1/nodes", {
@@ -370,9 +371,16 @@ class Node:
             "apiVersion": "storage.k8s.io/v1", "kind": "CSINode", "metadata": {"name": self.name},
             "spec": {"drivers": [{"name": DRIVER, "nodeID": info.node_id, "topologyKeys": list(segments)}]}})
 
-    def lose(self):
-        """Its power is cut. A `heartbeat` then tells the control plane what it would conclude from the silence."""
-        self.lost = True
+    def cut_power(self):
+        """As `lose`, but its site only stops, so that peers and clients get timeouts instead of resets."""
+        self.silent = True
+        frozen = [pod for pod in list(self.kubelets.pods.values())
+                  if pod.node is self and (pod.component or "").startswith("site-") and pod.send(signal.SIGSTOP)]
+        self.lose(frozen)
+
+    def lose(self, frozen=()):
+        """Its pods are killed. A `heartbeat` then tells the control plane what it would conclude from the silence."""
+        self.lost, self.frozen = True, frozen
         pods = [pod for pod in list(self.kubelets.pods.values()) if pod.node is self]
         for pod in sorted(pods, key=lambda pod: not pod.volumes):
             pod.kill(True)
@@ -383,6 +391,8 @@ class Node:
 
     def boot(self, new_address=False, reimaged=False):
         """After `lose`. The Node object stays, and so do the pods that are bound to it."""
+        if self.frozen:
+            self.lose()
         status = {"nodeInfo": {"machineID": uuid.uuid4().hex}} if reimaged else {}
         shutil.rmtree(self.root if reimaged else self.root / "run")
         if new_address:
@@ -408,6 +418,7 @@ class Kubelets:
 
     def __enter__(self):
         self.thread.start()
+        threading.Thread(target=self.send_heartbeats, daemon=True).start()
         return self
 
     def __exit__(self, *_):
@@ -442,7 +453,6 @@ class Kubelets:
         raise FileNotFoundError(f"no pod {prefix}")
 
     def loop(self):
-        beats = 0
         while not self.stopping.wait(0.5):
             with self.lock, contextlib.suppress(OSError):
                 items = {item["metadata"]["uid"]: item for item in self.plane.items("/api/v1/pods")}
@@ -457,7 +467,11 @@ class Kubelets:
                         self.pods[uid].start()
                 for uid in set(self.pods) - set(items):
                     self.pods[uid].gone = not self.pods[uid].node.silent
-                beats += 1
-                for node in list(self.nodes.values()) if beats % 16 == 0 else ():
+
+    def send_heartbeats(self):
+        """In a thread of its own, so that a busy machine does not make nodes look dead."""
+        while not self.stopping.wait(8):
+            for node in list(self.nodes.values()):
+                with contextlib.suppress(OSError):
                     if not node.lost:
                         node.heartbeat()

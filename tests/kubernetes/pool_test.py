@@ -214,7 +214,7 @@ class Selector(Scenes):
             self.kubelets.add(f"node-{i}.example.com", {ZONE: f"Zone_{i}", **(STORAGE if i < 3 else {})})
         zonal = {"parameters": {"rebuild-after": "60s", **SECTORS}, "volumeBindingMode": "WaitForFirstConsumer"}
         self.helm_install({"sites": {"nodeSelector": STORAGE, **SMALL}, "topology": {"enabled": True},
-                           "storageClasses": {"zonal": zonal}})
+                           "storageClasses": {"zonal": zonal}, "nodeFailover": {"enabled": True}})
         self.event("WaitingForNodes", "has 2")
         self.nodes["node-3.example.com"].label(STORAGE)
         self.start_database("zonal")
@@ -257,7 +257,7 @@ class Selector(Scenes):
         expect("without a restart", pod.is_wanted() and pod.starts == 1)
 
     def a_lost_node_is_survived_and_its_copy_rebuilt(self):
-        """The node has both the database and the primary. Only Kubernetes is told anything."""
+        """The node has both the database and the primary. Kubernetes learns only that it is not Ready."""
         group, lost, peer = self.copies()
         if self.kubelets.pod("db-0").node is not lost:
             there = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [lost.name]}]}
@@ -269,7 +269,7 @@ class Selector(Scenes):
         self.plane.request("DELETE", "/api/v1/namespaces/default/events")
         lost.lose()
         lost.heartbeat()
-        self.plane.kubectl("taint", "node", lost.name, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute")
+        self.event("NodeFailover", lost.name, "Pod")
         self.keeps_every_row()
         self.event("VolumeDegraded", group, "PersistentVolumeClaim")
         expect("kubectl shows it on the claim", "VolumeDegraded" in self.plane.kubectl("describe", "pvc", "data-db-0"))

@@ -79,9 +79,9 @@ def is_ready(item):
 class ControlPlane(Api):
     """etcd, the API server, the controller manager and the scheduler. Their logs are kept after a failure."""
 
-    def __init__(self, default_timers=False):
-        # An emulated node is slow, not dead.
-        self.timers = () if default_timers else ("--node-monitor-grace-period=10m",)
+    def __init__(self, grace_period="10m"):
+        """An emulated node is slow, not dead. A `grace_period` of None leaves Kubernetes its default."""
+        self.timers = (f"--node-monitor-grace-period={grace_period}",) if grace_period else ()
         self.dir, self.processes = tempfile.mkdtemp(prefix="cluster-", dir=CACHE), {}
         self.port, *self.etcd_ports = free_ports(3)
         cert, self.key = f"{self.dir}/cert.pem", f"{self.dir}/key.pem"
@@ -186,19 +186,21 @@ class Node:
                    f"hostfwd=tcp:{self.name}:{self.service_port}-:{SERVICE_PORT}",
                    *(f"guestfwd=tcp:{at}-cmd:socat -lf/dev/null - TCP:127.0.0.1:{p},,nodelay"
                      for at, p in targets.items())]
-        self.plane, self.qemu = plane, None
+        self.plane, self.qemu, self.disk = plane, None, f"{seed}.qcow2"
         self.command = (
             ["qemu-system-x86_64", "-accel", "tcg,thread=single,tb-size=256", "-cpu", "qemu64", "-m", "1536",
              "-nographic", "-no-reboot", "-nodefaults", "-serial", "stdio", "-kernel", f"{kernel(CACHE)}/boot/vmlinux",
              "-initrd", f"{CACHE}/initramfs",
              "-append", "console=ttyS0 quiet loglevel=1 panic=-1 mitigations=off no_timer_check apparmor=0",
-             "-drive", f"file={CACHE}/node.img,format=raw,if=virtio,snapshot=on",
+             "-drive", f"file={self.disk},format=qcow2,if=virtio,cache=unsafe",
              "-drive", f"file={seed}.tar,format=raw,if=virtio",
              "-netdev", ",".join(network), "-device", "virtio-net-pci,netdev=net,romfile="])
         self.boot()
 
-    def boot(self):
-        """Each boot starts from a fresh disk."""
+    def boot(self, keep_disk=False):
+        if not keep_disk:
+            sh(["qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", os.path.abspath(f"{CACHE}/node.img"),
+                self.disk])
         self.qemu = self.plane.processes[self.name] = subprocess.Popen(
             self.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
             env={"PATH": os.environ["PATH"], "TMPDIR": self.plane.dir}, preexec_fn=die_with_parent,
