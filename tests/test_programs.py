@@ -67,6 +67,7 @@ PROGRAMS = [
     ("applications", "applications", "tests/kubernetes/app_test.py BUILD"),
     ("kubernetes", "kubernetes", "tests/kubernetes/cluster_test.py BUILD external"),
     ("kubernetes-sites", "kubernetes", "tests/kubernetes/cluster_test.py BUILD internal"),
+    ("returning-node", "kubernetes", "tests/kubernetes/returning_node_test.py BUILD"),
     ("node-failover", "pool", "tests/kubernetes/node_failover_test.py BUILD"),
     ("pool", "pool", "tests/kubernetes/pool_test.py BUILD"),
     ("pairing", "pool", "tests/kubernetes/pairing_test.py BUILD"),

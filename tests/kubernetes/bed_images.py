@@ -28,7 +28,7 @@ CLUSTER = {**KUBELET, **HELM, "kube-apiserver": "kubernetes-server=1.34", "kubec
            "etcd": "etcd"}
 DEBIAN = ("containerd", "runc", "containernetworking-plugins")
 MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "crc32c_generic", "ext4", "xfs", "overlay", "bridge", "veth",
-           "loop", "nbd")
+           "loop", "nbd", "dm_crypt", "ecb", "xts")
 BUSYBOX = "localhost/busybox:test"
 
 

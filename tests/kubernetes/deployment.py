@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """A test bed with the chart installed, and the objects that scenes create in it."""
 import contextlib
+import glob
 import pathlib
 
 from bed_images import BUSYBOX, ROOT, image, write
 from csi_client import Client
-from csi_driver import program
+from csi_driver import Controller, program
 from stand_in import STORAGE, StandIn, snapshot_definitions
 from testbed import ControlPlane, Node, is_ready, wait
 
@@ -47,8 +48,18 @@ def chart_values(node, cluster):
                            "nodeSelector": {"kubernetes.io/hostname": node.name}}}
 
 
+def host_controller(pool, plane, cluster):
+    """A controller with node failover and the chart's service account, which outlives the nodes."""
+    config = plane.config(plane.url)
+    config["users"][0]["user"]["token"] = plane.as_account(SYSTEM, f"{SYSTEM}-controller").token
+    controller = Controller(pool.build, pool.entry(local=True), options=["--node-failover=30s"], cluster=cluster)
+    controller.command[:0] = "env", "KUBECONFIG=" + write(f"{plane.dir}/controller.kubeconfig", config)
+    return controller
+
+
 @contextlib.contextmanager
-def deployed(pool, node_count, values=None, cluster="test", home=None, images=(), release=None):
+def deployed(pool, node_count, values=None, cluster="test", home=None, images=(), release=None,
+             grace_period="10m", controller_on_host=False):
     """Yield a control plane and its nodes. The driver uses `pool`, and its controller runs on the last node.
 
     The image has the programs of the pool's build, unless a `release` brings its own image and chart.
@@ -60,8 +71,12 @@ def deployed(pool, node_count, values=None, cluster="test", home=None, images=()
                 "mkfs.ext4", "e2fsck", "resize2fs", "mkfs.xfs", "xfs_growfs"]
     if "agent" in (values or {}):
         programs.append(f"{pool.build}/tools/app/twinshore-app")
-    with ControlPlane() as plane:
-        archive = release.image if release else image(f"{plane.dir}/twinshore.tar", IMAGE_NAME, programs)
+    files = {}
+    if any("encryption" in c["parameters"] for c in (values or {}).get("storageClasses", {}).values()):
+        programs.append("cryptsetup")
+        files = {path: path for path in glob.glob("/lib/*/libgcc_s.so.1")}  # for the threads of libargon2
+    with ControlPlane(grace_period) as plane, contextlib.ExitStack() as stack:
+        archive = release.image if release else image(f"{plane.dir}/twinshore.tar", IMAGE_NAME, programs, files)
         archives = [archive, image(f"{plane.dir}/relay.tar", RELAY, ["socat"]), *images]
         nodes = [Node(plane, i + 1, archives, [*ports, plane.etcd_ports[0]]) for i in range(node_count)]
         plane.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}}, *snapshot_definitions(),
@@ -71,6 +86,8 @@ def deployed(pool, node_count, values=None, cluster="test", home=None, images=()
         pools = [{"name": pool.name, "adminSecret": "csi-admin", "nbdSecret": "csi-nbd", "sites": sites}]
         chart = f"{ROOT}/tools/deploy/chart"
         values = {**chart_values(nodes[-1], cluster), "pools": pools, **(values or {})}
+        if controller_on_host:
+            values["controller"]["replicas"] = 0
         if release:
             chart, values["image"] = str(release.chart), {**IMAGE, "tag": ""}
         file = write(f"{plane.dir}/values.json", values)
@@ -78,7 +95,8 @@ def deployed(pool, node_count, values=None, cluster="test", home=None, images=()
         for node in nodes:
             wait("registration", lambda node=node: plane.get(f"{STORAGE}/csinodes/{node.name}")["spec"]["drivers"])
         wait("the chart's pods", lambda: all(map(is_ready, plane.items(f"/api/v1/namespaces/{SYSTEM}/pods"))))
-        csi = Client(f"{nodes[-1].name}:{nodes[-1].spare_port}")
+        csi = (stack.enter_context(host_controller(pool, plane, cluster)) if controller_on_host
+               else Client(f"{nodes[-1].name}:{nodes[-1].spare_port}"))
         csi.wait_ready()
         with StandIn(plane, plane.as_account(SYSTEM, f"{SYSTEM}-controller"), csi):
             yield plane, nodes

@@ -105,6 +105,8 @@ class StandIn:
                       "csi.storage.k8s.io/pvc/name": meta["name"]}
         fs_type = "" if spec["volumeMode"] == "Block" else parameters.get("csi.storage.k8s.io/fstype", "ext4")
         source = self.source_id(meta["namespace"], spec["dataSource"]) if "dataSource" in spec else None
+        secret = {key: parameters.pop(f"csi.storage.k8s.io/node-stage-secret-{key}", None)
+                  for key in ("name", "namespace")}
         node = meta["annotations"].get("volume.kubernetes.io/selected-node")
         labels = self.api.get(f"/api/v1/nodes/{node}")["metadata"]["labels"] if node else {}
         near = {"preferred": [{"segments": {ZONE: labels[ZONE]}}] if ZONE in labels else []}
@@ -117,6 +119,7 @@ class StandIn:
                      "claimRef": {key: meta[key] for key in ("namespace", "name", "uid")},
                      "persistentVolumeReclaimPolicy": storage_class["reclaimPolicy"],
                      "csi": {"driver": DRIVER, "volumeHandle": made.volume.volume_id, "fsType": fs_type,
+                             "nodeStageSecretRef": secret if secret["name"] else None,
                              "volumeAttributes": dict(made.volume.volume_context)}}})
 
     def capacity(self, meta, spec, status):
