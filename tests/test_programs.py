@@ -14,6 +14,7 @@ ADVICE = "tests/process/monitoring/advice_model_test.py BUILD"
 PROTECTION = "tests/process/backup/protection_model_test.py BUILD"
 RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
 KEPT_SPACE = "tests/process/stores/kept_space_test.py BUILD"
+SERVICE = "tests/process/services/service_model_test.py BUILD"
 PROGRAMS = [
     ("lint", "lint", "tools/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
@@ -30,6 +31,7 @@ PROGRAMS = [
     ("recovery-model", "", f"{RECOVERY} --events move,fail_over_after_a_backup_by_hand,drill,old_image,create_again"),
     ("advice", "", f"{ADVICE} --seeds 3"),
     ("kept-space", "", f"{KEPT_SPACE} --seeds 1 --steps 2"),
+    ("service-model", "root", f"{SERVICE} --events freeze,restart_site,move"),
     ("install", "install", "tests/install/install_test.py BUILD built"),
     ("clients", "clients", "tests/process/attach/clients_test.py BUILD"),
     ("power-cut-20", "power-cut may_skip", "tests/process/stores/power_cut_test.py BUILD --points 20"),
@@ -47,6 +49,7 @@ PROGRAMS = [
       for seed, steps in ((1, 23), (2, 26))),
     *((f"operations-{seed}", "operations", f"{OPERATIONS} --seeds {seed}") for seed in range(2, 10)),
     *((f"kept-space-{seed}", "operations", f"{KEPT_SPACE} --seeds {seed}") for seed in range(2, 10)),
+    *((f"service-model-{seed}", "operations root", f"{SERVICE} --seeds {seed}") for seed in range(2, 10)),
     *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
     *((f"advice-{seed}", "operations", f"{ADVICE} --seeds {seed}") for seed in (2, 4, 9, 14)),
     ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),
@@ -59,6 +62,7 @@ PROGRAMS = [
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
+    ("vm-service", "vm", "tests/vm/service_test.py BUILD"),
     ("vm-lvm", "vm", "tests/vm/lvm_test.py BUILD"),
     ("vm-direct", "vm", "tests/vm/direct.py BUILD"),
     ("vm-local-path", "vm", "tests/vm/local_path.py BUILD"),

@@ -411,7 +411,7 @@ static bool judge_start(struct resources *r, struct resource_step step)
 		fail(r, "%s",
 		     output + (starts_with(output, "twinshore: ") ? strlen("twinshore: ") : 0));
 	else if (step.kind == STEP_MOUNT)
-		fail(r, "cannot mount %s; does the volume have a filesystem? %s",
+		fail(r, "cannot mount %s (does the volume have a filesystem?): %s",
 		     d->mounts.items[step.index], output);
 	else
 		fail(r, "cannot start %s: %s", d->units.items[step.index], output);

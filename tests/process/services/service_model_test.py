@@ -1,0 +1,163 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""A service on three machines, through random cuts, freezes, reboots, moves and events of the storage.
+
+usage: service_model_test.py BUILD [--seeds A..B] [--steps N] [--events NAME,...] [--jobs N]
+
+The seed chooses the events, their machines and their lengths.  Two machines must never have writes acknowledged or the
+address at the same time, each start must find every acknowledged write, and a fenced machine must stop the unit.  The
+events of the storage and of the runner's own processes must not restart it.
+"""
+import argparse
+import os
+import random
+import signal
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from cluster import expect, wait_for  # noqa: E402
+from scenes import count, play  # noqa: E402
+from service_bed import RUNNER, UNIT, Bed  # noqa: E402
+
+MACHINES = ("east", "west", "witness")
+AFTER_S = 5
+
+
+class Run:
+    def __init__(self, bed, rng):
+        self.bed, self.rng, self.owner, self.discards = bed, rng, None, 0
+
+    def victim(self):
+        return self.bed[self.owner if self.rng.random() < 0.75 else self.rng.choice(MACHINES)]
+
+    def outage(self, begin, end):
+        """It ends at a random moment around the takeover, or after that.  Meanwhile a command may interfere."""
+        m, rng = self.victim(), self.rng
+        others = [name for name in MACHINES if name != m.name]
+        begin(m)
+        command = rng.choice([None, None, ("holder", "release", "pg/db"),
+                              ("service", "move", "pg/db", "--to", rng.choice(MACHINES), "--timeout", "3s")])
+        if command:
+            self.bed.ctl(*command)
+        if rng.random() < 0.5:
+            time.sleep(rng.uniform(0, 1.6 * AFTER_S))
+        else:
+            self.bed.await_service(others)
+        end(m)
+
+    def cut(self):
+        self.outage(lambda m: m.cut(), lambda m: m.cut(False))
+
+    def freeze(self):
+        self.outage(lambda m: m.signal_all(signal.SIGSTOP), lambda m: m.signal_all(signal.SIGCONT))
+
+    def reboot(self):
+        self.outage(lambda m: m.power_off(), lambda m: m.boot())
+
+    def move(self):
+        target = self.rng.choice(MACHINES)
+        self.rng.choice([self.bed, *self.bed.machines.values()]).ok("service", "move", "pg/db", "--to", target)
+        self.bed.await_service([target])
+
+    def stop(self):
+        self.bed.ok("service", "stop", "pg/db")
+        expect("it is stopped", not any(m.is_active() or m.has_address() for m in self.bed.machines.values()))
+        self.bed.ok("service", "start", "pg/db")
+
+    def restarts(self, action):
+        starts = len(self.bed.starts())
+        action()
+        wait_for("it starts again", 180, lambda: len(self.bed.starts()) > starts)
+
+    def crash(self):
+        self.restarts(lambda: self.bed[self.owner].signal_unit(UNIT, signal.SIGKILL))
+
+    def rollback(self):
+        self.discards += 1
+        self.bed.ok("snapshot", "create", f"pg@s{self.discards}")
+        self.bed.await_service()
+        self.restarts(lambda: self.bed.ok("rollback", f"{self.rng.choice(['pg', 'pg/db'])}@s{self.discards}", "--force"))
+
+    def restart_site(self):
+        m = self.bed[self.rng.choice(MACHINES)]
+        m.stop_server(self.rng.choice([signal.SIGTERM, signal.SIGKILL]))
+        time.sleep(self.rng.uniform(0, 1.6 * AFTER_S))
+        m.start_server()
+
+    def freeze_sites(self):
+        servers = [self.bed[name].server for name in self.rng.sample(["east", "west"], self.rng.choice([1, 2]))]
+        for server in servers:
+            server.send_signal(signal.SIGSTOP)
+        time.sleep(self.rng.uniform(0, 1.6 * AFTER_S))
+        for server in servers:
+            server.send_signal(signal.SIGCONT)
+
+    def switchover(self):
+        self.bed.ctl("switchover", "pg", "--to", "west" if self.bed.group()["primary"] == "east" else "east")
+
+    def kill_runner(self):
+        m = self.bed[self.owner]
+        resumed = m.journal().count("resuming")
+        m.signal_unit(RUNNER, signal.SIGKILL)
+        wait_for("the runner is back", 60, lambda: m.journal().count("resuming") > resumed)
+
+    def kill_helper(self):
+        m = self.bed[self.owner]
+        m.sh("pkill -KILL -f '[t]winshore attach'")
+        wait_for("the attachment is resumed", 60, lambda: "served" in m.run(self.bed.twinshore, "attached").stdout)
+
+
+PAUSES = ("restart_site", "freeze_sites", "switchover", "kill_runner", "kill_helper")
+EVENTS = ("cut", "cut", "freeze", "freeze", "reboot", "reboot", "move", "move", "stop", "crash", "rollback", *PAUSES)
+
+
+def run_seed(args, seed):
+    def act():
+        rng = random.Random(seed)
+        events = args.events.split(",") if args.events else rng.choices(EVENTS, k=args.steps)
+        with Bed(args.build) as bed:
+            bed.add(*rng.sample(MACHINES, len(MACHINES)), options=("--after", f"{AFTER_S}s"))
+            run = Run(bed, rng)
+            run.owner = bed.await_settled(len(MACHINES))
+            for event in events:
+                print(f"seed {seed}: {event}; the service is on {run.owner}", flush=True)
+                starts = bed.starts()
+                getattr(run, event)()
+                bed.await_copies()
+                run.owner = bed.await_settled(len(MACHINES))
+                bed.check_safety(run.discards)
+                expect(f"{event} is only a pause", event not in PAUSES or bed.starts() == starts, bed.starts())
+        return " ".join(events)
+    play([(f"seed {seed}", act)])
+
+
+def run_apart(seed):
+    """Each seed is a process, because the harness attributes crashes to the whole process."""
+    expect(f"seed {seed} passes",
+           subprocess.run([sys.executable, *sys.argv, "--seeds", str(seed)], check=False).returncode == 0)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build")
+    parser.add_argument("--seeds", default="1")
+    parser.add_argument("--steps", type=int, default=5)
+    parser.add_argument("--events")
+    parser.add_argument("--jobs", type=int, default=1)
+    args = parser.parse_args()
+    if os.geteuid() != 0:
+        print("skipped: needs root")
+        return 77
+    first, _, last = args.seeds.partition("..")
+    seeds = range(int(first), int(last or first) + 1)
+    if len(seeds) == 1:
+        return count(lambda: run_seed(args, seeds[0]))
+    with ThreadPoolExecutor(args.jobs) as pool:
+        return count(*[pool.submit(run_apart, seed).result for seed in seeds])
+
+
+if __name__ == "__main__":
+    sys.exit(main())
