@@ -17,6 +17,7 @@
 #define RECORDS_MAX 64u	     /* in flight */
 #define SMALL_RECORDS_MAX 2u /* of those */
 #define SMALL_RECORD_BLOCKS 64u
+#define LOG_BLOCKS 16384u
 
 struct writer {
 	uint64_t arrived, sealed, ended; /* numbers of writes */
@@ -27,6 +28,7 @@ struct writer {
 	} records[RECORDS_MAX];
 	uint64_t head, tail; /* of records */
 	uint64_t next_arrival_ns, paused_until_ns, next_block;
+	struct lsn log_end; /* of the database's last write */
 };
 
 struct reader {
@@ -77,11 +79,10 @@ static uint64_t random_block(struct model *m)
 	return model_random(&m->seed) % (m->volume_mib * MIB_BLOCKS / m->blocks) * m->blocks;
 }
 
-static void load_begin(struct model *m, uint64_t requests)
+static void load_begin(const struct model *m)
 {
 	model_check(m->depth == 0 || m->depth > DEPTH_MAX ? -ERR_RANGE : 0, "depth");
 	model_check(m->blocks == 0 || m->blocks > MIB_BLOCKS ? -ERR_RANGE : 0, "blocks");
-	m->requests += requests;
 }
 
 static void writes_complete(struct model *m, struct writer *w)
@@ -150,19 +151,55 @@ static uint64_t if_future(const struct model *m, uint64_t ns)
 	return ns > m->disk.now_ns ? ns : MODEL_FOREVER;
 }
 
-void model_write(struct model *m, uint64_t n)
+/* The database is sparse, so it goes first and is not delayed. */
+static void log_write(struct model *m, struct writer *w)
+{
+	const struct record_extent extent = {.block = m->log_writes % LOG_BLOCKS, .count = 1};
+	struct admit_request q = {.extents = &extent, .extent_count = 1, .limit_bytes = UINT64_MAX};
+
+	if (w->log_end.v > m->replica->commit.v || replica_admit(m->replica, &q) != ADMIT_OK)
+		return;
+	w->log_end = model_append(m, (struct record_spec){.type = RECORD_WRITE,
+							  .extents = &extent,
+							  .extent_count = 1,
+							  .payload_blocks = 1});
+	m->log_writes++;
+}
+
+/* Write until `count` writes have arrived or the time has come, and wait for them. */
+static void write_until(struct model *m, uint64_t count, uint64_t end_ns, bool log)
 {
 	struct writer w = {.next_arrival_ns = m->disk.now_ns};
 
-	load_begin(m, n);
-	for (w.next_block = random_block(m); w.ended < n; writes_complete(m, &w)) {
-		writes_arrive(m, &w, n);
+	store_set_contended(m->store, log);
+	for (w.next_block = random_block(m); w.ended < count; writes_complete(m, &w)) {
+		if (m->disk.now_ns >= end_ns)
+			count = w.arrived;
+		if (w.ended == count)
+			break;
+		if (log)
+			log_write(m, &w);
+		writes_arrive(m, &w, count);
 		if (writes_seal(m, &w))
 			model_disk_turn(&m->disk, m->disk.now_ns);
 		else
 			model_disk_turn(&m->disk, min_u64(if_future(m, w.next_arrival_ns),
 							  if_future(m, w.paused_until_ns)));
 	}
+	store_set_contended(m->store, false);
+	m->requests += w.ended;
+}
+
+void model_write(struct model *m, uint64_t n)
+{
+	load_begin(m);
+	write_until(m, n, MODEL_FOREVER, false);
+}
+
+void model_run(struct model *m, uint64_t n)
+{
+	load_begin(m);
+	write_until(m, UINT64_MAX, m->disk.now_ns + n * SEC_NS, m->log != 0);
 }
 
 static void reader_step(struct op *op)
@@ -186,7 +223,8 @@ void model_read(struct model *m, uint64_t n)
 	struct reader *readers;
 	uint64_t running = m->depth;
 
-	load_begin(m, n);
+	load_begin(m);
+	m->requests += n;
 	readers = model_alloc(m->depth * sizeof(*readers));
 	for (struct reader *r = readers; r < readers + m->depth; r++) {
 		*r = (struct reader){.model = m, .unstarted = &n, .running = &running};

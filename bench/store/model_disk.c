@@ -180,14 +180,17 @@ static void on_submit(struct disk *disk, struct disk_req *q)
 	struct model_disk *d = container_of(disk, struct model_disk, disk);
 	uint64_t bytes = q->kind == DISK_READ || q->kind == DISK_WRITE ? q->bytes : 0;
 	uint64_t operations = (bytes + BYTES_PER_OPERATION - 1) / BYTES_PER_OPERATION, done_ns;
+	bool separate = q->kind == DISK_READ && d->read_iops != 0;
+	uint64_t *free_at_ns = separate ? &d->reads_free_at_ns : &d->free_at_ns;
+	uint64_t iops = separate ? d->read_iops : d->iops;
 
 	MUST(disk->bytes / BLOCK_BYTES / ROW_BLOCKS >= ROWS || d->mibps == 0 ? -ERR_RANGE : 0);
 	disk_count_submission(disk, q);
 	d->counts.operations[bytes > 0 ? transfer(d, q) : IO_OTHER]++;
-	d->free_at_ns = max_u64(d->free_at_ns, d->now_ns) +
-			max_u64(bytes * SEC_NS / (d->mibps << 20),
-				d->iops != 0 ? operations * SEC_NS / d->iops : 0);
-	done_ns = d->free_at_ns + d->latency_us * 1000;
+	*free_at_ns = max_u64(*free_at_ns, d->now_ns) +
+		      max_u64(bytes * SEC_NS / (d->mibps << 20),
+			      iops != 0 ? operations * SEC_NS / iops : 0);
+	done_ns = *free_at_ns + d->latency_us * 1000;
 	memset(q->private, 0, sizeof(q->private));
 	MUST(heap_push(&d->requests, done_ns, q, (uint32_t *)(void *)q->private));
 	d->counts.busy_ns += done_ns - d->now_ns;

@@ -28,6 +28,7 @@ struct disk_counts {
 
 struct model_disk {
 	uint64_t latency_us, iops, mibps; /* iops 0: unlimited */
+	uint64_t read_iops;		  /* 0: reads share the limits of writes */
 	uint64_t segment_bytes;		  /* of the store */
 	int fd; /* of a real store that holds the content instead; -1: none */
 	uint64_t now_ns;
@@ -42,7 +43,7 @@ struct model_disk {
 	struct log log;
 	struct counters counters;
 	struct heap timers, requests;
-	uint64_t free_at_ns, random_state, sampled_at_ns, sampled_cpu_ns;
+	uint64_t free_at_ns, reads_free_at_ns, random_state, sampled_at_ns, sampled_cpu_ns;
 	uint64_t ***rows; /* of packed blocks */
 };
 

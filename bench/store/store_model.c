@@ -51,7 +51,7 @@ static NORETURN void usage(const char *problem, const char *argument)
 void model_zero(struct model *m, uint64_t n)
 {
 	model_disk_reset_counts(&m->disk);
-	m->requests = m->slowest_write_ns = 0;
+	m->requests = m->log_writes = m->slowest_write_ns = 0;
 	m->began_ns = m->disk.now_ns;
 	m->began_cpu_ns = model_cpu_ns();
 }
@@ -74,6 +74,8 @@ static void show(struct model *m, const char *label)
 	printf("{\"label\":\"%s\"", label);
 	print_ratio("seconds", ns, SEC_NS);
 	print_ratio("rate", m->requests * SEC_NS, ns);
+	if (m->log_writes > 0)
+		print_ratio("log_rate", m->log_writes * SEC_NS, ns);
 	for (uint32_t i = 0; i < IO_CLASSES; i++) {
 		operations += c->operations[i];
 		written += i < IO_READ_DATA ? c->bytes[i] : 0;
@@ -83,6 +85,7 @@ static void show(struct model *m, const char *label)
 	print_ratio("operations", operations, per);
 	print_ratio("written_kib", written, per << 10);
 	print_ratio("read_kib", c->bytes[IO_READ_DATA] + c->bytes[IO_READ_PAGE], per << 10);
+	print_ratio("spilled_kib", m->disk.env.counters->v[CTR_SPILL_BYTES], per << 10);
 	print_ratio("depth", c->busy_ns, ns);
 	print_ratio("peak_depth", c->peak_depth, 1);
 	print_ratio("slowest_ms", m->slowest_write_ns, MS_NS);

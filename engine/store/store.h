@@ -35,6 +35,13 @@ void store_probe(struct env *env, struct disk *disk, struct completion *done);
 
 #define STORE_DISCARD_DELAY_MS 5000u
 
+/* When the write cache is spilled to free space.  Only tests override the first. */
+enum store_spill {
+	STORE_SPILL_AUTO,      /* when it is full, on a disk that limits operations */
+	STORE_SPILL_ALWAYS,    /* after a few blocks, on any disk */
+	STORE_SPILL_COLLIDING, /* the same, into the segments that are allocated next */
+};
+
 struct store_opts {
 	uint64_t memory_bytes;	  /* bound for index, leaf cache and tables together */
 	uint32_t journal_percent; /* of the store; 0: as formatted */
@@ -46,6 +53,7 @@ struct store_opts {
 		disk_stall_ms; /* a journal write or flush that takes longer fails the store; 0: never */
 	bool sweep_always;     /* for tests: destage even the smallest volumes in slices */
 	bool short_steps;      /* for tests: yield in passes over even the smallest tables */
+	enum store_spill spill;
 	uint32_t discard_delay_ms; /* discard what has been free this long, unless on a file; 0: never */
 	bool keep_staging; /* unfinished copies survive an opening for writing */
 	bool read_only;	       /* inspect and check: writes nothing, recovers in memory */
@@ -91,6 +99,9 @@ enum store_mutant {
 	STORE_MUTANT_BLOCK_UNCOUNTED, /* a copied leaf takes no references to its single blocks */
 	STORE_MUTANT_DISCARD_EARLY,    /* space is discarded while a checkpoint or record refers to it */
 	STORE_MUTANT_DISCARD_UNFENCED, /* space is written while its discard is in flight */
+	STORE_MUTANT_SPILL_UNPINNED,   /* scratch space is allocated while it is being written */
+	STORE_MUTANT_SPILL_TRUSTED,    /* a spilled block is destaged without any check */
+	STORE_MUTANT_SPILL_LOAN_ENDED, /* a checksum is enough, although its segment was allocated */
 	STORE_MUTANT_REPAIR_FREED,     /* a page is repaired from the cached image of a freed one */
 	STORE_MUTANT_NO_STAMP_FLOOR,   /* the stamps that a resync leaves are trusted */
 	STORE_MUTANT_UNREADABLE_ZEROES, /* a copy gets zeroes for an unreadable block */

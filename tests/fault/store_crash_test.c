@@ -7,7 +7,9 @@
 #include <check.h>
 #include <stdlib.h>
 
+#include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/store/state/store_state.h"
 #include "tests/fault/every.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
@@ -45,6 +47,19 @@ static void act_folds(struct rb *b)
 	rb_work(b, 5);
 	replica_fold(b->r, fake_arm(b->f, &wait));
 	fake_wait(b->f, &wait);
+}
+
+static uint64_t spill_hits, spill_misses;
+
+/* Runs are written and read, and the allocator takes their segments. */
+static void act_spill(struct rb *b)
+{
+	b->spill = b->store->opts.spill = STORE_SPILL_COLLIDING;
+	rb_work(b, 12);
+	rb_settle(b);
+	act_fold(b);
+	spill_hits += b->f->env->counters->v[CTR_SPILL_HITS];
+	spill_misses += b->f->env->counters->v[CTR_SPILL_MISSES];
 }
 
 static void act_floors(struct rb *b)
@@ -190,6 +205,21 @@ START_TEST(crash_at_every_io_of_repeated_folds)
 }
 END_TEST
 
+START_TEST(crash_at_every_io_of_spilling)
+{
+	crash_everywhere(act_spill);
+	ck_assert_uint_gt(spill_hits, 0);
+}
+END_TEST
+
+START_TEST(failure_of_every_io_of_spilling)
+{
+	fail_everywhere(act_spill);
+	ck_assert_uint_gt(spill_hits, 0);
+	ck_assert_uint_gt(spill_misses, 0);
+}
+END_TEST
+
 START_TEST(crash_at_every_io_of_floors)
 {
 	crash_everywhere(act_floors);
@@ -310,6 +340,8 @@ int main(void)
 	tcase_set_timeout(c, 600);
 	tcase_add_test(c, crash_at_every_io_of_fold_and_checkpoint);
 	tcase_add_test(c, crash_at_every_io_of_repeated_folds);
+	tcase_add_test(c, crash_at_every_io_of_spilling);
+	tcase_add_test(c, failure_of_every_io_of_spilling);
 	tcase_add_test(c, crash_at_every_io_of_floors);
 	tcase_add_test(c, crash_at_every_io_of_create_and_delete);
 	tcase_add_test(c, failure_of_every_io_of_fold_and_checkpoint);

@@ -58,6 +58,9 @@ static const char *const mutant_names[] = {"none",
 					   "block-uncounted",
 					   "discard-early",
 					   "discard-unfenced",
+					   "spill-unpinned",
+					   "spill-trusted",
+					   "spill-loan-ended",
 					   NULL};
 
 static struct runner_kind kinds[SS_KINDS] = {
@@ -77,6 +80,8 @@ static struct runner_kind kinds[SS_KINDS] = {
 	[SS_JOURNAL_FULL] = {"journal full", 0, false},
 	[SS_INDEX_FULL] = {"index full", 0, false},
 	[SS_FOLDS] = {"folds", 0, true},
+	[SS_SPILL_HITS] = {"spilled blocks destaged", 0, true},
+	[SS_SPILL_MISSES] = {"spilled blocks lost", 0, true},
 	[SS_CHECKPOINTS] = {"checkpoints", 0, true},
 	[SS_WRAPS] = {"journal went round", 0, true},
 	[SS_LOST_RECORDS] = {"records lost in crashes", 0, true},
@@ -182,6 +187,8 @@ static void take_counters(struct ss *s)
 	const struct counters *c = s->env->counters;
 
 	s->kinds[SS_FOLDS] += c->v[CTR_FOLDS];
+	s->kinds[SS_SPILL_HITS] += c->v[CTR_SPILL_HITS];
+	s->kinds[SS_SPILL_MISSES] += c->v[CTR_SPILL_MISSES];
 	s->kinds[SS_CHECKPOINTS] += c->v[CTR_CHECKPOINTS];
 	s->kinds[SS_BY_REFERENCE] += c->v[CTR_CHUNK_BYTES] >> 20;
 }
@@ -588,6 +595,8 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	s->group.b[0] = 0x67;
 	s->opts = (struct store_opts){.memory_bytes = 4u << 20, .mutant = o->mutant};
 	s->opts.sweep_always = seed % 3 == 1;
+	if (!o->seeks_bug || o->mutant >= STORE_MUTANT_SPILL_UNPINNED)
+		s->opts.spill = (enum store_spill)(seed / 2 % 3);
 	s->opts.short_steps = seed % 2 == 1;
 	prng_init(&s->prng, seed, 50);
 	s->disk->faults.discard_zeroes = prng_below(&s->prng, 2) == 0;

@@ -11,6 +11,11 @@ struct disk_depth {
 	struct clock *clock;
 	struct sched_budget budget;
 	struct sched_destage rate;
+	bool limited; /* the disk limits operations rather than bytes */
+	struct {
+		uint32_t count;
+		uint64_t gaps_ns, latencies_ns;
+	} sample;
 };
 
 void disk_depth_init(struct disk_depth *d, struct clock *clock);
@@ -21,5 +26,7 @@ void disk_depth_init(struct disk_depth *d, struct clock *clock);
 bool disk_depth_admits(struct disk_depth *d, uint32_t own, uint32_t least);
 struct sched_charge disk_depth_begin(struct disk_depth *d, uint64_t bytes);
 void disk_depth_end(struct disk_depth *d, const struct sched_charge *charge);
+/* A request for one block, sent directly after another, completed `gap_ns` after the previous one. */
+void disk_depth_sample(struct disk_depth *d, uint64_t gap_ns, uint64_t latency_ns);
 
 #endif

@@ -35,6 +35,7 @@
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/common/stall.h"
 #include "engine/store/state/read_pool.h"
+#include "engine/store/state/spill.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/scrub/twins.h"
 #include "engine/store/core/core.h"
@@ -160,6 +161,8 @@ int store_create_parts(struct store *s)
 	if (rc == 0)
 		rc = write_cache_open(s->budget.write_bytes, &s->write_cache);
 	if (rc == 0)
+		rc = spill_open(s, &s->spill);
+	if (rc == 0)
 		rc = record_pool_open(store_records_max(s), &s->records);
 	if (rc == 0)
 		rc = read_pool_open(&s->read_pool);
@@ -234,6 +237,7 @@ void store_free(struct store **sp)
 		map_destroy(&m);
 	}
 	record_pool_close(&s->records);
+	spill_close(&s->spill);
 	write_cache_close(&s->write_cache);
 	read_pool_close(&s->read_pool);
 	map_cache_close(&s->cache, s->abandoned);
@@ -282,7 +286,8 @@ static void closing_step(struct op *op)
 	switch (c->phase) {
 	case CLOSE_QUIET:
 		if (!discard_is_idle(s->discard, op) || !growing_is_idle(s, op) || !scrub_is_idle(s, op) ||
-		    !past_is_idle(s->past, op) || !replicas_are_idle(s, op))
+		    !past_is_idle(s->past, op) || !spill_is_idle(s->spill, op) ||
+		    !replicas_are_idle(s, op))
 			return; /* wait: their I/O */
 		c->phase = CLOSE_CHECKPOINT;
 		completion_arm(&c->part, op, 1);

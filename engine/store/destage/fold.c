@@ -53,6 +53,7 @@
 #include "engine/store/scrub/twins.h"
 #include "engine/store/replica/journal_pool.h"
 #include "engine/store/replica/replica_fold.h"
+#include "engine/store/state/spill.h"
 
 #define WINDOW_ITEMS_MAX 131072u
 #define WINDOW_ITEMS_MIN 4096u
@@ -721,6 +722,7 @@ static void window_end(struct fold *f, int rc)
 		assert(f->window.upto.v >= e->folded.v);
 		e->folded = sweep_window_done(f->r, &f->window);
 		write_cache_drop_below(replica_cached(f->r), e->folded);
+		spill_drop_below(f->r, e->folded);
 		replica_release_memory(f->r);
 		if (f->window.sliced)
 			ledger_settle_slice(f->r, f->window.slice, f->window.upto);

@@ -17,7 +17,9 @@
  *                  record's, and nobody writes it while it is named (SN3).  One that a map has
  *                  already (a window done again after a crash) is copied.
  *              FB8 No step takes long: leaves and blocks are dealt with some at a time, with a turn of the loop between.
- * States.      IDLE -> GATHER -> MOVE (leaves and payload, in parallel) -> PLAN -> WRITE -> APPLY -> IDLE.
+ *              FB9 A spilled block is used only if its checksum is right and, after it was read, its segment is still
+ *                  on loan.  Otherwise it is read from the journal.
+ * States.      IDLE -> GATHER -> RECALL (spilled blocks, if any) -> MOVE (leaves and payload, in parallel) -> PLAN -> WRITE -> APPLY -> IDLE.
  * Ownership.   Buffers are ours for life; requests and loads are embedded.
  * Failure.     Before WRITE everything is undone; after it a failed write fails the store.
  * Limits.      BATCH_BLOCKS of payload, BATCH_LEAVES leaves, LOADS leaf loads, REQS requests in flight.
@@ -140,7 +142,7 @@ void fold_batch_run(struct fold_batch *b, struct completion *done)
 	b->rc = 0;
 	wait_set_discard(&b->loading); /* of a batch that failed */
 	b->leaf_count = b->leaves_ready = b->block_count = b->entry_count = 0;
-	b->verified = b->slots = b->retries = 0;
+	b->spilled_count = b->verified = b->slots = b->retries = 0;
 	b->mend.done.rc = 0;
 	batch_order_clear(b);
 	b->phase = BATCH_GATHER;
@@ -152,6 +154,36 @@ static int breathe(struct fold_batch *b)
 {
 	breath_take(b->s->env, &b->breath, &b->op, BIT_BREATH);
 	return 1; /* wait: our next turn */
+}
+
+/* FB9 */
+static bool recalled_block_is_good(const struct fold_batch *b, const struct batch_block *k)
+{
+	if (SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_SPILL_TRUSTED))
+		return true;
+	return (space_scratch_is_intact(b->s->space, k->spilled.scratch) ||
+		SEEDED_BUG(b->s->opts.mutant, STORE_MUTANT_SPILL_LOAN_ENDED)) &&
+	       block_checksum(k->checksum, k->data) == k->crc;
+}
+
+/* Spilled blocks: 1: wait; 0: the good ones count as cached. */
+static int recall_step(struct fold_batch *b)
+{
+	if (batch_reqs_rc(b) < 0)
+		b->recall_failed = true; /* the buffers can hold anything */
+	batch_submit(b, DISK_READ);
+	if ((b->op.waits & BIT_REQS) != 0)
+		return 1;
+	for (uint32_t n = 0; b->block_at < b->order_count; b->block_at++, n++) {
+		struct batch_block *k = &b->blocks[b->order[b->block_at]];
+
+		if (n == BLOCKS_PER_STEP)
+			return breathe(b);
+		k->cached = !b->recall_failed && recalled_block_is_good(b, k);
+		counter_add(b->s->env->counters, k->cached ? CTR_SPILL_HITS : CTR_SPILL_MISSES, 1);
+	}
+	b->recall_failed = false;
+	return 0;
 }
 
 /* Leaves and payload: 1: wait; 0: all there; or an error, with nothing in flight. */
@@ -207,6 +239,8 @@ static int phase_step(struct fold_batch *b)
 		return 1;
 	case BATCH_GATHER:
 		return gather(b);
+	case BATCH_RECALL:
+		return recall_step(b);
 	case BATCH_MOVE:
 		return move_step(b);
 	case BATCH_PLAN:
@@ -222,8 +256,10 @@ static int phase_step(struct fold_batch *b)
 static void phase_next(struct fold_batch *b)
 {
 	b->phase++;
+	if (b->phase == BATCH_RECALL && b->spilled_count == 0)
+		b->phase++;
 	b->leaf_at = b->block_at = b->entry_at = 0;
-	if (b->phase == BATCH_MOVE || b->phase == BATCH_WRITE)
+	if (b->phase == BATCH_RECALL || b->phase == BATCH_MOVE || b->phase == BATCH_WRITE)
 		order_make(b, b->phase == BATCH_WRITE);
 }
 
@@ -372,6 +408,10 @@ static void gather_data(struct fold_batch *b, const struct index_item *it, uint3
 		.leaf = (uint16_t)b->leaf_count,
 		.block = (uint16_t)k,
 		.cached = cached};
+	if (!cached && b->maps == NULL && b->r->spill.count > 0) {
+		b->blocks[b->block_count].spilled = spill_find(b->r, it);
+		b->spilled_count += b->blocks[b->block_count].spilled.scratch.loan != 0;
+	}
 	b->block_count++;
 }
 

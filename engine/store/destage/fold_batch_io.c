@@ -16,6 +16,8 @@
 
 static uint64_t place_of(const struct fold_batch *b, uint32_t i, bool home)
 {
+	if (b->phase == BATCH_RECALL)
+		return b->blocks[i].spilled.off;
 	return home ? b->blocks[i].to : b->blocks[i].from;
 }
 
@@ -27,7 +29,9 @@ void batch_order_clear(struct fold_batch *b)
 void batch_order_add(struct fold_batch *b, bool home)
 {
 	for (uint32_t i = 0; i < b->block_count; i++)
-		if (home ? !b->blocks[i].zero : !b->blocks[i].cached)
+		if (b->phase == BATCH_RECALL ? b->blocks[i].spilled.scratch.loan != 0
+		    : home		     ? !b->blocks[i].zero
+					     : !b->blocks[i].cached)
 			b->order[b->order_count++] = (uint16_t)i;
 }
 

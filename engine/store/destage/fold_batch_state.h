@@ -12,6 +12,7 @@
 #include "engine/store/journal/index.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/repair/rewrite.h"
+#include "engine/store/state/spill.h"
 #include "engine/store/state/store_state.h"
 
 #define BATCH_BLOCKS 1024u
@@ -33,6 +34,7 @@ _Static_assert(BATCH_BLOCKS <= UINT16_MAX, "order[]");
 enum batch_phase {
 	BATCH_IDLE,
 	BATCH_GATHER,
+	BATCH_RECALL,
 	BATCH_MOVE,
 	BATCH_PLAN,
 	BATCH_WRITE,
@@ -53,13 +55,14 @@ struct batch_leaf {
 struct batch_block {
 	uint64_t from; /* byte offset in the journal; of a merged one, in home */
 	uint64_t to;   /* in home */
+	struct spill_place spilled;
 	uint8_t *data; /* in the batch's buffer, or in the write cache */
 	uint32_t crc;
 	uint32_t volume;
 	uint16_t leaf;	/* index in leaves */
 	uint16_t block; /* in the leaf */
 	bool zero;	/* FB6 */
-	bool cached;	/* its data came from the write cache */
+	bool cached;	/* its data came from the write cache or a spill run, and is verified */
 	enum checksum_kind checksum;
 };
 
@@ -87,7 +90,7 @@ struct fold_batch {
 	uint32_t leaf_count, leaves_ready;
 	uint32_t slots; /* of the cache that these leaves and their paths can pin */
 	struct batch_block blocks[BATCH_BLOCKS];
-	uint32_t block_count;
+	uint32_t block_count, spilled_count;
 	struct batch_entry entries[BATCH_LEAVES * LEAF_CHUNKS];
 	uint32_t entry_count;
 	uint16_t order[BATCH_BLOCKS]; /* of blocks, by the place read or written */
@@ -99,6 +102,7 @@ struct fold_batch {
 	struct disk_req reqs[REQS];
 	struct iovec iov[REQS][REQ_IOVS];
 	struct timer timer;
+	bool recall_failed;
 	uint32_t retries; /* for lack of cache slots */
 	struct mend mend;
 	uint32_t verified; /* blocks */

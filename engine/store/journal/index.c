@@ -30,6 +30,7 @@
 #define KEY_VOLUME_SHIFT 56
 #define OFF_KIND_SHIFT 60
 #define OFF_CHECKSUM_SHIFT 59
+#define OFF_SPILL_SHIFT 44 /* below it, the offset in blocks */
 #define STEP_ENTRIES 256u /* taken, sorted or dropped at once */
 #define STEP_VISITS 2048u  /* of entries in other slices */
 #define SPLITS_PER_PUT 4u
@@ -43,7 +44,7 @@ static const uint32_t grain_blocks[3] = {1, CHUNK_BLOCKS, LEAF_BLOCKS};
 struct entry {
 	uint64_t key; /* volume, grain, block */
 	uint64_t lsn;
-	uint64_t off_kind;
+	uint64_t off_kind; /* offset, spill position, checksum kind, entry kind */
 	uint32_t crc;
 	uint32_t older, newer; /* age list */
 	uint32_t next;	       /* in its bucket (entry + 1); in the free list (entry) */
@@ -73,6 +74,16 @@ static uint64_t key_of(uint32_t volume, enum index_grain grain, uint64_t block)
 static enum index_grain key_grain(uint64_t key)
 {
 	return (enum index_grain)(key >> (KEY_GRAIN_SHIFT + 6) & 3);
+}
+
+static uint64_t off_of(const struct entry *e)
+{
+	return (e->off_kind & ((1ull << OFF_SPILL_SHIFT) - 1)) * BLOCK_BYTES;
+}
+
+static uint16_t spill_of(const struct entry *e)
+{
+	return (uint16_t)(e->off_kind >> OFF_SPILL_SHIFT & INDEX_SPILL_MAX);
 }
 
 static uint32_t bucket_of(const struct index *x, uint64_t key)
@@ -321,8 +332,9 @@ static int put(struct index *x, uint64_t key, uint64_t off_kind, uint32_t crc, u
 int index_put_data(struct index *x, uint32_t volume, uint64_t block, uint64_t off, uint32_t crc,
 		   enum checksum_kind checksum, struct lsn lsn)
 {
-	assert(volume < VOLUMES_MAX && block < 1ull << 48 && off < 1ull << OFF_KIND_SHIFT);
-	off |= (uint64_t)checksum << OFF_CHECKSUM_SHIFT;
+	assert(volume < VOLUMES_MAX && block < 1ull << 48);
+	assert(off % BLOCK_BYTES == 0 && off / BLOCK_BYTES < 1ull << OFF_SPILL_SHIFT);
+	off = off / BLOCK_BYTES | (uint64_t)checksum << OFF_CHECKSUM_SHIFT;
 	return put(x, key_of(volume, GRAIN_BLOCK, block),
 		   off | (uint64_t)INDEX_DATA << OFF_KIND_SHIFT, crc, lsn.v);
 }
@@ -402,7 +414,7 @@ struct index_hit index_get(const struct index *x, uint32_t volume, uint64_t bloc
 		if (hit.kind != INDEX_NONE && e->lsn < hit.lsn.v)
 			continue;
 		hit.kind = (enum index_kind)(e->off_kind >> OFF_KIND_SHIFT);
-		hit.off = e->off_kind & ((1ull << OFF_CHECKSUM_SHIFT) - 1);
+		hit.off = off_of(e);
 		hit.crc = e->crc;
 		hit.checksum = (enum checksum_kind)(e->off_kind >> OFF_CHECKSUM_SHIFT & 1);
 		hit.lsn.v = e->lsn;
@@ -421,6 +433,35 @@ bool index_has_below(const struct index *x, uint32_t volume, uint64_t block, str
 				return true;
 	}
 	return false;
+}
+
+static struct entry *find_version(const struct index *x, const struct index_item *item)
+{
+	uint64_t key = key_of(item->volume, GRAIN_BLOCK, item->block);
+
+	for (uint32_t n = x->buckets[bucket_of(x, key)]; n != 0; n = x->entries[n - 1].next) {
+		struct entry *e = &x->entries[n - 1];
+
+		if (e->key == key && e->lsn == item->lsn.v && off_of(e) == item->off)
+			return e;
+	}
+	return NULL;
+}
+
+void index_set_spill(struct index *x, const struct index_item *item, uint32_t position)
+{
+	struct entry *e = find_version(x, item);
+
+	assert(position <= INDEX_SPILL_MAX);
+	if (e != NULL)
+		e->off_kind ^= (uint64_t)(spill_of(e) ^ position) << OFF_SPILL_SHIFT;
+}
+
+uint32_t index_get_spill(const struct index *x, const struct index_item *item)
+{
+	const struct entry *e = find_version(x, item);
+
+	return e != NULL ? spill_of(e) : 0;
 }
 
 uint32_t index_window_need(const struct index *x)
@@ -466,7 +507,8 @@ static void item_take(const struct entry *e, struct index_item *ret)
 		.kind = (uint8_t)(e->off_kind >> OFF_KIND_SHIFT),
 		.grain = (uint8_t)key_grain(e->key),
 		.block = e->key & ((1ull << KEY_GRAIN_SHIFT) - 1),
-		.off = e->off_kind & ((1ull << OFF_CHECKSUM_SHIFT) - 1),
+		.spill = spill_of(e),
+		.off = off_of(e),
 		.crc = e->crc,
 		.checksum = (enum checksum_kind)(e->off_kind >> OFF_CHECKSUM_SHIFT & 1),
 		.lsn = {e->lsn},

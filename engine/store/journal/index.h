@@ -78,6 +78,7 @@ struct index_item {
 	uint32_t volume;
 	uint8_t kind;  /* enum index_kind */
 	uint8_t grain; /* enum index_grain */
+	uint16_t spill; /* see index_set_spill */
 	enum checksum_kind checksum;
 	uint64_t block;
 	uint64_t off;
@@ -86,6 +87,14 @@ struct index_item {
 };
 uint32_t index_window(struct index *x, struct lsn upto, struct index_item *ret, uint32_t max,
 		      struct lsn *ret_upto);
+
+/*
+ * An entry can hold the position of its block in a spill run, from 1 on; 0: none.  Both functions
+ * use only an entry with the item's volume, block, LSN and offset.
+ */
+#define INDEX_SPILL_MAX 32767u
+void index_set_spill(struct index *x, const struct index_item *item, uint32_t position);
+uint32_t index_get_spill(const struct index *x, const struct index_item *item);
 
 /*
  * The same in steps of some 50 us: writers wait for none of them.  Fill in items, items_max and upto, call

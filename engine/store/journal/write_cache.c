@@ -7,6 +7,8 @@
  * it is destaged.  A later write to the same block replaces the copy.  Destaging starts when the
  * cache is three quarters full, and gets more of the disk as the last quarter fills.
  *
+ * On a disk that limits operations, a full cache is spilled to free space (state/spill.c).
+ *
  * Durability never depends on the cache.  A block that is missing, because the cache was full or the
  * site has restarted, is read from the journal, and destaging verifies the checksum in either case.
  */
@@ -21,6 +23,8 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/store/store.h"
 
+#define SCATTER_BLOCKS 256u /* over which it is averaged */
+#define SCATTER_ONE 256u
 #define BLOCKS_MAX (1u << 17) /* as many as one destage window takes */
 
 struct slot {
@@ -43,6 +47,7 @@ struct write_cache {
 	uint64_t target_bytes, lent_bytes; /* as requested */
 	uint32_t touched;		   /* slots from here on are in no list */
 	uint32_t users;			   /* that hold blocks */
+	bool spilling;
 };
 
 #define SLOT_BYTES (BLOCK_BYTES + sizeof(struct slot) + sizeof(struct slot *))
@@ -224,8 +229,13 @@ void write_cache_put(struct write_cache_user *user, const struct index_item *ite
 		slot = slot->next;
 	if (slot != NULL && slot->lsn.v >= user->destaging.v)
 		release(user, slot);
-	if (c->count >= (user->deferred ? c->target / 2 : c->limit))
+	user->scatter -= user->scatter / SCATTER_BLOCKS;
+	user->scatter += key != user->last_key + VOLUMES_MAX ? SCATTER_ONE : 0;
+	user->last_key = key;
+	if (c->count >= (user->deferred && !c->spilling ? c->target / 2 : c->limit)) {
+		user->overflowed = item->lsn;
 		return;
+	}
 	slot = c->free != NULL ? c->free : &c->slots[c->touched++];
 	c->free = c->free != NULL ? slot->next : NULL; /* a slot that was lent has a stale link */
 	__builtin_prefetch(c->free, 1);
@@ -279,6 +289,65 @@ void write_cache_drop_below(struct write_cache_user *user, struct lsn lsn)
 			return;
 		release(user, oldest);
 	}
+}
+
+void write_cache_set_spilling(struct write_cache *cache, bool spilling)
+{
+	cache->spilling = spilling;
+}
+
+bool write_cache_is_nearly_full(const struct write_cache *cache)
+{
+	return cache->count >= cache->limit - cache->limit / 8;
+}
+
+uint32_t write_cache_average_blocks(const struct write_cache *cache)
+{
+	return (cache->count - cache->taken_count) / (uint32_t)max_u64(cache->users, 1);
+}
+
+bool write_cache_is_scattered(const struct write_cache_user *user)
+{
+	return user->scatter > SCATTER_BLOCKS * SCATTER_ONE / 3;
+}
+
+uint32_t write_cache_list(const struct write_cache_user *user, struct lsn after,
+			  struct write_cache_key *ret, uint32_t max)
+{
+	uint32_t count = 0;
+
+	LIST_FOR_EACH(link, &user->blocks) {
+		const struct slot *slot = container_of(link, struct slot, age);
+
+		if (count == max)
+			break;
+		if (slot->lsn.v > after.v)
+			ret[count++] = (struct write_cache_key){.block = slot->key / VOLUMES_MAX &
+									 ((1ull << 48) - 1),
+								.volume = slot->key % VOLUMES_MAX,
+								.lsn = slot->lsn};
+	}
+	return count;
+}
+
+bool write_cache_evict(struct write_cache_user *user, const struct write_cache_key *key,
+		       struct index_item *ret_item, void *ret_data)
+{
+	struct index_item item = {.volume = key->volume, .block = key->block, .lsn = key->lsn};
+	struct slot *slot = *bucket_of(user, key_of(&item));
+
+	while (slot != NULL &&
+	       (slot->key != key_of(&item) || slot->user != user || slot->lsn.v != item.lsn.v))
+		slot = slot->next;
+	if (slot == NULL)
+		return false;
+	item.off = slot->off;
+	*ret_item = item;
+	memory_publish_cold();
+	if (ret_data != NULL)
+		memcpy(ret_data, data_of(user->cache, slot), BLOCK_BYTES);
+	release(user, slot);
+	return true;
 }
 
 uint32_t write_cache_pressure(const struct write_cache *cache)

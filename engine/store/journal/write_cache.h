@@ -13,8 +13,11 @@ struct write_cache_user {
 	struct write_cache *cache;
 	struct list blocks; /* oldest first */
 	uint32_t count;
-	struct lsn destaging; /* blocks below this LSN are needed even if they are overwritten */
-	uint32_t mutant;      /* enum store_mutant */
+	struct lsn destaging;  /* blocks below this LSN are needed even if they are overwritten */
+	uint32_t mutant;       /* enum store_mutant */
+	struct lsn overflowed; /* the last block that did not fit */
+	uint64_t last_key;     /* that was put */
+	uint32_t scatter;      /* how many recent blocks did not follow their predecessor */
 	bool deferred; /* its blocks wait long for destaging, so they get only half of the cache */
 };
 
@@ -47,6 +50,26 @@ void write_cache_put(struct write_cache_user *user, const struct index_item *ite
 uint8_t *write_cache_take(struct write_cache_user *user, const struct index_item *item);
 void write_cache_release_taken(struct write_cache *cache);
 void write_cache_drop_below(struct write_cache_user *user, struct lsn lsn);
+
+/* --- spilling (state/spill.c) --- */
+
+struct write_cache_key {
+	uint64_t order; /* for the caller */
+	uint64_t block : 48, volume : 16;
+	struct lsn lsn;
+};
+
+/* While a full cache is spilled, deferred users may fill all of it. */
+void write_cache_set_spilling(struct write_cache *cache, bool spilling);
+bool write_cache_is_nearly_full(const struct write_cache *cache);
+uint32_t write_cache_average_blocks(const struct write_cache *cache); /* of those who hold any */
+bool write_cache_is_scattered(const struct write_cache_user *user);
+/* The oldest blocks with an LSN above `after`, in LSN order.  Returns their number. */
+uint32_t write_cache_list(const struct write_cache_user *user, struct lsn after,
+			  struct write_cache_key *ret, uint32_t max);
+/* Copy the block to `ret_data`, unless that is NULL, and remove it.  Returns false if it is gone. */
+bool write_cache_evict(struct write_cache_user *user, const struct write_cache_key *key,
+		       struct index_item *ret_item, void *ret_data);
 
 /* 0 while there is ample space, then rising to WRITE_CACHE_PRESSURE_MAX for a full cache. */
 #define WRITE_CACHE_PRESSURE_MAX 32u

@@ -127,6 +127,7 @@ void replica_abandon(struct replica **replica)
 	label_set_clear(&r->labels.set);
 	journal_abandon(&r->journal);
 	write_cache_drop_below(&r->cached, (struct lsn){UINT64_MAX});
+	spill_forget(r);
 	index_close(&r->index);
 	replica_jobs_close(r);
 	free(r->destroy);

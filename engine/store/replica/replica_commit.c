@@ -81,8 +81,10 @@ static int apply_write(struct replica *r, const struct journal_uncommitted *u, b
 	if (rc == 0)
 		extents_index(r->index, u, &in);
 	unreadable_note_write(r, u->header, &u->view);
-	if (rc == 0 && rec != NULL)
+	if (rc == 0 && rec != NULL) {
 		extents_cache(&r->cached, u, &in, rec);
+		spill_poll(r->s->spill);
+	}
 	return rc;
 }
 

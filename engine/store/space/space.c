@@ -63,6 +63,7 @@ int space_open(uint64_t bytes, uint64_t segment_bytes, struct space **ret_space)
 	memset(sp->segments_dirty, 1, space_segments_pages(sp));
 	refs_init(&sp->refs);
 	sp->free_count = sp->segment_count;
+	sp->scratch = (struct space_scratch){.below = sp->segment_count, .pinned = SEGMENT_NONE};
 	sp->seq = 1;
 	sp->step_units = SPACE_STEP_UNITS;
 	for (uint32_t copy = 0; copy < SUPER_COPIES; copy++) {
@@ -156,7 +157,7 @@ int space_segment_take(struct space *sp, enum segment_kind kind, bool guaranteed
 		keep = guaranteed ? 1 : space_meta_need(sp);
 	if (sp->free_count <= keep)
 		return kind == SEGMENT_JOURNAL ? -ERR_JOURNAL_FULL : -ERR_FULL;
-	while (sp->segments[i].kind != SEGMENT_FREE)
+	while (sp->segments[i].kind != SEGMENT_FREE || i == sp->scratch.pinned)
 		i++;
 	assert(i < sp->segment_count);
 	if (kind == SEGMENT_META) {
@@ -175,6 +176,7 @@ int space_segment_take(struct space *sp, enum segment_kind kind, bool guaranteed
 	sp->segments[i].kind = (uint8_t)kind;
 	sp->segments[i].given = false;
 	sp->segments[i].claimed = true;
+	sp->segments[i].loan = 0;
 	sp->free_from = i + 1;
 	sp->free_count--;
 	segment_touch(sp, i);
@@ -747,6 +749,7 @@ static void segment_make_free(struct space *sp, uint32_t segment)
 	memset(g, 0, sizeof(*g));
 	g->slot = SLOT_NONE;
 	sp->free_count++;
+	scratch_note_free(sp, segment);
 	if (segment < sp->free_from)
 		sp->free_from = segment;
 	if (sp->home_from == sp->segment_count)

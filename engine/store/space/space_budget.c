@@ -224,8 +224,8 @@ uint64_t space_meta_bytes(const struct space *sp)
 
 uint64_t space_capacity_bytes(const struct space *sp)
 {
-	uint64_t segments =
-		(uint64_t)sp->free_count + sp->journal_count + sp->home_count + sp->meta_count;
+	uint64_t segments = (uint64_t)sp->free_count + (sp->scratch.pinned != SEGMENT_NONE) +
+			    sp->journal_count + sp->home_count + sp->meta_count;
 	uint64_t meta = (meta_pages(sp) + sp->overflow_pages) * PAGE_BYTES + sp->segment_bytes;
 
 	segments = sub_or_zero(segments, journal_floor(sp) + FOLLOWER_SEGMENTS);

@@ -60,6 +60,7 @@ void space_grown(struct space *sp)
 {
 	sp->free_count += sp->fresh_count; /* S5 */
 	sp->fresh_count = 0;
+	scratch_note_free(sp, sp->segment_count - 1);
 	space_set_share(sp, sp->share_percent);
 }
 

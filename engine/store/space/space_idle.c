@@ -5,6 +5,7 @@
  * The answer is yes only for what the allocator could hand out now.  Such a range may be overwritten
  * at any moment, so neither the durable checkpoint nor a journal record refers to it.  Metadata
  * segments never qualify, because their free places hold the second copies of pages.
+ * Nor does scratch space.
  */
 #include "engine/store/space/space_idle.h"
 
@@ -20,7 +21,7 @@ static bool chunks_are_clear(const struct space *sp, uint64_t off, uint64_t byte
 	off %= sp->segment_bytes;
 	assert(off + bytes <= sp->segment_bytes);
 	if (g->kind != SEGMENT_HOME)
-		return g->kind == SEGMENT_FREE;
+		return g->kind == SEGMENT_FREE && g->loan == 0;
 	for (uint64_t at = off; at < off + bytes; at += CHUNK_BYTES)
 		if (bit_get(durably ? g->chunks_busy : g->chunks, (uint32_t)(at / CHUNK_BYTES)))
 			return false;

@@ -24,10 +24,12 @@ struct segment {
 	bool freed;   /* HOME, META: something was given since the last capture */
 	bool late;    /* HOME: a name was let go between the capture and its settling */
 	uint8_t planes; /* HOME: no chunk has more bit planes (space_blocks.c) */
+	uint16_t loan_refs;
 	struct segment_gaps *gaps;
 	uint32_t used;
 	uint32_t named; /* HOME: chunks that records name */
 	uint32_t slot;	/* META */
+	uint32_t loan;	/* FREE: it is scratch space (space_scratch.c) */
 	uint64_t give_seq;
 	uint64_t chunks[CHUNK_WORDS], chunks_busy[CHUNK_WORDS], chunks_named[CHUNK_WORDS];
 };
@@ -44,6 +46,13 @@ struct space_blocks {
 	uint32_t vacant_from;  /* no segment below has a vacant block */
 	uint64_t heap_bytes;   /* of the gaps of all segments */
 	int error;
+};
+
+/* The state of space_scratch.c. */
+struct space_scratch {
+	uint32_t loans;	 /* the number of the last one */
+	uint32_t below;	 /* no segment from here on can be lent */
+	uint32_t pinned; /* not in free_count; SEGMENT_NONE: none */
 };
 
 /* The position of the pass over the tables that is under way; zero between passes. */
@@ -84,6 +93,7 @@ struct space {
 	uint32_t step_units; /* space_set_step */
 
 	struct space_blocks blocks;
+	struct space_scratch scratch;
 	uint64_t pages_promised, committed_bytes, share_bytes_max;
 	uint32_t raised_floor; /* of the journals, by space_set_pinned */
 	uint32_t small_count; /* chunks that serve as journal segments */
@@ -123,6 +133,12 @@ static inline void segment_note_freed(struct space *sp, uint32_t segment)
 	else
 		sp->segments[segment].freed = true;
 	sp->segments_freed[segment / SEGMENTS_PER_PAGE] = 1;
+}
+
+static inline void scratch_note_free(struct space *sp, uint32_t segment)
+{
+	if (segment >= sp->scratch.below)
+		sp->scratch.below = segment + 1;
 }
 
 static inline void segment_touch(struct space *sp, uint32_t segment)

@@ -21,6 +21,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/common/wait_set.h"
@@ -37,6 +38,8 @@ struct slot {
 	struct disk_req req;
 	struct disk_req *owner;
 	struct sched_charge charge;
+	struct mono_ns began;
+	bool follows; /* another own request, with no journal write between them */
 };
 
 struct beside {
@@ -198,6 +201,8 @@ static void begin(struct beside *b, struct disk_req *owner)
 					    .iov = owner->iov,
 					    .iov_count = owner->iov_count};
 	b->slots[i].charge = disk_depth_begin(&b->s->depth, owner->bytes);
+	b->slots[i].began = clock_now(b->s->env->clock);
+	b->slots[i].follows = b->reqs > 0 && b->flying.count > 0;
 	b->reqs++;
 	b->bytes += owner->bytes;
 	wait_set_arm(&b->flying, i, &b->slots[i].req.done);
@@ -254,8 +259,14 @@ static void beside_step(struct op *op)
 	struct beside *b = container_of(op, struct beside, op);
 
 	for (uint32_t i; wait_set_collect(&b->flying, &i);) {
-		disk_depth_end(&b->s->depth, &b->slots[i].charge);
-		b->ended = clock_now(b->s->env->clock);
+		const struct slot *slot = &b->slots[i];
+		struct mono_ns now = clock_now(b->s->env->clock);
+
+		disk_depth_end(&b->s->depth, &slot->charge);
+		if (slot->follows && slot->req.bytes == BLOCK_BYTES)
+			disk_depth_sample(&b->s->depth, now.v - max_u64(b->ended.v, slot->began.v),
+					  now.v - slot->began.v);
+		b->ended = now;
 		completion_fire(&b->slots[i].owner->done, b->slots[i].req.done.rc);
 	}
 	go(b);

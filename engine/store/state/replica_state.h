@@ -19,6 +19,7 @@
 #include "engine/store/state/read_pool.h"
 #include "engine/store/state/snapshot_store.h"
 #include "engine/store/state/stamps.h"
+#include "engine/store/state/spill.h"
 #include "engine/store/state/sweep.h"
 #include "engine/store/state/watermark_state.h"
 #include "engine/store/map/map.h"
@@ -158,6 +159,7 @@ struct replica {
 	uint32_t index_loan; /* entries; index_budget.c */
 	struct replica_idle idle;
 	struct write_cache_user cached;
+	struct replica_spill spill;
 	struct rvolume volumes[VOLUMES_MAX];
 	uint32_t volume_count; /* one more than the highest used slot */
 	struct epoch_entry epochs[EPOCHS_MAX];

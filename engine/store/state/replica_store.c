@@ -126,9 +126,27 @@ bool store_journals_are_nearly_full(const struct store *s)
 	return share_fill(s) >= 10ull * SCHED_URGENT_JOURNAL_PERCENT;
 }
 
+/*
+ * When destaging yields to a sparse client, a random writer must not get the operations that this frees.
+ * It would fill the journal with blocks that all have to be read back, and that a snapshot waits for.
+ * So it is delayed enough to stay within the write cache, unless it has already outgrown that.
+ */
+static uint64_t cache_fill(const struct replica *r)
+{
+	const struct sched_destage *rate = &r->s->depth.rate;
+
+	if (!rate->contended || rate->bytes_s == 0 || r->sweep.active || r->spill.count > 0 ||
+	    r->cached.overflowed.v > r->fold.v || !write_cache_wants_destage(&r->cached))
+		return 0;
+	/* The longest delay is reached where the cache would be spilled. */
+	return min_u64(1000, 500 + write_cache_pressure(r->s->write_cache) * 1000 /
+					     WRITE_CACHE_PRESSURE_MAX);
+}
+
 uint32_t replica_delay_us(const struct replica *r)
 {
-	uint64_t fill = max_u64(max_u64(journal_fill(r), sweep_backlog_fill(r)), crowding_fill(r));
+	uint64_t fill = max_u64(max_u64(journal_fill(r), sweep_backlog_fill(r)),
+				max_u64(crowding_fill(r), cache_fill(r)));
 
 	if (fill <= 500)
 		return 0;
@@ -145,7 +163,8 @@ bool replica_fold_wanted(const struct replica *r)
 	if (r->was_full || sweep_backlog_fill(r) > 500 || journal_fill(r) > 500 ||
 	    crowding_fill(r) > 500)
 		return true;
-	if (r->sweep.active ? sweep_is_due(r) : write_cache_wants_destage(&r->cached))
+	if (r->sweep.active ? sweep_is_due(r)
+			    : r->spill.count > 0 || write_cache_wants_destage(&r->cached))
 		return true;
 	if (!r->sweep.active && !space_journals_are_few(r->s->space) && journal_full_segments(r->journal) > 0 &&
 	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)

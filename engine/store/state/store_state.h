@@ -34,6 +34,7 @@ struct import_pool;
 struct past;
 struct rewrites;
 struct scrub;
+struct spill;
 struct store_opening;
 struct twins;
 struct index_item;
@@ -92,6 +93,7 @@ struct store {
 	struct space *space;
 	struct map_cache *cache;
 	struct write_cache *write_cache;
+	struct spill *spill;
 	struct record_pool *records;
 	struct read_pool *read_pool;
 	struct checkpoint *checkpoint;

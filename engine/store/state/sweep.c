@@ -126,6 +126,14 @@ uint32_t sweep_slice_shift(const struct store *s)
 	return s->opts.sweep_always ? 0 : MAP_FAN_SHIFT; /* an inner page belongs to one slice */
 }
 
+uint64_t sweep_order(const struct replica *r, uint32_t volume, uint64_t block)
+{
+	uint64_t slice =
+		r->sweep.active ? index_slice_of(volume, block, sweep_slice_shift(r->s)) : 0;
+
+	return (slice * VOLUMES_MAX + volume) << 48 | block;
+}
+
 void sweep_window_begin(struct replica *r, struct index_window *w, bool drain)
 {
 	bool forced = r->s->opts.sweep_always;

@@ -29,6 +29,8 @@ struct store_sweeps {
 /* The replica leaves its store. */
 void sweep_forget(struct replica *r);
 uint32_t sweep_slice_shift(const struct store *s);
+/* Windows and their batches destage blocks in the order of this number. */
+uint64_t sweep_order(const struct replica *r, uint32_t volume, uint64_t block);
 
 /* Is a window due by the schedule?  Only for an active sweep. */
 bool sweep_is_due(const struct replica *r);

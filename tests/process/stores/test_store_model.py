@@ -31,6 +31,28 @@ def test_destaging_keeps_the_queue_of_a_capped_disk_short(model):
     assert database["checkpoints"] > 0 and database["slowest_ms"] <= 15
 
 
+@pytest.mark.parametrize("volume_mib, operations", [(2048, 1.2), (8192, 1.4), (32768, 1.65)])
+def test_a_capped_disk_does_not_read_each_block_back(model, volume_mib, operations):
+    """With the default memory, the volumes would be eight times as large."""
+    writes, = model(f"volume_mib={volume_mib} store_mib={2 * volume_mib} memory_mib=64 iops=3000 mibps=125 make fill "
+                    "zero write:60000 drain show:w")
+    assert writes["operations"] <= operations
+
+
+@pytest.mark.parametrize("disk", ["latency_us=1000", "latency_us=100", "latency_us=100 mibps=125",
+                                  "iops=3000 blocks=8"])
+def test_nothing_is_spilled_unless_single_blocks_are_expensive(model, disk):
+    writes, = model(f"volume_mib=2048 store_mib=4096 memory_mib=64 make fill {disk} zero write:10000 drain show:w")
+    assert writes["spilled_kib"] == 0
+
+
+def test_a_writer_beside_a_database_leaves_no_backlog_for_a_snapshot(model):
+    _, both, after = model("store_mib=4096 iops=3000 read_iops=3000 latency_us=300 depth=16 make fill zero "
+                           "run:15 show:a log=1 run:15 show:b log=0 snap run:15 show:c")
+    assert both["log_rate"] >= 800 and both["rate"] >= 1500
+    assert after["rate"] >= 7000 and after.get("read_data", 0) <= 0.01
+
+
 @pytest.mark.parametrize("store_mib, rate", [(4096, 50), (16384, 4), (16384, 1)], ids=["nearly-full", "slow", "slower"])
 def test_a_write_does_not_cost_a_checkpoint(model, store_mib, rate):
     writes, = model(f"volume_mib=3500 store_mib={store_mib} make fill zero depth=1 rate={rate} write:500 idle:3 show:w")

@@ -76,7 +76,7 @@ START_TEST(window_holds_the_oldest_whole_records_sorted_by_place)
 	ck_assert_int_eq(index_open(1000, &x), 0);
 	for (uint64_t r = 1; r <= 10; r++)
 		for (uint32_t i = 0; i < 10; i++)
-			ck_assert_int_eq(index_put_data(x, 0, (11 - r) * 100 + i, r, 0, CHECKSUM_XXH3, lsn_of(r)),
+			ck_assert_int_eq(index_put_data(x, 0, (11 - r) * 100 + i, r * 4096, 0, CHECKSUM_XXH3, lsn_of(r)),
 					 0);
 	ck_assert_uint_eq(index_window_need(x), 10);
 	n = index_window(x, lsn_of(100), items, 35, &upto);
@@ -89,7 +89,7 @@ START_TEST(window_holds_the_oldest_whole_records_sorted_by_place)
 	ck_assert_uint_eq(upto.v, lsn_of(3).v);
 	ck_assert_uint_eq(index_window(x, lsn_of(100), items, 9, &upto), 0);
 	/* superseded entries are in no window of their old record */
-	ck_assert_int_eq(index_put_data(x, 0, 1000, 11, 0, CHECKSUM_XXH3, lsn_of(11)), 0);
+	ck_assert_int_eq(index_put_data(x, 0, 1000, 11 * 4096ULL, 0, CHECKSUM_XXH3, lsn_of(11)), 0);
 	n = index_window(x, lsn_of(2), items, 35, &upto);
 	ck_assert_uint_eq(n, 9);
 	index_drop_below(x, lsn_of(2));
@@ -152,11 +152,11 @@ START_TEST(dropping_a_volume_leaves_what_lies_below_a_barrier)
 	struct lsn upto;
 
 	ck_assert_int_eq(index_open(10, &x), 0);
-	ck_assert_int_eq(index_put_data(x, 0, 1, 1, 1, CHECKSUM_XXH3, lsn_of(1)), 0);
+	ck_assert_int_eq(index_put_data(x, 0, 1, 4096, 1, CHECKSUM_XXH3, lsn_of(1)), 0);
 	ck_assert_int_eq(index_put_range(x, 0, 16, 16, INDEX_ZERO, lsn_of(2)), 0);
 	index_barrier(x, lsn_of(3));
-	ck_assert_int_eq(index_put_data(x, 0, 1, 4, 4, CHECKSUM_XXH3, lsn_of(4)), 0);
-	ck_assert_int_eq(index_put_data(x, 1, 1, 5, 5, CHECKSUM_XXH3, lsn_of(5)), 0);
+	ck_assert_int_eq(index_put_data(x, 0, 1, 4 * 4096ULL, 4, CHECKSUM_XXH3, lsn_of(4)), 0);
+	ck_assert_int_eq(index_put_data(x, 1, 1, 5 * 4096ULL, 5, CHECKSUM_XXH3, lsn_of(5)), 0);
 	ck_assert_uint_eq(index_count(x), 4);
 	ck_assert(!index_has_below(x, 0, 1, lsn_of(1)));
 	ck_assert(index_has_below(x, 0, 1, lsn_of(3)));
@@ -186,9 +186,9 @@ START_TEST(range_is_put_whole_or_not_at_all)
 	ck_assert_int_eq(index_put_range(x, 0, 0, 512 * 11, INDEX_ZERO, lsn_of(1)), -ERR_FULL);
 	ck_assert_uint_eq(index_count(x), 0);
 	ck_assert_int_eq(index_put_range(x, 0, 0, 512 * 10, INDEX_ZERO, lsn_of(1)), 0);
-	ck_assert_int_eq(index_put_data(x, 0, 7, 1, 1, CHECKSUM_XXH3, lsn_of(2)), -ERR_FULL);
+	ck_assert_int_eq(index_put_data(x, 0, 7, 4096, 1, CHECKSUM_XXH3, lsn_of(2)), -ERR_FULL);
 	ck_assert_int_eq(index_grow(x, 100), 0);
-	ck_assert_int_eq(index_put_data(x, 0, 7, 1, 1, CHECKSUM_XXH3, lsn_of(2)), 0);
+	ck_assert_int_eq(index_put_data(x, 0, 7, 4096, 1, CHECKSUM_XXH3, lsn_of(2)), 0);
 	ck_assert_int_eq(index_get(x, 0, 7).kind, INDEX_DATA);
 	ck_assert_int_eq(index_get(x, 0, 8).kind, INDEX_ZERO);
 	ck_assert_int_eq(index_get(x, 0, 512 * 9).kind, INDEX_ZERO);
@@ -208,13 +208,13 @@ START_TEST(window_is_taken_in_steps_beside_a_writer)
 
 	ck_assert_int_eq(index_open(20000, &x), 0);
 	for (uint64_t n = 1; n <= 6000; n++)
-		ck_assert_int_eq(index_put_data(x, 0, n * 7919 % 6001, n, 0, CHECKSUM_XXH3, lsn_of(n)), 0);
+		ck_assert_int_eq(index_put_data(x, 0, n * 7919 % 6001, n * 4096ULL, 0, CHECKSUM_XXH3, lsn_of(n)), 0);
 	index_window_begin(x, &w);
 	for (uint64_t n = 6001; index_window_step(x, &w); n++, steps++) {
 		uint64_t block = steps % 2 == 0 ? 256ull * steps * 7919 % 6001 : n % 6001;
 
 		replaced[block] = true;
-		ck_assert_int_eq(index_put_data(x, 0, block, n, 0, CHECKSUM_XXH3, lsn_of(n)), 0);
+		ck_assert_int_eq(index_put_data(x, 0, block, n * 4096ULL, 0, CHECKSUM_XXH3, lsn_of(n)), 0);
 	}
 	ck_assert_uint_gt(steps, 40);
 	ck_assert_uint_eq(w.upto.v, lsn_of(6001).v);

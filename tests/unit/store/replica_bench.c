@@ -59,6 +59,7 @@ int rb_reopen(struct rb *b)
 				  .mutant = b->mutant,
 				  .fold_idle_ms = 20,
 				  .short_steps = true,
+				  .spill = b->spill,
 				  .disk_stall_ms = b->stall_ms};
 	struct fake_wait wait;
 	int rc;

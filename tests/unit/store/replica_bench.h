@@ -34,6 +34,7 @@ struct rb {
 	uint64_t random;
 	uint32_t mutant;
 	uint64_t memory_bytes; /* of the next opening; 0: 32 MiB */
+	enum store_spill spill; /* of the next opening */
 	uint32_t stall_ms;     /* disk_stall of the next opening; 0: none */
 	struct rb_record records[RB_RECORDS_MAX];
 	uint32_t count;
