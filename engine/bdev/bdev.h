@@ -67,6 +67,7 @@ struct volume_client {
 	char peer[64];		   /* set before attach, as by net_peer_name */
 	char certificate[64];	   /* set before attach; "": none */
 	const char *path;	   /* set before attach: one of NBD_PATH_..., or NULL */
+	uint64_t host;		   /* set before attach, as by net_host_digest; 0: unknown */
 	bool read_only;		   /* set before attach */
 	bool follows;		   /* set before attach: it names a session, as attach does */
 	bool fixed_sites;	   /* the same: but it does not ask where else to look */

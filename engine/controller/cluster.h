@@ -49,6 +49,7 @@ struct store_offer {
 	bool accepts;
 	uint8_t restart_fault; /* engine/quorum/faults.h */
 	uint64_t writable_bytes, reclaimable_bytes;
+	uint64_t host; /* as by net_host_digest; 0: unknown */
 	char zone[SITE_NAME_BYTES_MAX + 1];
 };
 
@@ -65,6 +66,7 @@ struct cluster_state {
 	struct mono_ns report_at, dormant_report_at, ask_at, announce_until;
 	uint64_t greeted[CLUSTER_SITES_MAX][SHARDS_MAX]; /* the session that got the first report */
 	uint64_t link_changes;
+	uint64_t host;						/* this one; see cluster_host */
 	struct admitted_copy admitted[2 * PLAN_COPIES_AT_ONCE]; /* urgent ones and others */
 	struct summary_table *summaries; /* cluster_summary.c; NULL while unused */
 	struct copy_searches *searches;	 /* copy_search.c; the same */
@@ -73,6 +75,8 @@ struct cluster_state {
 	/* cluster_control.c */
 	bool attention; /* some group may need a step */
 	struct mono_ns pass_at, stepped_at, reports_until;
+	bool observes; /* some group follows its clients */
+	struct mono_ns observe_at;
 };
 
 /* Of one group. */
@@ -89,6 +93,7 @@ struct group_cluster {
 	char text[RELOCATION_TEXT_BYTES];
 	uint64_t bytes;
 	struct mono_ns measured_until, propose_at, switch_at;
+	struct plan_locality locality;
 	struct plan_outcome {
 		uint64_t cfg; /* of a proposal that ends or reverses the relocation; 0: none */
 		struct vg_relocation next;
@@ -149,6 +154,7 @@ enum site_mode cluster_mode(const struct conductor *c, uint32_t site, uint32_t *
 void cluster_set_mode(struct conductor *c, enum site_mode mode, uint32_t seconds,
 		      struct completion *done);
 uint8_t cluster_restart_fault(const struct conductor *c, uint32_t site); /* 0: none is known */
+uint64_t cluster_host(const struct conductor *c, uint32_t site);	 /* the same */
 uint32_t cluster_claim_rank(const struct group *g);
 void cluster_mode_changed(struct conductor *c);
 /* The link to the store of `site` with the most space for a replica of `bytes`; NULL: none. */

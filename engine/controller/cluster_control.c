@@ -13,6 +13,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/base/size.h"
 #include "engine/controller/cluster.h"
+#include "engine/controller/locality.h"
 #include "engine/controller/salvage.h"
 #include "engine/controller/unreliable.h"
 #include "engine/store/admission.h"
@@ -25,6 +26,7 @@
 #define REPORTS_NS SEC_NS
 #define MEASURE_NS (5 * SEC_NS) /* between two estimates of the size of a group */
 #define FLAP_NS (20 * SEC_NS)	/* a replica that returns for less, and not into sync, stays lost */
+#define OBSERVE_NS SEC_NS
 #define DROP_NS SEC_NS
 #define SWITCH_NS (2 * SEC_NS) /* the longest pause of writes for one attempt */
 #define SWITCH_RETRY_NS (10 * SEC_NS)
@@ -73,6 +75,8 @@ static bool needs_step(const struct group *g)
 
 	if (!is_primary(g))
 		return false;
+	if (g->cluster->locality.due != 0)
+		return true;
 	if (cluster_mode(g->c, g->c->o.site, &seconds) != SITE_MODE_NORMAL &&
 	    (peers.count > 0 || config->copies != 0))
 		return true;
@@ -113,6 +117,10 @@ void cluster_note(struct group *g)
 	own->noted_cfg = g->view.cfg;
 	if (changed)
 		report_outcome(g);
+	if (g->view.config.locality == VG_LOCALITY_CLIENT)
+		state->observes = true;
+	else if (changed)
+		own->locality = (struct plan_locality){0};
 	/* A mode of the site concerns all groups, and is looked at only when something changes. */
 	if (!changed && own->epoch == g->open_epoch && g->view.config.copies == 0 &&
 	    g->view.config.retired.count == 0 &&
@@ -123,6 +131,8 @@ void cluster_note(struct group *g)
 		memset(own->lost, 0, sizeof(own->lost));
 		own->reason = PLAN_IDLE;
 		own->switch_at.v = 0;
+		if (g->view.config.locality == VG_LOCALITY_CLIENT)
+			plan_locality_begin(&own->locality, &g->view, now_ns(g) / MS_NS);
 	}
 	if (!needs_step(g) && !cluster_is_retired(g)) {
 		memset(own->lost, 0, sizeof(own->lost));
@@ -159,10 +169,10 @@ static void gather_replicas(struct group *g, struct plan_group *ret)
 
 		r->available = is_available(g, site);
 		r->streaming = r->available && cluster_replica_streams(g, site);
-		r->complete =
-			(site == g->view.config.relocation.to || g->view.config.three_copies) &&
-			group_site_has_snapshots(g, site) &&
-			(site != g->c->o.site || !salvage_awaits_list(g));
+		r->complete = (site == g->view.config.relocation.to ||
+			       g->view.config.three_copies || site == ret->local_site) &&
+			      group_site_has_snapshots(g, site) &&
+			      (site != g->c->o.site || !salvage_awaits_list(g));
 		for (uint32_t k = 0; k < SITES_MAX; k++)
 			if (own->lost[k].site == site)
 				lost[i] = own->lost[k];
@@ -205,17 +215,18 @@ static void propose(struct group *g, const struct vg_view *next)
 	(void)!authority_propose(g->c->site.authority, &cmd, 1); /* R8: again in the next pass */
 }
 
-static void switch_over(struct group *g, uint32_t to)
+static bool switch_over(struct group *g, uint32_t to)
 {
 	struct group_cluster *own = g->cluster;
 
 	if (now_ns(g) < own->switch_at.v || now_ns(g) < g->wish.switch_until.v ||
 	    handover_is_running(g) || !cluster_replica_streams(g, to) || group_peer_is_sick(g, to))
-		return;
+		return false;
 	own->switch_at.v = now_ns(g) + SWITCH_RETRY_NS;
 	g->c->o.ops->request_switchover(g, to, SWITCH_NS);
 	group_switchover_begins(g);
 	op_wake(&g->op);
+	return true;
 }
 
 static void carry_out(struct group *g, struct plan_step *step, uint64_t bytes)
@@ -238,7 +249,8 @@ static void carry_out(struct group *g, struct plan_step *step, uint64_t bytes)
 		op_wake(&g->op);
 		break;
 	case PLAN_SWITCH:
-		switch_over(g, step->site);
+		if (switch_over(g, step->site) && step->reason == PLAN_FOLLOWING)
+			locality_attempted(g, step->site);
 		break;
 	case PLAN_EXCHANGE:
 		exchange_request(g);
@@ -293,7 +305,8 @@ static void record_step(struct group *g, const struct pass *pass, const struct p
 	plan_describe_step(&pass->facts.plan, &g->view, step, own->text, sizeof(own->text));
 	own->reason = step->reason;
 	own->reason_site = step->site;
-	if (news && step->reason != PLAN_IDLE && step->reason != PLAN_QUEUED)
+	if (news && step->reason != PLAN_IDLE && step->reason != PLAN_QUEUED &&
+	    step->reason != PLAN_FOLLOWING)
 		conductor_event(g->c, EVENT_POLICY, g, "placement", words[state_of(step->reason)],
 				0, 0, "%s", own->text);
 }
@@ -329,6 +342,7 @@ static void step_group(struct group *g, struct pass *pass)
 		.has_quorum = currency_is_established(g->c) && !authority_has_lost(a, &g->uuid) &&
 			      (authority_has_quorum(a) || authority_status(a)->alone),
 		.chosen = was_asking ? own->target.site : 0,
+		.local_site = locality_target(g),
 	};
 	struct plan_step step;
 
@@ -425,6 +439,26 @@ static bool has_reports(struct conductor *c, uint64_t now)
 	return now >= state->reports_until.v;
 }
 
+static void observe_clients(struct conductor *c, uint64_t now)
+{
+	struct cluster_state *state = c->cluster;
+
+	if (!state->observes || now < state->observe_at.v)
+		return;
+	state->observe_at.v = now + OBSERVE_NS;
+	state->observes = false;
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (g->view.config.locality != VG_LOCALITY_CLIENT || !is_primary(g) ||
+		    g->cluster->epoch != g->open_epoch)
+			continue;
+		state->observes = true;
+		locality_observe(g);
+		state->attention |= g->cluster->locality.due != 0;
+	}
+}
+
 void cluster_progress(struct conductor *c)
 {
 	struct cluster_state *state = c->cluster;
@@ -434,6 +468,7 @@ void cluster_progress(struct conductor *c)
 	if (c->stopping || c->repl == NULL)
 		return;
 	cluster_reports_progress(c);
+	observe_clients(c, now);
 	if (!state->attention || now < state->pass_at.v || c->store_failed)
 		return;
 	pass = (struct pass){.busy = false};

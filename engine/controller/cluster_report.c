@@ -19,6 +19,7 @@
 #include "engine/controller/copy_search.h"
 #include "engine/controller/site_links.h"
 #include "engine/controller/unreliable.h"
+#include "engine/port/net.h"
 #include "engine/state/move_record.h"
 #include "engine/store/admission.h"
 #include "proto/repl.h"
@@ -144,6 +145,7 @@ void cluster_message_send(struct conductor *c, const struct cursor *out, uint32_
 static void send_report(struct conductor *c, uint32_t link, bool asks)
 {
 	const char *zone = own_site(c)->zone;
+	uint64_t host = cluster_host(c, c->o.site);
 	struct cursor out;
 	uint32_t seconds;
 
@@ -157,6 +159,8 @@ static void send_report(struct conductor *c, uint32_t link, bool asks)
 	put_bytes(&out, zone, strlen(zone));
 	put_u8(&out, authority_status(c->site.authority)->restart_fault);
 	put_u64(&out, cluster_reclaimable_bytes(c));
+	if (host != 0)
+		put_u64(&out, host);
 	cluster_message_send(c, &out, link);
 }
 
@@ -179,6 +183,7 @@ static void report_received(struct conductor *c, const struct link_msg *m, struc
 	get_bytes(in, o.zone, zone_bytes);
 	o.restart_fault = cursor_left(in) != 0 ? get_u8(in) : 0;
 	o.reclaimable_bytes = cursor_left(in) != 0 ? get_u64(in) : 0;
+	o.host = cursor_left(in) != 0 ? get_u64(in) : 0;
 	if (!cursor_ok(in) || (zone_bytes != 0 && !site_name_is_valid(o.zone)))
 		return;
 	if (c->cluster->offers[s - c->peers][m->shard].mode != o.mode ||
@@ -398,6 +403,21 @@ bool cluster_refresh(struct conductor *c)
 static const struct peer_site *find_peer(const struct conductor *c, uint32_t site)
 {
 	return conductor_peer((struct conductor *)(uintptr_t)c, site);
+}
+
+uint64_t cluster_host(const struct conductor *c, uint32_t site)
+{
+	const struct peer_site *s = find_peer(c, site);
+	uint8_t id[NET_HOST_ID_BYTES];
+
+	if (site == c->o.site && c->cluster->host == 0 && net_host_id(c->env->net, id))
+		c->cluster->host = net_host_digest(id);
+	if (site == c->o.site)
+		return c->cluster->host;
+	for (uint32_t shard = 0; s != NULL && shard < s->link_count; shard++)
+		if (offer_of(c, s, shard, UINT64_MAX) != NULL)
+			return offer_of(c, s, shard, UINT64_MAX)->host;
+	return 0;
 }
 
 /* A connected site is in the strongest mode that one of its stores reports in its current session. */

@@ -101,6 +101,7 @@ int nbd_session_enter(struct nbd_conn *c, char *message, uint32_t message_bytes)
 	int rc = check_content(c, message, message_bytes);
 
 	c->superseding = false;
+	c->client.host = net_host_digest(c->handshake.local.host_id);
 	if (rc == 0)
 		rc = check_exclusive(c, message, message_bytes);
 	if (rc != 0 || !s->known)

@@ -16,6 +16,8 @@
 #define PLAN_PARTNERS 6u     /* other sites with which one shares groups, before it prefers those */
 #define PLAN_PARTNERS_MAX 8u /* beyond which it is not chosen as a new partner */
 #define PLAN_MASS_LOSS_WINDOW_MS 300000u /* sites that are lost within it are lost together (PL5) */
+#define PLAN_LOCALITY_SETTLE_MS 30000u	 /* before the role follows the clients (PL18) */
+#define PLAN_LOCALITY_PERIOD_MS 300000u	 /* between two such moves from one site */
 
 /* Seeded bugs; tests only.  They share a selector with enum rules_mutant. */
 enum plan_mutant {
@@ -37,7 +39,13 @@ enum plan_mutant {
 	PLAN_MUTANT_MOVE_DISPLACES,   /* PL15: a move silently takes the place of a queued one */
 	PLAN_MUTANT_MOVE_WAITS,	      /* PL15: the move of a lost copy waits for another lost one */
 	PLAN_MUTANT_SALVAGE_UNLISTED, /* PL16: the site is retired again before it lists its snapshots */
-	PLAN_MUTANT_STOP_OWN_LINKS, /* PL17: the answering site judges by its own links */
+	PLAN_MUTANT_STOP_OWN_LINKS,	 /* PL17: the answering site judges by its own links */
+	PLAN_MUTANT_LOCALITY_UNDOES,	 /* PL18: the role returns after an operator's switchover */
+	PLAN_MUTANT_LOCALITY_RESTLESS,	 /* PL18: it moves as often as the clients */
+	PLAN_MUTANT_LOCALITY_ANY_MODE,	 /* PL18: it goes to a site in maintenance or drain */
+	PLAN_MUTANT_LOCALITY_TO_SICK,	 /* PL18: it goes to a sick site */
+	PLAN_MUTANT_LOCALITY_ANY_CLIENT, /* PL18: it follows one of several clients */
+	PLAN_MUTANT_LOCALITY_REBALANCED, /* PL18: `rebalance` takes it away from the clients */
 };
 
 enum site_mode { SITE_MODE_NORMAL, SITE_MODE_MAINTENANCE, SITE_MODE_DRAIN, SITE_MODES };
@@ -155,7 +163,8 @@ struct plan_group {
 	bool is_deleted;   /* it is kept data itself, so its rebuild purges nothing */
 	uint64_t bytes, kept_bytes;
 	struct site_set declined;
-	uint32_t chosen; /* these four as in struct plan_need */
+	uint32_t chosen;     /* these four as in struct plan_need */
+	uint32_t local_site; /* the healthy peer at which the clients are (PL18); 0: none */
 };
 
 enum plan_action {
@@ -181,6 +190,7 @@ enum plan_reason {
 	PLAN_AWAITS_TARGET,
 	PLAN_COPYING,
 	PLAN_SWITCHING,
+	PLAN_FOLLOWING, /* the clients */
 	PLAN_STALLED,
 	/* The rest end or reverse the relocation. */
 	PLAN_RETURNED,
@@ -222,6 +232,28 @@ uint32_t plan_subject(const struct plan_cluster *c, const struct plan_group *g);
 uint32_t plan_successor(const struct plan_cluster *c, const struct plan_group *g);
 /* The copy to give up when the group has three and wants two. */
 uint32_t plan_surplus(const struct plan_cluster *c, const struct plan_group *g);
+
+/* --- locality.c --- */
+
+/* One observation of a group's clients. */
+struct plan_clients {
+	uint32_t site;		/* on whose machine all of them run; 0: none */
+	bool resumed;		/* one was attached before its present connection */
+	struct site_set normal; /* the peers that are in sync and in normal mode */
+};
+
+struct plan_locality {
+	uint32_t due;  /* the peer that should get the role; 0: none */
+	uint32_t held; /* the peer that a switchover has taken it from; 0: none */
+	uint32_t site;
+	uint64_t since_ms, held_seen_ms, arrivals_until_ms, retry_ms;
+};
+
+/* This site has opened the epoch of `v`. */
+void plan_locality_begin(struct plan_locality *l, const struct vg_view *v, uint64_t now_ms);
+void plan_locality_update(struct plan_locality *l, const struct plan_clients *f, uint64_t now_ms,
+			  uint32_t mutant);
+void plan_locality_attempted(struct plan_locality *l, uint64_t now_ms);
 
 /* --- release.c --- */
 

@@ -5,7 +5,15 @@
  * The caller offers each group in turn.  A replica or a role moves only to a site that has at least two
  * fewer, so every move lowers the sum of the squares of the counts, and repeated runs come to an end.
  */
+#include "engine/base/seeded_bug.h"
 #include "engine/plan/plan.h"
+
+/* PL18 */
+static bool clients_place_role(const struct plan_cluster *c, const struct vg_view *v)
+{
+	return v->config.locality == VG_LOCALITY_CLIENT &&
+	       !SEEDED_BUG(c->mutant, PLAN_MUTANT_LOCALITY_REBALANCED);
+}
 
 static bool is_settled(const struct plan_cluster *c, const struct vg_view *v)
 {
@@ -53,7 +61,7 @@ struct vg_relocation plan_rebalance_replica(struct plan_cluster *c, const struct
 
 	if (!is_settled(c, v))
 		return (struct vg_relocation){0};
-	for (uint32_t i = 0; i <= peers.count; i++) {
+	for (uint32_t i = 0; i < peers.count + !clients_place_role(c, v); i++) {
 		struct plan_site *s = i < peers.count ? plan_site(c, peers.ids[i]) : primary;
 		struct plan_site *target = lighter_site(c, v, s);
 
@@ -83,7 +91,8 @@ struct vg_relocation plan_rebalance_role(struct plan_cluster *c, const struct vg
 
 	if (peer != NULL && second != NULL && second->primaries < peer->primaries)
 		peer = second;
-	if (!is_settled(c, v) || peer == NULL || peer->primaries + 2 > primary->primaries)
+	if (!is_settled(c, v) || clients_place_role(c, v) || peer == NULL ||
+	    peer->primaries + 2 > primary->primaries)
 		return (struct vg_relocation){0};
 	primary->primaries--;
 	peer->primaries++;

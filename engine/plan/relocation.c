@@ -362,6 +362,17 @@ static void give_up_copy(const struct context *x, uint32_t site)
 	decide(x, PLAN_CHANGE, PLAN_IDLE, site);
 }
 
+/* PL18.  The step that comes after all others. */
+static bool may_follow_clients(const struct context *x)
+{
+	uint32_t to = x->group->local_site;
+
+	return to != 0 && x->group->has_quorum && is_in_sync(x, to) &&
+	       replica_at(x, to)->complete &&
+	       (is_known_normal(x, to) ||
+		SEEDED_BUG(x->cluster->mutant, PLAN_MUTANT_LOCALITY_ANY_MODE));
+}
+
 static void step_without_record(const struct context *x)
 {
 	uint32_t copies = x->view->config.copies, leaving = x->peer != 0 ? x->peer : x->self;
@@ -385,6 +396,8 @@ static void step_without_record(const struct context *x)
 		decide(x, PLAN_WAIT, PLAN_IDLE, 0); /* an ordinary resync */
 	} else if (copies != 0 && mode_of(x, leaving) == SITE_MODE_DRAIN) {
 		start(x, (struct vg_relocation){VG_RELOCATION_DRAIN, (uint16_t)leaving, 0});
+	} else if (may_follow_clients(x)) {
+		decide(x, PLAN_SWITCH, PLAN_FOLLOWING, x->group->local_site);
 	}
 }
 

@@ -192,7 +192,7 @@ void plan_describe_step(const struct plan_cluster *c, const struct vg_view *v,
 			append(text, bytes, "run 'twinshore group move %s --cancel'", v->name);
 		else
 			append(text, bytes, "add a site");
-	} else if (step->reason == PLAN_SWITCHING) {
+	} else if (step->reason == PLAN_SWITCHING || step->reason == PLAN_FOLLOWING) {
 		append(text, bytes, "the primary role is moving to %s", site);
 	} else if (step->reason == PLAN_AWAITS_PEER || step->reason == PLAN_AWAITS_TARGET) {
 		append(text, bytes, "%s is waiting for %s to %s", what, site,

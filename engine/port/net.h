@@ -203,6 +203,16 @@ static inline bool net_host_id(struct net *n, uint8_t ret[NET_HOST_ID_BYTES])
 	return n->ops->host_id != NULL && n->ops->host_id(n, ret);
 }
 
+/* A host ID in the form in which sites exchange it (FNV-1a with the basis 0).  All zeroes give 0: none. */
+static inline uint64_t net_host_digest(const uint8_t id[NET_HOST_ID_BYTES])
+{
+	uint64_t hash = 0;
+
+	for (uint32_t i = 0; i < NET_HOST_ID_BYTES; i++)
+		hash = (hash ^ id[i]) * 0x100000001b3ull;
+	return hash;
+}
+
 /* Does the peer's certificate name it `name`? */
 static inline enum net_named net_peer_named(struct net_conn *c, const char *name)
 {

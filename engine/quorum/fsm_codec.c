@@ -22,6 +22,7 @@
 #define BATCH_MAGIC FSM_BATCH_MAGIC
 #define STATE_MAGIC 0x53465354u /* "TSFS" */
 #define MODE_PAIRED ((uint8_t)0x80)
+#define SUSPEND_LOCALITY 0x80000000u /* suspend_max_ms is at most an hour, and unused */
 #define VIEW_MAGIC 0x57565354u	/* "TSVW" */
 /* Of a snapshot and of a view that is told: one more than the FSM's.  1: sites without `joined`. */
 #define STATE_VERSION(fsm_version) ((fsm_version) + 1u)
@@ -546,7 +547,8 @@ static void put_config(struct cursor *c, const struct vg_config *k, uint32_t ver
 	put_u8(c, k->strict_reads);
 	put_u8(c, k->on_full);
 	put_u16(c, k->branch_keep_h);
-	put_u32(c, k->suspend_max_ms);
+	put_u32(c, (k->suspend_max_ms & ~SUSPEND_LOCALITY) |
+			   (k->locality != 0 ? SUSPEND_LOCALITY : 0));
 	put_u32(c, k->history_s);
 	put_u64(c, k->history_bytes);
 	if (version < 2)
@@ -584,6 +586,8 @@ static void get_config(struct cursor *c, struct vg_config *k, uint32_t version)
 	k->on_full = get_u8(c);
 	k->branch_keep_h = get_u16(c);
 	k->suspend_max_ms = get_u32(c);
+	k->locality = (k->suspend_max_ms & SUSPEND_LOCALITY) != 0;
+	k->suspend_max_ms &= ~SUSPEND_LOCALITY;
 	k->history_s = get_u32(c);
 	k->history_bytes = get_u64(c);
 	if (version < 2)

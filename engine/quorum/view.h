@@ -43,6 +43,7 @@ enum vg_ack { VG_ACK_JOURNALED = 0, VG_ACK_RECEIVED = 1 };
 enum vg_peer_loss { VG_PEER_LOSS_CONTINUE = 0, VG_PEER_LOSS_STOP = 1 };
 enum vg_site_mode { VG_SITE_SYNC = 0, VG_SITE_ASYNC = 1, VG_SITE_SNAPSHOT = 2 };
 enum vg_solo { VG_SOLO_QUORUM_FREE = 0, VG_SOLO_LEASE = 1 };
+enum vg_locality { VG_LOCALITY_OFF = 0, VG_LOCALITY_CLIENT = 1 };
 
 enum vg_full {
 	VG_FULL_ENOSPC = 0,
@@ -111,6 +112,8 @@ struct vg_config {
 	struct site_set retired; /* former sites that may delete their replica when that is safe */
 	/* Since VG_THREE_COPIES_VERSION. */
 	uint8_t three_copies; /* bool: the in-sync set may have three members (T1 to T7) */
+	/* In every version, as a bit that releases up to 0.6.0 preserve and ignore. */
+	uint8_t locality; /* enum vg_locality */
 };
 
 struct vg_site {

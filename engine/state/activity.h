@@ -31,6 +31,8 @@ struct client_activity {
 	bool excluded;	  /* the allow list would now refuse it, or make it read-only */
 	struct io_totals totals;
 	const char *path; /* how its data travels; NULL: unknown */
+	uint64_t host;	  /* as by net_host_digest; 0: unknown */
+	bool resumed;	  /* it was attached before this connection */
 };
 
 /* Called with `client` NULL for each volume, and then for each of its clients. */

@@ -59,7 +59,7 @@ static void visit_volume(struct volume *v, activity_visitor *visit, void *arg)
 		visit(arg, &a,
 		      &(struct client_activity){c->id, c->peer, c->certificate, c->since,
 						c->read_only, c->follows, c->fixed_sites, excluded,
-						totals, c->path});
+						totals, c->path, c->host, c->session.resumes});
 	}
 }
 

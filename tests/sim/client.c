@@ -21,6 +21,8 @@
 #define NBD_REPLY_MAGIC 0x3e889045565a9ull
 #define NBD_REQUEST 0x25609513u
 #define NBD_SIMPLE 0x67446698u
+#define OPT_LOCAL 0x5454u
+#define INFO_RESUME 0x5454u
 #define HANDSHAKE_TIMEOUT (2 * SEC_NS)
 #define TICK_NS (4 * MS_NS)
 #define UNFLUSHED_MAX 4096u
@@ -58,6 +60,8 @@ struct client {
 	uint32_t rx_have, rx_want;
 	uint32_t shake_phase; /* 0 greeting, 1 reply header, 2 reply payload */
 	uint32_t reply_type;
+	uint32_t host;	  /* 0: it sends no host ID */
+	bool was_admitted; /* on that host */
 	uint64_t since, retry_at, next_issue;
 	uint32_t address;
 	struct slot slots[CLIENT_DEPTH_MAX];
@@ -474,13 +478,23 @@ static void client_send_go(struct client *c)
 					   (unsigned long long)client_node(c)->world->now);
 	cursor_init(&cur, c->tx, sizeof(c->tx));
 	put_u32_be(&cur, 3); /* fixed newstyle, no zeroes */
+	if (c->host != 0) {
+		uint32_t id_and_flags[NET_HOST_ID_BYTES / 4 + 1] = {c->host};
+
+		put_u64_be(&cur, NBD_IHAVEOPT);
+		put_u32_be(&cur, OPT_LOCAL);
+		put_u32_be(&cur, sizeof(id_and_flags));
+		put_bytes(&cur, id_and_flags, sizeof(id_and_flags));
+	}
 	put_u64_be(&cur, NBD_IHAVEOPT);
 	put_u32_be(&cur, 7);
-	put_u32_be(&cur, 4 + name + 2 + 2);
+	put_u32_be(&cur, 4 + name + 2 + 2 + 2U * c->was_admitted);
 	put_u32_be(&cur, name);
 	put_bytes(&cur, export, name);
-	put_u16_be(&cur, 1);
+	put_u16_be(&cur, c->was_admitted ? 2 : 1);
 	put_u16_be(&cur, 3); /* block sizes */
+	if (c->was_admitted)
+		put_u16_be(&cur, INFO_RESUME);
 	assert(cursor_ok(&cur));
 	client_send(c, (uint32_t)(cur.at - c->tx), NULL, 0);
 }
@@ -489,11 +503,11 @@ static void client_go_reply_header(struct client *c)
 {
 	struct cursor cur;
 	uint64_t magic;
-	uint32_t bytes;
+	uint32_t option, bytes;
 
 	cursor_init(&cur, c->rx, 20);
 	magic = get_u64_be(&cur);
-	(void)get_u32_be(&cur);
+	option = get_u32_be(&cur);
 	c->reply_type = get_u32_be(&cur);
 	bytes = get_u32_be(&cur);
 	if (magic != NBD_REPLY_MAGIC || bytes > sizeof(c->rx)) {
@@ -506,7 +520,10 @@ static void client_go_reply_header(struct client *c)
 		c->rx_want = bytes;
 		return;
 	}
+	if (option == OPT_LOCAL)
+		return;
 	if (c->reply_type == 1) { /* ACK */
+		c->was_admitted = c->host != 0;
 		c->state = CLIENT_RUN;
 		c->stats.connects++;
 		c->rx_want = 16;
@@ -664,6 +681,14 @@ void client_start(struct client *c)
 	c->state = CLIENT_WAIT;
 	c->retry_at = c->world->now;
 	op_wake(&c->main);
+}
+
+void client_restart_on(struct client *c, uint32_t host)
+{
+	c->host = host;
+	c->was_admitted = false;
+	if (c->state == CLIENT_SHAKE || c->state == CLIENT_RUN)
+		client_lose(c);
 }
 
 void client_set_export(struct client *c, const char *export)

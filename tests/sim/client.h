@@ -49,6 +49,8 @@ struct client *client_new(struct world *w, const struct client_opts *opts);
 void client_free(struct client **c);
 void client_start(struct client *c);
 void client_set_export(struct client *c, const char *export); /* from its next connection on */
+/* Connect as a new attachment on this host (world_node.host). */
+void client_restart_on(struct client *c, uint32_t host);
 /* Replace the addresses, also from its next connection on. */
 void client_set_addresses(struct client *c, const char *const *addresses, uint32_t count);
 /* Stop issuing; requests in flight end. */

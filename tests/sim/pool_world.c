@@ -360,6 +360,7 @@ static void add_node(struct pool *p, uint32_t index, const char *name, const cha
 		n->id = p->member_count;
 	}
 	n->node = world_node_new(p->w, n->name);
+	n->node->host = p->spec.has_hosts ? n->node->id + 1 : 0;
 	n->node->user = n;
 	n->node->on_crash = on_crash;
 	n->quorum = world_env_new(n->node, "quorum", &none);

@@ -27,6 +27,7 @@ struct pool_spec {
 	bool has_distant;	  /* the last site is outside the quorum; not with POOL_FIXED */
 	uint32_t probe_ms;	  /* as in struct site_opts */
 	uint64_t large_bytes; /* of stores for saturating load, which also get more memory; or 0 */
+	bool has_hosts;	      /* each node has a host ID */
 };
 
 struct pool;

@@ -738,6 +738,15 @@ static bool sim_count_packets(struct net_conn *conn, struct packet_counts *ret)
 	return true;
 }
 
+static bool sim_host_id(struct net *net, uint8_t ret[NET_HOST_ID_BYTES])
+{
+	uint32_t host = container_of(net, struct world_env, net)->node->host;
+
+	memset(ret, 0, NET_HOST_ID_BYTES);
+	memcpy(ret, &host, sizeof(host));
+	return host != 0;
+}
+
 const struct net_ops sim_net_ops = {.listen = sim_listen,
 				    .accept = sim_accept,
 				    .unlisten = sim_unlisten,
@@ -747,6 +756,7 @@ const struct net_ops sim_net_ops = {.listen = sim_listen,
 				    .shutdown = sim_shutdown,
 				    .close = sim_close,
 				    .move = sim_move,
+				    .host_id = sim_host_id,
 				    .count_packets = sim_count_packets,
 				    .peer_closed = sim_peer_closed,
 				    .peer_name = sim_peer_name};

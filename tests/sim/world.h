@@ -100,6 +100,7 @@ struct world_node {
 	uint32_t id; /* index in world->nodes, for links and the trace */
 	char name[24];
 	bool up, paused;
+	uint32_t host;	/* its host ID; 0: unknown */
 	uint32_t lives; /* boots so far */
 	enum world_crash_how died_how;
 	/* The power fails when the nth message from now on has come (0: none), what it caused at once done;

@@ -34,6 +34,8 @@ static const struct {
 	{GROUP_OPTION_BANDWIDTH, "50MiB/s@08:60-09:00", NULL},
 	{GROUP_OPTION_BANDWIDTH, "1", NULL},
 	{GROUP_OPTION_STRICT_READS, "yes", "on"},
+	{GROUP_OPTION_LOCALITY, "client", "client"},
+	{GROUP_OPTION_LOCALITY, "pod", NULL},
 	{GROUP_OPTION_ALLOW, "alice,10.0.0.0/8:ro", "alice,10.0.0.0/8:ro"},
 };
 
@@ -140,6 +142,22 @@ START_TEST(storage_classes_keep_their_keys)
 }
 END_TEST
 
+START_TEST(a_storage_class_with_locality_gets_groups_of_its_own)
+{
+	struct ts_error error = {0};
+	struct storage_class class;
+	struct region memory = {0};
+	const struct class_reader reader = {&class, &memory, &error};
+
+	storage_class_begin(&class);
+	ck_assert_int_eq(storage_class_add(&reader, "locality", _i ? "client" : "off", false), 0);
+	ck_assert_int_eq(storage_class_end(&reader), 0);
+	ck_assert_int_eq(class.group.config.locality, _i);
+	ck_assert_int_eq(strcmp(class.key, classes[0].key) != 0, _i);
+	region_release(&memory, 0);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("option");
@@ -147,6 +165,7 @@ int main(void)
 	SRunner *runner = srunner_create(suite);
 	int failed;
 
+	tcase_add_loop_test(c, a_storage_class_with_locality_gets_groups_of_its_own, 0, 2);
 	tcase_add_loop_test(c, a_value_survives_printing_and_every_message, 0, ARRAY_COUNT(values));
 	tcase_add_test(c, unknown_options_and_lacking_roles_are_refused);
 	tcase_add_loop_test(c, storage_classes_keep_their_keys, 0, ARRAY_COUNT(classes));

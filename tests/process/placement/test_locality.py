@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With `--locality client`, the primary moves to the machine of its clients. sim_locality checks when it must not."""
+import contextlib
+
+import pytest
+
+from attach.test_follow import Attachment, client_certs
+from attach.test_holders import PATIENT
+from attach.test_local_path import network_bytes
+from cluster import inside, wait_for
+from operations.client import REQUEST_BLOCKS_MAX, WRITE
+from releases import RELEASES
+from reloading import reload
+
+SIZE = 32 << 20
+
+
+def locality(c, site):
+    return c.ctl(site, "group", "show", "pg")["groups"][0]["locality"]
+
+
+def test_the_option_is_off_by_default_and_rejects_other_values(cluster):
+    c = cluster(timers=PATIENT)
+    c.create("8MiB")
+    assert locality(c, "east") == "off"
+    assert c.run("east", "group", "set", "pg", "--locality", "pod")[0] == 2
+    for value in "client", "off":
+        c.ctl("east", "group", "set", "pg", "--locality", value)
+        wait_for(f"both sites show {value}", 30, lambda value=value: {locality(c, site) for site in c.sites} == {value})
+
+
+@pytest.mark.upgrade
+def test_older_members_preserve_the_option(cluster):
+    c = cluster(timers=PATIENT, versions={"west": RELEASES[-1], "witness": RELEASES[-1]})
+    c.create("8MiB")
+    c.ctl("east", "group", "set", "pg", "--locality", "client")
+    c.ctl("east", "switchover", "pg", "--to", "west")
+    c.ctl("west", "group", "set", "pg", "--rpo", "1h")
+    c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
+    assert locality(c, "east") == "client"
+
+
+def bytes_per_byte(c, client, value):
+    """Over the network, for reads and for writes."""
+    before = network_bytes(c)
+    for first in range(0, client.blocks, REQUEST_BLOCKS_MAX):
+        client.send(WRITE, first, REQUEST_BLOCKS_MAX, [value] * REQUEST_BLOCKS_MAX)
+        client.reply()
+    written = network_bytes(c)
+    assert client.read_all() == [value] * client.blocks
+    return (network_bytes(c) - written) / SIZE, (written - before) / SIZE
+
+
+@pytest.mark.full
+def test_a_client_at_the_secondary_gets_the_primary_and_the_local_path(cluster):
+    c = cluster(netns=True, timers=PATIENT, config={"nbd.listen": ["0.0.0.0:10809"]})
+    c.create(str(SIZE))
+    hosts = {site: c.address(site, 0).partition(":")[0] for site in c.sites}
+    for site, host in hosts.items():
+        c.make_cert(site, host, "--force")
+        assert reload(c.bin("twinshored"), c.procs[site].pid)[0] == 0
+    options = *(f"--site={host}" for host in hosts.values()), "--tls-certs", client_certs(c)
+    with inside(c.ns("west")), contextlib.closing(Attachment(c, *options)) as a:
+        client = a.start().client
+        reads, writes = bytes_per_byte(c, client, 2)
+        assert reads >= 1 and writes >= 2
+        c.ctl("east", "group", "set", "pg", "--locality", "client")
+        wait_for("the path is local", 180, lambda: client.read(0, 1) == [2] and a.listed()["path"] == "local")
+        assert c.in_sync() == "west" and "where all clients run" in c.log("east")
+        reads, writes = bytes_per_byte(c, client, 3)
+        assert reads <= 0.1 and writes <= 1.2
+        c.ctl("west", "switchover", "pg", "--to", "east")
+        wait_for("the operator's choice is recognized", 60, lambda: "the primary stays" in c.log("east"))
