@@ -17,7 +17,6 @@
 #include "engine/ops/request_object.h"
 #include "engine/ops/service.h"
 #include "engine/volume/silence.h"
-#include "engine/volume/standby_lock.h"
 #include "proto/repl.h"
 
 #define ACTION(name) ADM__SERVICE_REQUEST__ACTION__##name
@@ -104,14 +103,12 @@ static int take(struct change *c)
 	struct service_record *s = &c->service;
 	const struct service_runner *runner = &c->args->runner;
 	char obstacle[FACT_TEXT_BYTES];
-	struct standby_lock lock;
 	uint64_t vacant_ms;
 
 	if (service_names_find(&s->machines, runner->machine) < 0)
 		return refuse(c, -ERR_INVALID, "%s is not one of its machines", runner->machine);
-	if (s->stopped || standby_lock_get(c->g, &lock))
-		return refuse(c, -ERR_IN_USE, "%s",
-			      s->stopped ? "it is stopped" : "the group is a standby");
+	if (s->stopped)
+		return refuse(c, -ERR_IN_USE, "it is stopped");
 	if (service_obstacle(c->g, s, obstacle))
 		return refuse(c, -ERR_IN_USE, "%s", obstacle);
 	if (s->generation != c->args->generation ||
@@ -186,7 +183,6 @@ static int create(struct change *c)
 {
 	struct service_record *s = &c->service;
 	char obstacle[FACT_TEXT_BYTES];
-	struct standby_lock lock;
 	int rc = 0;
 
 	*s = (struct service_record){
@@ -195,10 +191,8 @@ static int create(struct change *c)
 		rc = check_volume(c, i);
 	if (rc < 0)
 		return rc;
-	if (standby_lock_get(c->g, &lock))
-		return refuse(c, -ERR_READONLY, "the group is a standby");
 	if (service_obstacle(c->g, s, obstacle))
-		return refuse(c, -ERR_IN_USE, "%s; detach and release it first", obstacle);
+		return refuse(c, -ERR_IN_USE, "%s", obstacle);
 	for (uint32_t i = 0; i < c->g->view.site_count; i++)
 		if (site_lacks_feature(c->g->c, c->g->view.site[i].id, REPL_FEATURE_SERVICES))
 			return refuse(c, -ERR_VERSION,

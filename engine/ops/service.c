@@ -21,6 +21,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/ops/private.h"
 #include "engine/volume/silence.h"
+#include "engine/volume/standby_lock.h"
 
 #define LIVE_NS (4 * SEC_NS)	    /* runners report twice a second */
 #define DOWN_GRACE_NS (15 * SEC_NS) /* for a start, after the time that a takeover needs */
@@ -157,7 +158,11 @@ static bool volume_obstacle(const struct volume *v, char ret[FACT_TEXT_BYTES])
 bool service_obstacle(const struct group *g, const struct service_record *s,
 		      char ret[FACT_TEXT_BYTES])
 {
+	struct standby_lock lock;
+
 	ret[0] = '\0';
+	if (standby_lock_get(g, &lock))
+		return snprintf(ret, FACT_TEXT_BYTES, "the group is a standby in this cluster") > 0;
 	for (uint32_t i = 0; i < s->volumes.count; i++) {
 		const struct volume *v = service_volume(g, s, i);
 
