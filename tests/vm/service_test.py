@@ -4,8 +4,8 @@
 
 usage: service_test.py BUILD [--verbose]
 
-east and west are guests with systemd, udev, sshd and PostgreSQL, and each runs its site.  This machine is the workstation
-and the witness, in private network and mount namespaces.
+east and west are guests with systemd, udev, sshd and PostgreSQL, and each runs its site.  This machine is the
+workstation and the witness, in private network and mount namespaces.
 """
 import contextlib
 import os
@@ -61,7 +61,8 @@ class Lab(contextlib.ExitStack):
 
     def prepare_workstation(self):
         self.run("mkdir bin; for dir in etc var/lib; do mkdir -p upper/$dir work/$dir; mount -t overlay overlay "
-                 "-o lowerdir=/$dir,upperdir=$PWD/upper/$dir,workdir=$PWD/work/$dir /$dir; done; mount -t tmpfs run /run",
+                 "-o lowerdir=/$dir,upperdir=$PWD/upper/$dir,workdir=$PWD/work/$dir /$dir; done",
+                 "mount -t tmpfs run /run",
                  "ip link set lo up; ip link add lan up type bridge; ip address add 10.0.2.1/16 dev lan",
                  *(f"ip tuntap add {name} mode tap; ip link set {name} up master lan" for name in GUESTS),
                  "ssh-keygen -q -t ed25519 -N '' -f key; ln -s /bin/true bin/systemctl")
@@ -196,7 +197,8 @@ def the_tutorial_runs_postgresql_and_moves_it(lab):
         lab.run(*lab.tutorial(heading))
     expect("the row moves with it", "before" in lab.run(*lab.tutorial("Move it")))
     lab.await_service("east", "west")
-    lab.on("west", f"if systemctl start {UNIT}; then exit 1; fi; test ! -e /srv/sql/data; ! ip address | grep 10.0.0.50")
+    lab.on("west", f"if systemctl start {UNIT}; then exit 1; fi; test ! -e /srv/sql/data",
+           "! ip address | grep 10.0.0.50")
 
 
 def a_power_cut_loses_no_commit(lab):

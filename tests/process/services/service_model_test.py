@@ -79,7 +79,8 @@ class Run:
         self.discards += 1
         self.bed.ok("snapshot", "create", f"pg@s{self.discards}")
         self.bed.await_service()
-        self.restarts(lambda: self.bed.ok("rollback", f"{self.rng.choice(['pg', 'pg/db'])}@s{self.discards}", "--force"))
+        name = self.rng.choice(["pg", "pg/db"])
+        self.restarts(lambda: self.bed.ok("rollback", f"{name}@s{self.discards}", "--force"))
 
     def restart_site(self):
         m = self.bed[self.rng.choice(MACHINES)]

@@ -146,7 +146,8 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
                 ("outside every network", "pg/db", "--address", "192.0.2.1/24"),
                 ("already has the address", "pg/db", "--address", "10.78.0.2"),
                 ("broadcast address", "pg/db", "--address", "10.78.0.255/24"),
-                ("invalid address", "pg/db", "--address", "10.78.0.50/33"), ("invalid --after", "pg/db", "--after", "4s"),
+                ("invalid address", "pg/db", "--address", "10.78.0.50/33"),
+                ("invalid --after", "pg/db", "--after", "4s"),
                 ("same group", "pg/db", "--volume", "other/wal:/srv/wal"), ("no site typo", "pg/db", "--near", "typo"),
                 ("cannot be combined", "pg/db", "--mount", "/srv/db"), ("has no volume typo", "pg/typo"),
                 ("no group named typo", "typo/db"), ("is held by somebody", "pg/held"),
@@ -172,7 +173,8 @@ def test_a_clients_certificate_acts_only_on_the_services_of_its_groups():
         as_client = ("--admin", "10.78.0.1:7782", "--admin-ca", f"{certs}/ca-cert.pem",
                      "--admin-cert", f"{certs}/client-cert.pem", "--admin-key", f"{certs}/client-key.pem")
         for command in ("status", "events", "group delete pg --force", "rollback pg@good --force",
-                        "snapshot delete pg@good", "holder release pg/db", "label set pg a=b", "switchover pg --to west"):
+                        "snapshot delete pg@good", "holder release pg/db", "label set pg a=b",
+                        "switchover pg --to west"):
             refused(m.ctl(*as_client, *command.split()), "the certificate has no admin role")
         bed.ok("deny", "add", "pg", "10.78.0.1")
         refused(m.ctl(*as_client, "service", "stop", "pg/db"), "deny list")
@@ -199,7 +201,8 @@ def test_it_follows_its_volume_through_rollbacks_and_an_undelete():
         bed.ok("volume", "undelete", "pg/db")
         bed.await_settled(2)
         bed.ok("group", "delete", "pg", "--force")
-        wait_for("it has stopped", 120, lambda: not any(m.is_active() or m.has_address() for m in bed.machines.values()))
+        wait_for("it has stopped", 120,
+                 lambda: not any(m.is_active() or m.has_address() for m in bed.machines.values()))
         bed.ok("group", "undelete", "pg")
         bed.await_settled(2)
         bed.check_safety(discards=2)
