@@ -286,5 +286,13 @@ class AttachLocal(AttachTls):
         return []
 
 
+class AttachDirect(AttachTls):
+    """The same with the helper out of the data path."""
+    name = "attach-direct"
+
+    def options(self):
+        return ["--direct"]
+
+
 ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Single, Sync, SyncTls, AttachTls]
-BY_NAME = ALL + [NbdkitMemory, AttachLocal]  # the rest only when asked for
+BY_NAME = ALL + [NbdkitMemory, AttachLocal, AttachDirect]  # the rest only when asked for
