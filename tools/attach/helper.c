@@ -319,6 +319,12 @@ static void step_join(struct helper *h)
 		begin_serving(h);
 		return;
 	}
+	if (view.state == DIRECT_OVER && view.rc == -ERR_STALE) {
+		struct remote_view failed;
+
+		view_take(h, &failed);
+		save(h, &failed); /* the device has ended, so it must not look like a pause */
+	}
 	h->rc = view.state == DIRECT_OVER ? view.rc : -ERR_TIMEOUT;
 	snprintf(h->a->reason, sizeof(h->a->reason), "%s", view.reason);
 	h->phase = HELPER_CLOSE;
