@@ -289,6 +289,18 @@ def a_missing_nbd_module_is_named(csi):
     csi.sh("umount /sys/module")
 
 
+def a_direct_volume_resumes_and_is_fenced(csi):
+    v = Claim(csi, "direct", parameters={"direct": "true"}).mount()
+    shown = csi.sh(f"twinshore attached --state {STATE}/attached")
+    expect("it is attached with --direct", "(direct)" in shown, shown)
+    expect("written", v.write("one"))
+    csi.sh(f"kill -9 {helper_pids(csi)}")
+    expect("I/O resumes", v.write("two"))
+    csi.ControllerUnpublishVolume(volume_id=v.id, node_id=NODE)
+    expect("a revoked node cannot write", not v.write("three"))
+    v.unmount()
+
+
 def a_deleted_volume_can_be_unstaged(csi):
     csi.create("remaining")
     claims = [Claim(csi, "shared", "block").mount(),
@@ -343,6 +355,7 @@ CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, ever
          *unless_sampled(xfs_restores_beside_its_source, an_interrupted_format_never_erases_later_data,
                          attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged,
                          publishing_replaces_a_failed_staging, a_missing_nbd_module_is_named,
+                         a_direct_volume_resumes_and_is_fenced,
                          a_raw_volume_is_shared_with_another_node, a_shutdown_never_leaves_umount_waiting))
 
 

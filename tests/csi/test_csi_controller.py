@@ -226,6 +226,17 @@ def test_a_rollback_makes_all_shared_holds_stale(pool, csi):
     pool.ctl("east", "group", "delete", group_of(volume), "--force")
 
 
+def test_direct_is_a_property_of_the_volume(pool, csi):
+    direct = {"direct": "true"}
+    plain, volume = csi.create("plain"), csi.CreateVolume(**volume_request("v", parameters=direct)).volume
+    expect("the node is told", volume.volume_context == direct, volume)
+    expect("it shares the group", group_of(plain) == group_of(volume.volume_id))
+    clone = csi.CreateVolume(**volume_request("clone", source=volume.volume_id, parameters={"direct": "false"})).volume
+    expect("a clone follows its own class", "direct" not in clone.volume_context, clone)
+    csi.refuses("ALREADY_EXISTS", "CreateVolume", **volume_request("v"))
+    csi.refuses("INVALID_ARGUMENT", "CreateVolume", "false|true", **volume_request("w", parameters={"direct": "yes"}))
+
+
 def test_encryption_is_a_property_of_the_volume(pool, csi):
     luks = {"encryption": "luks2"}
     plain, volume = csi.create("plain"), csi.CreateVolume(**volume_request("v", 1, parameters=luks)).volume

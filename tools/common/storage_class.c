@@ -34,9 +34,10 @@ static const struct parameter {
 	{"schedule", AT(schedule)},
 	{"block-size", AT(block_size), "4096|512"},
 	{"encryption", AT(encryption), "none|luks2"},
+	{"direct", AT(direct), "false|true"},
 };
 
-#define VOLUME_PARAMETERS 2u /* the last rows, which are not settings of the group */
+#define VOLUME_PARAMETERS 3u /* the last rows, which are not settings of the group */
 
 static struct setting *setting_of(struct storage_class *class, const struct parameter *parameter)
 {
@@ -162,6 +163,7 @@ static void compute_keys(const struct class_reader *r, struct storage_class *cla
 			     i == VOLUME_OPTION_RESERVE && class->block_size.value != 0, "");
 	}
 	all = append(r, all, "encryption", class->encryption.value, "");
+	all = append(r, all, "direct", class->direct.value, "");
 	class->full_key = csi_hash(r->memory, all, KEY_CHARS);
 }
 

@@ -17,6 +17,7 @@
 #define LABEL_REQUEST "csi/request" /* of a volume or snapshot: identifies what was asked for */
 #define LABEL_CLAIM "csi/claim"	    /* of a volume: the name of its PersistentVolumeClaim */
 #define LABEL_ENCRYPTION "csi/encryption" /* of a volume: "luks2" */
+#define LABEL_DIRECT "csi/direct"	  /* of a volume: it is attached with --direct */
 
 #define label_of(object, key) pairs_get(PAIRS(object, labels), key)
 

@@ -14,6 +14,7 @@
 #define CONTEXT_READ_ONLY "read-only"
 #define CONTEXT_CLONED "cloned" /* in volume_context */
 #define CONTEXT_ENCRYPTION "encryption"
+#define CONTEXT_DIRECT "direct"
 
 extern const struct grpc_service identity_service, registration_service, node_service;
 extern const struct grpc_service group_snapshot_service, snapshot_metadata_service;

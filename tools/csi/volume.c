@@ -42,6 +42,8 @@ Csi__V1__Volume *volume_describe(struct call *call, const Adm__Object *object)
 	if (volume_is_encrypted(object))
 		PUT(call, volume, volume_context, CONTEXT_ENCRYPTION,
 		    call_printf(call, "%s", label_of(object, LABEL_ENCRYPTION)));
+	if (label_of(object, LABEL_DIRECT)[0] != '\0')
+		PUT(call, volume, volume_context, CONTEXT_DIRECT, "true");
 	return volume;
 }
 

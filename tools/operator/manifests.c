@@ -35,6 +35,7 @@ static bool class_fits(json_t *parameters, const Adm__Object *group, const Adm__
 		return false;
 	return storage_class_end(&reader) == 0 && equal(class.key, label_of(group, "csi/class")) &&
 	       (class.encryption.value != 0) == is_set(label_of(volume, "csi/encryption")) &&
+	       (class.direct.value != 0) == is_set(label_of(volume, "csi/direct")) &&
 	       (class.block_size.value != 0) == (volume->volume->block_size == 512);
 }
 
@@ -107,6 +108,8 @@ static int add_volume(struct listing *l, const Adm__Object *group, const Adm__Ob
 	if (is_set(label_of(volume, "csi/encryption")))
 		set_text(spec, "csi.volumeAttributes.encryption",
 			 label_of(volume, "csi/encryption"));
+	if (is_set(label_of(volume, "csi/direct")))
+		set_text(spec, "csi.volumeAttributes.direct", "true");
 	if (volume->holder != NULL)
 		operator_log(
 			"node %s still holds %s; once it no longer uses it, run 'twinshore holder release %s'",
