@@ -224,6 +224,8 @@ class Bed(Side):
     def impossible(self, a: str, b: str, _spare: str) -> None:
         """Neither a request that cannot fit nor a query purges anything."""
         group = self.new_group(a, "--sync", b)
+        self.until("no store is so full that it purges by itself", lambda: all(
+            self.ctl(site, "status")["store"]["room"] in ("ok", "low") for site in self.sites))
         before = self.purged()
         self.refuses(a, "writable space", "volume", "create", f"{group}/db", "--size", "1GiB", "--reserve")
         for query in ("df",), ("status", "--cluster"), ("site", "drain", b, "--dry-run"):
