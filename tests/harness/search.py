@@ -16,11 +16,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 OPERATIONS = "tests/process/operations_test.py"
 SIMULATORS = ("store", "sites", "etcd", "operations", "stores", "pool", "copies", "roster", "store_moves", "cluster",
-              "liveness", "recovery", "three", "bad_blocks", "load", "stop", "silence", "locality")
+              "liveness", "recovery", "three", "bad_blocks", "load", "stop", "silence", "locality", "service")
 TARGETS = {"seeds": [f"sim_{name}" for name in SIMULATORS], "authority": ["sim_authority"],
            "operations": [OPERATIONS, f"{OPERATIONS} --pool --steps 25", "tests/process/backup/recovery_model_test.py",
                           "tests/process/monitoring/advice_model_test.py",
-                          "tests/process/stores/kept_space_test.py"]}
+                          "tests/process/stores/kept_space_test.py", "tests/process/services/service_model_test.py"]}
 HANG_S, FUZZ_S = 1200, 10
 SLOW = re.compile(r"FAILED: missed a bound on speed: (.*)")
 

@@ -126,3 +126,7 @@ test('sim-scenarios-2', scenarios, args: ['--seeds', '2..2'], suite: ['sim', 'fu
 test('sim-scenarios-power-failure', scenarios, args: ['--seeds', '3..10', 'last-writes-are-lost-in-a-power-failure'],
      suite: ['sim', 'full'], timeout: 120)
 test('sim-steps', scenarios, args: ['--steps', '--seeds', '1..1'], suite: ['sim', 'full'], timeout: 600, priority: 10)
+sim_service = executable('sim_service', 'sim_service.c', 'cluster_run.c', 'runner.c', link_with: simsite, c_args: admin_c_args,
+                         dependencies: [node_dep, service_decide_dep, testlib_dep], include_directories: root_inc)
+test('sim-service', sim_service, args: ['--seeds', '1..2'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-service-2', sim_service, args: ['--seeds', '3..30', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
