@@ -830,7 +830,7 @@ static void tls_conn_peer_name(struct net_conn *conn, char *text, uint32_t bytes
 	struct tls_conn *c = conn_of(conn);
 
 	if (c->is_local)
-		snprintf(text, bytes, "%s", c->tcp_peer);
+		snprintf(text, bytes, "%.*s", (int)bytes - 1, c->tcp_peer);
 	else
 		net_peer_name(c->below, text, bytes);
 }
