@@ -61,11 +61,14 @@ void silence_note(struct group *g)
 	g->io.silence.epoch = known ? g->open_epoch : 0;
 }
 
-/* There is a place for each holder, so a new token can take that of a revoked one. */
+/*
+ * There is a place for each holder, so a new token can take that of a revoked one.  It takes the oldest, because a
+ * token that has just been granted is not in the labels yet either.
+ */
 static struct token_time *place_for(struct volume *v, const char *token)
 {
 	const struct replica *r = group_replica(v->g);
-	struct token_time *end, *t;
+	struct token_time *end, *t, *oldest = NULL;
 	struct holder holder;
 
 	if (v->silence == NULL)
@@ -76,14 +79,15 @@ static struct token_time *place_for(struct volume *v, const char *token)
 	for (t = v->silence->tokens; t < end; t++)
 		if (strcmp(t->token, token) == 0)
 			return t;
-	for (t = v->silence->tokens; t < end; t++) {
-		if (holders_find_token(replica_labels(r), &v->uuid, t->token, &holder))
-			continue;
-		*t = (struct token_time){0};
-		snprintf(t->token, sizeof(t->token), "%s", token);
-		return t;
+	for (t = v->silence->tokens; t < end; t++)
+		if ((oldest == NULL || t->heard_ns < oldest->heard_ns) &&
+		    !holders_find_token(replica_labels(r), &v->uuid, t->token, &holder))
+			oldest = t;
+	if (oldest != NULL) {
+		*oldest = (struct token_time){0};
+		snprintf(oldest->token, sizeof(oldest->token), "%s", token);
 	}
-	return NULL;
+	return oldest;
 }
 
 /* Without a place, all clocks of the group start again, which errs on the side of the holders. */
