@@ -306,6 +306,12 @@ static int check_caller(struct change *c)
 	struct volume_client client = {0};
 
 	memcpy(client.peer, c->r->peer, sizeof(client.peer));
+	if (c->r->excluded && c->r->caller.role == ADMIN_ROLE_VIEWER) {
+		c->r->hint = "Use another certificate, or the site's Unix socket.";
+		return refuse(c, -ERR_PERMISSION,
+			      "it requires the role operator, but '%s' has the role viewer",
+			      c->r->caller.name);
+	}
 	if (c->r->excluded) {
 		c->r->hint =
 			"Admit it with 'twinshore allow add', or in the group's or the site's own list.";

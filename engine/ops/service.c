@@ -10,6 +10,9 @@
  * holds therefore renews a lease, and the runner gives its addresses a shorter lifetime.  No other machine
  * takes over before that lease ends, even if an administrator has revoked the holds.  A new primary has not
  * seen the earlier reports, and counts the lease from the moment at which it began to serve.
+ *
+ * An owner that reaches only the NBD port has lost its addresses, although its holds never fall silent.  It is
+ * replaced a little later than a silent one, and only if another runner could report during all that time.
  */
 #include "engine/ops/service.h"
 
@@ -25,6 +28,7 @@
 
 #define LIVE_NS (4 * SEC_NS)	    /* runners report twice a second */
 #define DOWN_GRACE_NS (15 * SEC_NS) /* for a start, after the time that a takeover needs */
+#define UNREPORTED_GRACE_NS (15 * SEC_NS)
 #define FAILURES_WARN 2U
 
 #define PHASE(name) ADM__SERVICE_REQUEST__PHASE__##name
@@ -37,6 +41,7 @@ struct service_memory {
 	struct heard_runner {
 		struct service_runner runner;
 		uint64_t heard_ns;
+		uint64_t live_ns; /* since when it has reported without a gap */
 	} runners[SERVICE_MACHINES_MAX];
 };
 
@@ -175,6 +180,27 @@ bool service_obstacle(const struct group *g, const struct service_record *s,
 	return false;
 }
 
+static bool is_live(const struct group *g, const struct heard_runner *h)
+{
+	return h->runner.machine[0] != '\0' && silence_clock_ns(g->c) - h->heard_ns < LIVE_NS;
+}
+
+/* For how long the owner has not renewed its lease while another runner kept reporting. */
+static uint64_t unreported_ns(const struct group *g, const struct service_record *s,
+			      const struct service_memory *m)
+{
+	uint64_t longest_ns = 0;
+
+	for (uint32_t i = 0; m != NULL && i < SERVICE_MACHINES_MAX; i++) {
+		const struct heard_runner *h = &m->runners[i];
+
+		if (is_live(g, h) && !service_is_owner(s, &h->runner))
+			longest_ns =
+				max_u64(longest_ns, age_ns(g, max_u64(h->live_ns, m->renewed_ns)));
+	}
+	return longest_ns;
+}
+
 bool service_is_vacant(const struct group *g, const struct service_record *s, uint32_t after_ms,
 		       uint64_t *ret_ms)
 {
@@ -194,6 +220,7 @@ bool service_is_vacant(const struct group *g, const struct service_record *s, ui
 			claimed = true;
 		}
 	}
+	idle_ns = max_u64(idle_ns, sub_or_zero(unreported_ns(g, s, m), UNREPORTED_GRACE_NS));
 	required_ms = claimed ? max_u64(after_ms, s->after_ms) : 0;
 	*ret_ms = sub_or_zero(idle_ns / MS_NS, required_ms);
 	return is_serving(g) && idle_ns / MS_NS >= required_ms;
@@ -207,10 +234,14 @@ bool service_is_owner(const struct service_record *s, const struct service_runne
 	       strcmp(s->instance, runner->instance) == 0;
 }
 
-/* A machine has one place.  A new one takes that of a machine that was removed. */
-static void note_runner(struct service_memory *m, const struct service_record *s,
-			const struct service_runner *runner, uint64_t now_ns)
+/*
+ * A name has one place, which the owner keeps if two machines have that name.  A new one takes that of a machine
+ * that was removed.
+ */
+static void note_runner(const struct group *g, struct service_memory *m,
+			const struct service_record *s, const struct service_runner *runner)
 {
+	uint64_t now_ns = silence_clock_ns(g->c);
 	struct heard_runner *place = NULL;
 
 	for (struct heard_runner *h = m->runners; h < m->runners + SERVICE_MACHINES_MAX; h++) {
@@ -222,7 +253,12 @@ static void note_runner(struct service_memory *m, const struct service_record *s
 			place = h;
 	}
 	assert(place != NULL);
-	*place = (struct heard_runner){*runner, now_ns};
+	if (!is_live(g, place) || strcmp(place->runner.machine, runner->machine) != 0)
+		place->live_ns = now_ns;
+	else if (service_is_owner(s, &place->runner) && !service_is_owner(s, runner))
+		return;
+	place->runner = *runner;
+	place->heard_ns = now_ns;
 }
 
 int service_hear(struct group *g, const struct service_record *s,
@@ -235,7 +271,7 @@ int service_hear(struct group *g, const struct service_record *s,
 	if (m == NULL)
 		return -ERR_NOMEM;
 	if (service_names_find(&s->machines, runner->machine) >= 0)
-		note_runner(m, s, runner, now_ns);
+		note_runner(g, m, s, runner);
 	if (!service_is_owner(s, runner) || !service_holds(g, s, holds))
 		return 0;
 	m->renewed_ns = now_ns;
@@ -271,9 +307,9 @@ const struct service_runner *service_live_runner(const struct group *g,
 {
 	const struct service_memory *m = is_serving(g) ? memory_find(g, s) : NULL;
 
-	for (uint32_t i = 0; m != NULL && machine[0] != '\0' && i < SERVICE_MACHINES_MAX; i++)
+	for (uint32_t i = 0; m != NULL && i < SERVICE_MACHINES_MAX; i++)
 		if (strcmp(m->runners[i].runner.machine, machine) == 0 &&
-		    silence_clock_ns(g->c) - m->runners[i].heard_ns < LIVE_NS)
+		    is_live(g, &m->runners[i]))
 			return &m->runners[i].runner;
 	return NULL;
 }
