@@ -89,11 +89,11 @@ class Machine:
         self.start_server()
         self.sh("ls /etc/systemd/system/enabled 2>/dev/null | xargs -r systemctl start")
 
-    def start_server(self):
+    def start_server(self, build=None):
         """It is only in the machine's network, so that the test remains its parent."""
         program, config = ("twinshore-witness", "witness") if self.name == "witness" else ("twinshored", "twinshored")
-        self.server = Daemon(["nsenter", "--net", "-t", str(self.pid), find_bin(self.bed.build, program), "--config",
-                              self.bed.work / f"cluster/{self.name}/{config}.yaml"], self.directory / "server.log")
+        self.server = Daemon(["nsenter", "--net", "-t", str(self.pid), find_bin(str(build or self.bed.build), program),
+                              "--config", self.bed.work / f"cluster/{self.name}/{config}.yaml"], self.directory / "server.log")
 
     def stop_server(self, how=signal.SIGTERM):
         self.server.send_signal(how)
@@ -120,6 +120,11 @@ class Machine:
 
     def cut(self, cut=True):
         self.bed.on_switch("ip", "link", "set", self.port, *(["nomaster"] if cut else ["master", "lan"]))
+
+    def block(self, port=None):
+        """Its firewall drops what it sends to that TCP port, or with None nothing."""
+        self.sh("nft flush ruleset" + (f"; nft 'add table inet t; add chain inet t c {{ type filter hook output priority 0; }};"
+                                       f" add rule inet t c tcp dport {port} drop'" if port else ""))
 
     def run(self, *command):
         return subprocess.run(["nsenter", "--all", "-t", str(self.pid), *map(str, command)], env=self.bed.environment,

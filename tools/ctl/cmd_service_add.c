@@ -14,10 +14,13 @@
 #include "tools/common/util.h"
 #include "tools/ctl/client_config.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/doctor_connect.h"
 #include "tools/ctl/nbd_module.h"
 #include "tools/ctl/service_session.h"
 #include "tools/service/install.h"
 #include "tools/service/runner.h"
+
+#define PROBE_MS 2000U
 
 struct add_options {
 	const char *mount, *socket, *after, *machine, *near, *certs;
@@ -243,6 +246,49 @@ static int check_near(struct service_session *s)
 			      s->definition.near);
 }
 
+/* NULL if this machine can connect to that NBD address, and otherwise why not. */
+static const char *probe_nbd(const char *address)
+{
+	const char *cause;
+	int fd;
+
+	if (starts_with(address, "unix:"))
+		return NULL;
+	fd = doctor_connect(address, PROBE_MS, &cause);
+	if (fd < 0)
+		return cause;
+	close(fd);
+	return NULL;
+}
+
+/* A standby uses only the admin ports until it takes over.  A site other than the primary may be down. */
+static int check_nbd_ports(struct service_session *s)
+{
+	const struct service_list *sites = &s->definition.sites;
+	const char *cause = NULL, *address = "";
+	char primary[ADDRESS_BYTES_MAX + 1];
+	struct primary_news news;
+	bool primary_failed = false, any_reached = false;
+
+	primary_watch_news(s->watch, &news);
+	if (address_complete(news.nbd, PORT_NBD, false, primary) < 0)
+		primary[0] = '\0';
+	for (uint32_t i = 0; i < sites->count && !primary_failed; i++) {
+		address = sites->items[i];
+		cause = probe_nbd(address);
+		any_reached |= cause == NULL;
+		primary_failed = cause != NULL && strcmp(address, primary) == 0;
+		if (cause != NULL && !primary_failed)
+			ctl_note("cannot reach the NBD port at %s: %s", address, cause);
+	}
+	if (!primary_failed && !any_reached && primary[0] != '\0')
+		cause = probe_nbd(address = primary);
+	if (cause == NULL || (any_reached && !primary_failed))
+		return 0;
+	return FAIL_HINT(&s->error, "unreachable", "Check the firewall, and the site's nbd.listen.",
+			 "cannot reach the NBD port at %s: %s", address, cause);
+}
+
 static int register_machine(struct service_session *s)
 {
 	Adm__ServiceRequest m = ADM__SERVICE_REQUEST__INIT;
@@ -345,7 +391,7 @@ int cmd_service_add(struct ctl *ctl, int argc, char **argv)
 		return report(&s, "add");
 	rc = check_local(d, &s.error);
 	if (rc < 0 || service_session_open_local(&s, &known) < 0 || check_near(&s) < 0 ||
-	    register_machine(&s) < 0 || install(&s, rc == 0) < 0)
+	    check_nbd_ports(&s) < 0 || register_machine(&s) < 0 || install(&s, rc == 0) < 0)
 		return report(&s, "add");
 	if (s.service->standbys == 0)
 		ctl_note("no machine stands by yet; run the same command on another");

@@ -6,6 +6,7 @@
 #include "engine/config/config.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/ctl.h"
+#include "tools/ctl/doctor_connect.h"
 #include "tools/ctl/json.h"
 
 enum doctor_level { DOCTOR_OK, DOCTOR_WARNING, DOCTOR_ERROR, DOCTOR_LEVELS };
@@ -27,8 +28,6 @@ void doctor_report(struct doctor *d, enum doctor_level level, const char *check,
 void doctor_report_expiry(struct doctor *d, const char *name, uint64_t end_ns);
 
 void doctor_check_host(struct doctor *d);
-/* Returns a connected socket, or -1 and the cause.  Tries every address of a host name. */
-int doctor_connect(const char *text, uint32_t timeout_ms, const char **ret_cause);
 void doctor_check_mtu(struct doctor *d, const char *name, const char *address);
 void doctor_check_peers(struct doctor *d);
 void doctor_check_zones(struct doctor *d, struct ctl *ctl, const Adm__Quorum *q);

@@ -185,6 +185,8 @@ static int decode(const json_t *document, struct service_definition *ret, struct
 	for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
 		const json_t *array = json_object_get(document, lists[i].key);
 
+		if (!json_is_array(array))
+			return FAIL(error, "usage", "%s must be a list of strings", lists[i].key);
 		for (size_t k = 0; k < json_array_size(array); k++) {
 			const char *text = json_string_value(json_array_get(array, k));
 

@@ -31,6 +31,7 @@ enum rank {
 	RANK_NO_GROUP,
 	RANK_UNREACHABLE,
 	RANK_NOT_PRIMARY,
+	RANK_OLD, /* it may have nothing to do with the group, so the primary is still awaited */
 	RANK_REFUSED,
 	RANK_DENIED
 };
@@ -42,6 +43,7 @@ struct poller {
 	char address[SERVICE_TEXT_BYTES]; /* "": its site has left the cluster */
 	char site[SITE_NAME_BYTES_MAX + 1];
 	bool connected, tried;
+	bool unlisted; /* by the primary, so it is down or retired */
 	enum rank rank;
 	struct ts_error error;
 	/* Only its thread uses these. */
@@ -68,6 +70,16 @@ struct primary_watch {
 };
 
 static void *poll_site(void *poller);
+
+static bool has_primary(const struct primary_watch *w)
+{
+	return w->primary != NULL && monotonic_ns() - w->received_ns < GAP_NS;
+}
+
+static bool is_searching(const struct primary_watch *w)
+{
+	return !has_primary(w) || w->primary->rank != RANK_NONE;
+}
 
 /* --- the list of sites --- */
 
@@ -110,13 +122,16 @@ static void find_local_site(const struct site_cache *sites, char ret[SITE_NAME_B
 		ret[0] = '\0';
 }
 
-/* Only the primary's list drops sites.  The others keep their places, and so their threads. */
+/*
+ * Even the primary omits the sites that it has not reached since it started, so those are dropped only to make room.
+ * The others keep their places, and so their threads.  Without a primary, any site's list corrects an address.
+ */
 static void merge_sites(struct primary_watch *w, const struct site_cache *listed, bool complete)
 {
 	struct site_cache *known = &w->sites;
 	bool changed = false;
 
-	for (size_t i = known->count; complete && i-- > 0;) {
+	for (size_t i = known->count; complete && known->count == CLUSTER_SITES_MAX && i-- > 0;) {
 		if (site_named(listed, known->sites[i].name) != NULL)
 			continue;
 		known->sites[i] = known->sites[--known->count];
@@ -126,14 +141,18 @@ static void merge_sites(struct primary_watch *w, const struct site_cache *listed
 	     s++) {
 		const struct site_endpoints *old = site_named(known, s->name);
 		size_t at = old != NULL ? (size_t)(old - known->sites) : known->count;
+		bool counts = complete || is_searching(w);
 
 		if (at == CLUSTER_SITES_MAX ||
-		    (old != NULL && (!complete || memcmp(old, s, sizeof(*s)) == 0)))
+		    (old != NULL && (!counts || memcmp(old, s, sizeof(*s)) == 0)))
 			continue;
 		known->sites[at] = *s;
 		known->count += old == NULL;
 		changed = true;
 	}
+	for (size_t i = 0; complete && i < known->count; i++)
+		w->pollers[SERVICE_LIST_MAX + i].unlisted =
+			site_named(listed, known->sites[i].name) == NULL;
 	w->news.sites_version += changed;
 	assign_pollers(w);
 }
@@ -222,8 +241,15 @@ static int send_request(struct primary_watch *w, struct ts_client *client, Adm__
 	return FAIL(error, "protocol", "invalid response from %s", ts_site_address(client));
 }
 
+/* A refused connection has no code of its own for its cause, so two causes are known by their words. */
 static enum rank rank_of(const struct ts_error *error)
 {
+	if (error->detail == NULL &&
+	    strstr(error->message, "rejected our certificate: certificate revoked") != NULL)
+		return RANK_DENIED;
+	if (error->detail == NULL ? strstr(error->message, "has no admin role") != NULL
+				  : ts_error_is(error, "unsupported"))
+		return RANK_OLD;
 	if (error->detail != NULL && error->detail->no_group)
 		return RANK_NO_GROUP;
 	if (error->detail != NULL && ts_error_is(error, "permission"))
@@ -232,11 +258,6 @@ static enum rank rank_of(const struct ts_error *error)
 	    ts_error_is(error, "unsupported"))
 		return RANK_REFUSED;
 	return error->detail != NULL ? RANK_NOT_PRIMARY : RANK_UNREACHABLE;
-}
-
-static bool has_primary(const struct primary_watch *w)
-{
-	return w->primary != NULL && monotonic_ns() - w->received_ns < GAP_NS;
 }
 
 /* A deposed primary may still answer.  A group that was created again starts at a lower epoch. */
@@ -277,6 +298,10 @@ static void note_outcome(struct poller *p, const Adm__Response *response,
 	}
 	p->error = *error;
 	p->error.detail = NULL;
+	if (p->rank == RANK_OLD)
+		error_set(&p->error, "version", "If it is the group's primary, upgrade it.",
+			  "no primary has answered, and the site at %s is too old for services",
+			  p->address);
 	for (const struct poller *other = w->pollers; other < w->pollers + POLLERS_MAX; other++)
 		denied |= other->rank == RANK_DENIED;
 	if (!denied)
@@ -357,8 +382,9 @@ static void *poll_site(void *poller)
 
 	pthread_mutex_lock(&w->lock);
 	while (!w->closing) {
-		bool searching = !has_primary(w) || w->primary->rank != RANK_NONE;
-		bool slow = p->rank == RANK_NO_GROUP && !searching;
+		bool searching = is_searching(w);
+		bool slow = !searching && (p->rank == RANK_NO_GROUP ||
+					   (p->unlisted && p->rank == RANK_UNREACHABLE));
 		bool redundant = is_redundant(p), moved = strcmp(address, p->address) != 0;
 
 		if (redundant || moved) {

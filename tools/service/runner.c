@@ -43,6 +43,7 @@ struct runner {
 	char state_path[PATH_BYTES];
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* for the release */
 	bool restart;				     /* likewise */
+	bool is_outsider;			     /* it has said so */
 	uint32_t failures;			     /* in a row on this machine */
 	uint64_t running_ns, notified_ns, heard_ns, sites_version;
 	uint64_t renewed_ns; /* the view from which the addresses have their lifetime */
@@ -238,6 +239,22 @@ static void renew_addresses(struct runner *r)
 
 /* --- the loop --- */
 
+static void note_membership(struct runner *r)
+{
+	const struct service_view *view = &r->facts.view;
+
+	if (view->asked_ns == 0 || r->is_outsider != view->member)
+		return;
+	r->is_outsider = !view->member;
+	if (view->member)
+		say(r, "standing by as %s", r->definition->machine);
+	else
+		say(r,
+		    "not standing by, because %s is not one of its machines; repeat 'twinshore "
+		    "service add', or run 'twinshore service remove'",
+		    r->definition->machine);
+}
+
 static void note_contact(struct runner *r)
 {
 	const struct ts_error *error = &r->news.error;
@@ -247,6 +264,7 @@ static void note_contact(struct runner *r)
 			say(r, "%s answers as the primary", r->news.site);
 		r->complaint[0] = '\0';
 		r->heard_ns = r->facts.now_ns;
+		note_membership(r);
 	} else if (r->facts.now_ns - r->heard_ns >= COMPLAIN_NS &&
 		   strcmp(r->complaint, error->code) != 0) {
 		say(r, "no primary answers: %s", error->message);

@@ -9,6 +9,7 @@ import pytest
 from alerting import alerts_for
 from cluster import wait_for
 from marks import needs_root
+from releases import release_build
 from service_bed import ADDRESS, ADDRESS6, OPTIONS, RUNNER, SOCKET, UNIT, Bed
 
 pytestmark = needs_root()
@@ -101,6 +102,101 @@ def test_the_address_stays_unique_when_the_hold_is_revoked_by_hand():
         bed.check_safety()
 
 
+@pytest.mark.full
+@pytest.mark.skipif(not shutil.which("nft"), reason="needs nft")
+def test_it_leaves_a_machine_that_reaches_only_one_of_the_ports():
+    with Bed() as bed:
+        bed.add("witness", options=QUICK)
+        bed["west"].block(10809)
+        refused(bed["west"].ctl("service", "add", "pg/db", *OPTIONS, *QUICK), "cannot reach the NBD port")
+        bed["west"].block(None)
+        bed.add("west", options=QUICK)
+        assert bed.await_settled(2) == "witness"
+        bed["witness"].block(7782)
+        assert bed.await_service(["west"]) == "west"
+        wait_for("the fenced machine has stopped it", 60, lambda: not bed["witness"].is_active())
+        bed["witness"].block(None)
+        assert bed.await_settled(2) == "west"
+        bed["west"].block(10809)
+        assert bed.await_service(["witness"]) == "witness"
+        bed.check_safety()
+
+
+@pytest.mark.full
+def test_a_runner_finds_a_site_that_was_down_when_it_last_asked():
+    with Bed() as bed:
+        bed.add("witness", options=("--site", "10.78.0.1"))
+        bed["west"].stop_server()
+        bed["east"].stop_server()
+        wait_for("the address lapses while no site serves", 60, lambda: not bed["witness"].has_address())
+        bed["east"].start_server()
+        bed.await_service()
+        bed["west"].start_server()
+        bed.await_copies()
+        bed["east"].power_off()
+        wait_for("it reports to the new primary", 90,
+                 lambda: bed.service().get("state") == "running" and bed.group()["primary"] == "west")
+        assert bed.await_service() == "witness" and len(bed.starts()) == 1
+
+
+@pytest.mark.full
+def test_a_namesake_does_not_hide_the_owner_and_a_removed_machine_says_so():
+    with Bed() as bed:
+        bed.add("witness", "west")
+        bed["east"].write("/etc/twinshore/services/pg:db.json",
+                          bed["witness"].path("/etc/twinshore/services/pg:db.json").read_text())
+        bed["east"].sh(f"systemctl start {RUNNER}")
+        wait_for("the clone reports", 60, lambda: "standing by as witness" in bed["east"].journal())
+        bed.ok("service", "remove", "pg/db", "--machine", "west")
+        wait_for("west knows that it is out", 60, lambda: "west is not one of its machines" in bed["west"].journal())
+        assert "silent" not in {bed.service()["state"] for _ in range(30)}
+        bed.check_safety()
+
+
+@pytest.mark.full
+def test_a_machine_with_a_revoked_certificate_stops_it():
+    with Bed() as bed:
+        ca = bed.work / "cluster/ca"
+        bed.add("witness", options=QUICK)
+        bed.ok("pki", "admin", ca, "guest", "--role", "viewer")
+        refused(bed.ctl("--admin-ca", ca / "ca.pem", "--admin-cert", ca / "guest.pem", "--admin-key", ca / "guest.key",
+                        "service", "stop", "pg/db"), "it requires the role operator")
+        bed.ok("pki", "revoke", ca, "client")
+        bed.ok("pki", "publish", ca)
+        wait_for("it has stopped", 90, lambda: not bed["witness"].is_active())
+        assert "no longer admitted" in bed["witness"].journal()
+
+
+@pytest.mark.full
+def test_an_older_site_is_named_as_such_and_restarts_nothing():
+    old = release_build("b897dd4")
+    with Bed(distant=True) as bed:
+        bed.add("witness", options=QUICK)
+        bed["south"].stop_server()
+        bed["south"].start_server(old)
+        for site in "east", "west":
+            bed[site].stop_server()
+        wait_for("the runner names it", 60, lambda: "10.78.0.4:7782 is too old" in bed["witness"].journal())
+        for site in "east", "west":
+            bed[site].start_server()
+        assert bed["witness"].ok("service", "start", "pg/db", "--timeout", "2m")
+        assert bed.await_service() == "witness" and len(bed.starts()) == 1
+
+
+@pytest.mark.full
+def test_a_takeover_at_a_later_primary_does_not_begin_as_silent():
+    with Bed() as bed:
+        bed.add("witness", "east", "west", options=QUICK)
+        bed.ok("switchover", "pg", "--to", "west")
+        assert bed.await_settled(3) == "witness"
+        seen = len(bed.records())
+        wait_for("west has served for longer than an attachment may be silent", 180,
+                 lambda: len(bed.records()) > seen + 100)
+        bed["witness"].cut()
+        bed.await_service(["east", "west"])
+        assert bed.service()["last_failure"] is None
+
+
 def test_a_failing_unit_goes_to_another_machine_and_is_reported():
     with Bed() as bed:
         bed.add("east", "west")
@@ -162,6 +258,9 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
         refused(m.ctl("service", "add", "pg/held", "--socket", "/run/x", "--address", ADDRESS), "belongs to service")
         refused(bed["east"].ctl("service", "add", "pg/db", *OPTIONS, "--machine", "west"), "already named west")
         assert len(bed.starts()) <= 1
+        definition = m.path("/etc/twinshore/services/pg:db.json")
+        definition.write_text(json.dumps({**json.loads(definition.read_text()), "addresses": ADDRESS}))
+        refused(m.ctl("service", "run", "pg/db"), "addresses must be a list")
 
 
 def test_a_clients_certificate_acts_only_on_the_services_of_its_groups():
