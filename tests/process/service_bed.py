@@ -93,7 +93,8 @@ class Machine:
         """It is only in the machine's network, so that the test remains its parent."""
         program, config = ("twinshore-witness", "witness") if self.name == "witness" else ("twinshored", "twinshored")
         self.server = Daemon(["nsenter", "--net", "-t", str(self.pid), find_bin(str(build or self.bed.build), program),
-                              "--config", self.bed.work / f"cluster/{self.name}/{config}.yaml"], self.directory / "server.log")
+                              "--config", self.bed.work / f"cluster/{self.name}/{config}.yaml"],
+                             self.directory / "server.log")
 
     def stop_server(self, how=signal.SIGTERM):
         self.server.send_signal(how)
@@ -123,8 +124,8 @@ class Machine:
 
     def block(self, port=None):
         """Its firewall drops what it sends to that TCP port, or with None nothing."""
-        self.sh("nft flush ruleset" + (f"; nft 'add table inet t; add chain inet t c {{ type filter hook output priority 0; }};"
-                                       f" add rule inet t c tcp dport {port} drop'" if port else ""))
+        self.sh("nft add table inet t; nft 'add chain inet t c { type filter hook output priority 0; }'; "
+                + (f"nft add rule inet t c tcp dport {port} drop" if port else "nft flush chain inet t c"))
 
     def run(self, *command):
         return subprocess.run(["nsenter", "--all", "-t", str(self.pid), *map(str, command)], env=self.bed.environment,

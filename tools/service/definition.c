@@ -19,6 +19,8 @@
 #include "tools/service/address.h"
 
 #define INSTANCE_FILE SERVICE_RUN_DIRECTORY "/instance"
+#define REPAIR_HINT \
+	"Correct the file, or copy it from another machine of the service and change \"machine\"."
 #define UNIT_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.@\\-"
 
 static const struct {
@@ -215,12 +217,15 @@ static int load(const char *path, struct service_definition *ret, struct ts_erro
 		return FAIL(error, "permission",
 			    "cannot use %s: users other than root can change it", path);
 	document = document_load(path, error);
+	if (document == NULL && ts_error_is(error, "corrupt"))
+		COPY(error->hint, REPAIR_HINT);
 	if (document == NULL)
 		return -1;
 	rc = decode(document, ret, error);
 	json_decref(document);
 	if (rc < 0)
-		return FAIL(error, "config", "cannot use %s: %s", path, error->message);
+		return FAIL_HINT(error, "config", REPAIR_HINT, "cannot use %s: %s", path,
+				 error->message);
 	path_of(ret->group, ret->volumes.items[0], expected);
 	return strcmp(path, expected) == 0
 		       ? 0

@@ -46,7 +46,7 @@ struct poller {
 	bool unlisted; /* by the primary, so it is down or retired */
 	enum rank rank;
 	struct ts_error error;
-	/* Only its thread uses these. */
+	bool in_use; /* whoever has set this may use the rest without the lock */
 	struct ts_client *client;
 	uint64_t connected_ns;
 };
@@ -63,7 +63,7 @@ struct primary_watch {
 	Adm__ServiceRequest__Phase phase;
 	char near[SITE_NAME_BYTES_MAX + 1], group_uuid[UUID_TEXT_BYTES];
 	uint64_t epoch, received_ns;
-	const struct poller *primary;
+	struct poller *primary;
 	struct primary_news news;
 	struct site_cache sites;
 	struct poller pollers[POLLERS_MAX];
@@ -387,6 +387,10 @@ static void *poll_site(void *poller)
 					   (p->unlisted && p->rank == RANK_UNREACHABLE));
 		bool redundant = is_redundant(p), moved = strcmp(address, p->address) != 0;
 
+		if (p->in_use) {
+			pause_briefly(w);
+			continue;
+		}
 		if (redundant || moved) {
 			disconnect(p);
 			COPY(address, p->address);
@@ -400,9 +404,11 @@ static void *poll_site(void *poller)
 		}
 		round = w->round;
 		last_ns = monotonic_ns();
+		p->in_use = true;
 		pthread_mutex_unlock(&w->lock);
 		ask(p, address, searching);
 		pthread_mutex_lock(&w->lock);
+		p->in_use = false;
 	}
 	pthread_mutex_unlock(&w->lock);
 	disconnect(p);
@@ -548,6 +554,28 @@ int primary_watch_await(struct primary_watch *w, uint32_t timeout_ms, struct ts_
 	}
 }
 
+/* A handover must not depend on a free session.  The thread's connection has a short timeout, so it comes second. */
+static int call_on_poller(struct primary_watch *w, Adm__ServiceRequest *m, Adm__Response **ret,
+			  struct ts_error *error)
+{
+	struct poller *p;
+	int rc = -1;
+
+	pthread_mutex_lock(&w->lock);
+	p = w->primary->in_use ? NULL : w->primary;
+	if (p != NULL)
+		p->in_use = true;
+	pthread_mutex_unlock(&w->lock);
+	if (p == NULL)
+		return -1; /* the runner tries again */
+	if (p->client != NULL)
+		rc = send_request(w, p->client, m, ret, error);
+	pthread_mutex_lock(&w->lock);
+	p->in_use = false;
+	pthread_mutex_unlock(&w->lock);
+	return rc;
+}
+
 int primary_watch_call(struct primary_watch *w, Adm__ServiceRequest *m, uint32_t timeout_ms,
 		       Adm__Response **ret, struct ts_error *error)
 {
@@ -563,6 +591,8 @@ int primary_watch_call(struct primary_watch *w, Adm__ServiceRequest *m, uint32_t
 				: FAIL(error, "unreachable", "no primary has answered");
 	if (rc == 0)
 		rc = send_request(w, client, m, ret, error);
+	else if (ts_error_is(error, "busy"))
+		rc = call_on_poller(w, m, ret, error);
 	if (rc < 0)
 		error->detail = NULL;
 	ts_close(client);

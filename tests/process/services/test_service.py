@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A service runs where the hold is: it leaves a machine that fails, and stays through whatever the storage does."""
+import contextlib
 import json
 import shutil
 import signal
+import socket
+import ssl
 
 import pytest
 
@@ -197,6 +200,28 @@ def test_a_takeover_at_a_later_primary_does_not_begin_as_silent():
         assert bed.service()["last_failure"] is None
 
 
+@pytest.mark.full
+def test_a_handover_needs_no_free_session():
+    with Bed() as bed, contextlib.ExitStack() as sessions:
+        bed.add("witness", "west", options=QUICK)
+        assert bed.await_settled(2) == "witness"
+        certs = bed["west"].path("/etc/twinshore/client")
+        context = ssl.create_default_context(cafile=certs / "ca-cert.pem")
+        context.load_cert_chain(certs / "client-cert.pem", certs / "client-key.pem")
+        context.check_hostname = False
+
+        def fill():
+            for _ in range(65):
+                session = sessions.enter_context(context.wrap_socket(socket.create_connection(("10.78.0.1", 7782), 60)))
+                session.sendall(b"\4\0\0\0\x08\1\x10\1")  # a Hello of version 1
+                answer = session.recv(4096)
+            assert b"too many connections" in answer
+
+        bed.in_network_of(bed.switch, fill)
+        assert bed.ok("service", "move", "pg/db", "--to", "west", "--timeout", "45s")["service"]["machine"] == "west"
+        bed.check_safety()
+
+
 def test_a_failing_unit_goes_to_another_machine_and_is_reported():
     with Bed() as bed:
         bed.add("east", "west")
@@ -260,7 +285,7 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
         assert len(bed.starts()) <= 1
         definition = m.path("/etc/twinshore/services/pg:db.json")
         definition.write_text(json.dumps({**json.loads(definition.read_text()), "addresses": ADDRESS}))
-        refused(m.ctl("service", "run", "pg/db"), "addresses must be a list")
+        assert "Correct the file" in refused(m.ctl("service", "run", "pg/db"), "addresses must be a list")["hint"]
 
 
 def test_a_clients_certificate_acts_only_on_the_services_of_its_groups():
