@@ -117,8 +117,9 @@ static void step_wait(struct handoff *h, const struct remote_view *view)
 }
 
 /* Why the site's connection cannot stand in for the client's, or NULL. */
-static const char *mismatch(const struct line *l, const struct talk_export *attached)
+static const char *mismatch(const struct line *l, const struct remote_view *view)
 {
+	const struct talk_export *attached = &view->export;
 	const struct talk *t = &l->talk;
 
 	if (!line_is_plain(l) || !t->local.answered)
@@ -128,6 +129,8 @@ static const char *mismatch(const struct line *l, const struct talk_export *atta
 	    t->export.content != attached->content || t->export.bytes < attached->bytes ||
 	    t->export.block_bytes != attached->block_bytes)
 		return "the volume was replaced";
+	if ((t->flags & NBD_FLAG_READ_ONLY) != 0 && !view->read_only && !l->handoff.read_only)
+		return "it now admits this client only for reading";
 	if (t->structured != l->handoff.structured || t->extended != l->handoff.extended ||
 	    t->has_map != l->handoff.map || (t->has_map && t->map_id != NBD_ALLOCATION_ID))
 		return "it does not support the client's options";
@@ -149,7 +152,7 @@ static void step_talk(struct handoff *h, const struct remote_view *view)
 
 	if (h->line.state != LINE_IDLE && h->line.state != LINE_READY)
 		return;
-	why = h->line.state == LINE_IDLE ? h->line.fault : mismatch(&h->line, &view->export);
+	why = h->line.state == LINE_IDLE ? h->line.fault : mismatch(&h->line, view);
 	if (why != NULL) {
 		fail(h, why);
 		return;

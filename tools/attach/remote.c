@@ -194,6 +194,7 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 	if (r->serving == NULL)
 		return;
 	ret->tls = r->serving->tls;
+	ret->read_only = (r->serving->talk.flags & NBD_FLAG_READ_ONLY) != 0;
 	ret->is_plain = line_is_plain(r->serving);
 	ret->takes_handoffs = r->serving->talk.local.answered && ret->is_plain &&
 			      strcmp(ret->path, NBD_PATH_TCP) != 0;

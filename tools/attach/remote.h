@@ -51,6 +51,7 @@ struct remote_view {
 	const char *path;   /* SERVED: one of NBD_PATH_... */
 	struct tls *tls;    /* SERVED: for other connections to that site, or NULL */
 	bool is_plain;	    /* SERVED: the data is not encrypted */
+	bool read_only;	    /* SERVED: the site refuses writes */
 	bool takes_handoffs; /* SERVED: over a Unix socket, by a site that is new enough */
 	const char *reason; /* else: why, a sentence */
 	uint32_t refusal;   /* of the last site that was asked: NBD_REP_ERR_..., or 0 */

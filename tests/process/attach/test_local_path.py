@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import os
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -230,3 +231,28 @@ def test_no_write_is_lost_or_undone_in_failovers(cluster, path, io):
         c.in_sync()
         c.kill("west")
         expect_path(c, a, path)
+
+
+@every_path
+@pytest.mark.parametrize("allow", ["db2", "db1:ro"])
+def test_an_excluded_attachment_keeps_working_for_its_next_client_too(cluster, path, allow):
+    c = cluster(sites=("east",))
+    c.create_local()
+    with helper(c, path) as a:
+        write(a.start().client, OLD)
+        c.ctl("east", "group", "set", "pg", "--allow", allow)
+        write(a.client, NEW)
+        with contextlib.closing(type(a.client)(a.socket, "pg/db")) as client:
+            write(client, OLD)
+
+
+@every_path
+def test_a_helper_leaves_a_site_whose_certificate_is_revoked(cluster, path):
+    c = cluster(sites=("east",))
+    c.create_local()
+    with helper(c, path) as a:
+        expect_path(c, a.start(), path)
+        c.ctl("east", "pki", "revoke", c.path("pki", ""), "east")
+        shutil.copy(c.path("pki", "ca-crl.pem"), c.path("pki-client", ""))
+        wait_for("the helper says why", 60, lambda: "revoked" in a.listed()["reason"])
+        wait_for("no client is left", 30, lambda: not clients(c))
