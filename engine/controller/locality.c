@@ -8,13 +8,18 @@
  */
 #include "engine/controller/locality.h"
 
+#include <string.h>
+
 #include "engine/base/seeded_bug.h"
 #include "engine/controller/unreliable.h"
 #include "engine/volume/activity.h"
+#include "proto/nbd.h"
 
 struct census {
-	uint64_t host;
-	bool scattered, resumed;
+	struct group *g;
+	struct vg_peers peers;
+	struct plan_clients clients;
+	bool scattered;
 };
 
 static uint64_t now_ms(const struct group *g)
@@ -22,44 +27,66 @@ static uint64_t now_ms(const struct group *g)
 	return clock_now(g->c->env->clock).v / MS_NS;
 }
 
+/* The site on that host, this one if there are several; 0: none. */
+static uint32_t site_on_host(const struct census *census, uint64_t host)
+{
+	const struct conductor *c = census->g->c;
+
+	if (host == 0)
+		return 0;
+	if (host == cluster_host(c, c->o.site))
+		return c->o.site;
+	for (uint32_t i = 0; i < census->peers.count; i++)
+		if (host == cluster_host(c, census->peers.ids[i]))
+			return census->peers.ids[i];
+	return 0;
+}
+
+/* A direct connection always claims to resume, because its helper was admitted before it. */
+static bool has_resumed(const struct client_activity *client)
+{
+	return client->resumed &&
+	       (client->path == NULL || strcmp(client->path, NBD_PATH_DIRECT) != 0);
+}
+
 /* Readers of snapshots count only if they could not reconnect. */
 static void count_client(void *arg, const struct volume_activity *v,
 			 const struct client_activity *client)
 {
-	struct census *found = arg;
+	struct census *census = arg;
+	struct plan_clients *found = &census->clients;
+	uint32_t site;
 
 	if (client == NULL || (v->snapshot_uuid != NULL && client->follows))
 		return;
-	found->scattered |= !client->follows || client->fixed_sites || client->host == 0 ||
-			    (found->host != 0 && found->host != client->host);
-	found->resumed |= client->resumed;
-	found->host = client->host;
+	site = site_on_host(census, client->host);
+	census->scattered |= !client->follows || client->fixed_sites || site == 0 ||
+			     (found->site != 0 && found->site != site);
+	found->site = site;
+	if (site == 0 || site == census->g->c->o.site)
+		return;
+	(void)site_set_add(&found->present, site);
+	if (has_resumed(client))
+		found->resumed = site;
 }
 
 static struct plan_clients locate_clients(struct group *g)
 {
-	const struct vg_peers peers = vg_peers(&g->view, g->c->o.site);
-	struct census found = {0};
-	struct plan_clients ret;
+	struct census census = {.g = g, .peers = vg_peers(&g->view, g->c->o.site)};
 	uint32_t seconds;
 
-	activity_visit(g, count_client, &found);
-	ret = (struct plan_clients){.resumed = found.resumed};
-	if (found.scattered && !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_LOCALITY_ANY_CLIENT))
-		found.host = 0;
-	if (found.host != 0 && found.host == cluster_host(g->c, g->c->o.site))
-		ret.site = g->c->o.site;
-	for (uint32_t i = 0; i < peers.count; i++) {
-		uint32_t site = peers.ids[i];
+	activity_visit(g, count_client, &census);
+	if (census.scattered && !SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_LOCALITY_ANY_CLIENT))
+		census.clients.site = 0;
+	for (uint32_t i = 0; i < census.peers.count; i++) {
+		uint32_t site = census.peers.ids[i];
 
-		if (ret.site == 0 && found.host != 0 && found.host == cluster_host(g->c, site))
-			ret.site = site;
 		if (vg_in_isr(&g->view, site) &&
 		    (cluster_mode(g->c, site, &seconds) == SITE_MODE_NORMAL ||
 		     SEEDED_BUG(g->c->o.mutant, PLAN_MUTANT_LOCALITY_ANY_MODE)))
-			site_set_add(&ret.normal, site);
+			site_set_add(&census.clients.normal, site);
 	}
-	return ret;
+	return census.clients;
 }
 
 void locality_observe(struct group *g)

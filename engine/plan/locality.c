@@ -9,7 +9,8 @@
  * why it has the role, but it can recognize these cases: the in-sync set is whole, and clients that were
  * attached before arrive from a peer's machine.  It then holds the role against that peer until the clients
  * have left, or until the peer falls out of sync or changes its mode.  So the role does come back after a
- * restart or maintenance, which are the other reasons for such a switchover.
+ * restart or maintenance, which are the other reasons for such a switchover.  Other clients, such as a backup,
+ * neither prevent nor end the hold.
  *
  * Each site also gives a group away only once in a period, so that wandering clients cause few pauses.
  */
@@ -27,11 +28,11 @@ void plan_locality_begin(struct plan_locality *l, const struct vg_view *v, uint6
 
 static void update_hold(struct plan_locality *l, const struct plan_clients *f, uint64_t now_ms)
 {
-	if (f->site != 0 && now_ms < l->arrivals_until_ms) {
+	if ((f->site != 0 || f->resumed != 0) && now_ms < l->arrivals_until_ms) {
 		l->arrivals_until_ms = 0;
-		l->held = f->resumed ? f->site : 0;
+		l->held = f->resumed;
 	}
-	if (l->held != 0 && f->site == l->held)
+	if (site_set_has(&f->present, l->held))
 		l->held_seen_ms = now_ms;
 	if (!site_set_has(&f->normal, l->held) ||
 	    now_ms >= l->held_seen_ms + PLAN_LOCALITY_SETTLE_MS)

@@ -237,9 +237,10 @@ uint32_t plan_surplus(const struct plan_cluster *c, const struct plan_group *g);
 
 /* One observation of a group's clients. */
 struct plan_clients {
-	uint32_t site;		/* on whose machine all of them run; 0: none */
-	bool resumed;		/* one was attached before its present connection */
-	struct site_set normal; /* the peers that are in sync and in normal mode */
+	uint32_t site;	  /* on whose machine all of them run; 0: none */
+	uint32_t resumed; /* a peer with one that was attached before this connection; 0: none */
+	struct site_set present; /* the peers on whose machines any of them run */
+	struct site_set normal;	 /* the peers that are in sync and in normal mode */
 };
 
 struct plan_locality {

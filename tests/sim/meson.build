@@ -52,8 +52,8 @@ test('sim-stop', sim_stop, args: ['--seeds', '1..4'], suite: ['sim', 'ci'], time
 test('sim-stop-2', sim_stop, args: ['--seeds', '5..40', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
 sim_locality = executable('sim_locality', 'sim_locality.c', 'cluster_run.c', 'lasting_fault.c', 'runner.c', link_with: simsite,
                           dependencies: [node_dep, testlib_dep, dep_raft], include_directories: root_inc)
-test('sim-locality', sim_locality, args: ['--seeds', '1..9'], suite: ['sim', 'ci'], timeout: 400)
-test('sim-locality-2', sim_locality, args: ['--seeds', '10..54', '--twice', '1'], suite: ['sim', 'full'], timeout: 900)
+test('sim-locality', sim_locality, args: ['--seeds', '1..10'], suite: ['sim', 'ci'], timeout: 400)
+test('sim-locality-2', sim_locality, args: ['--seeds', '11..60', '--twice', '1'], suite: ['sim', 'full'], timeout: 900)
 sim_silence = executable('sim_silence', 'sim_silence.c', 'cluster_run.c', 'runner.c', link_with: simsite,
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-silence', sim_silence, args: ['--seeds', '1..2'], suite: ['sim', 'ci'], timeout: 240)

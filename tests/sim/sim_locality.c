@@ -168,7 +168,7 @@ static void the_site_is_sick(struct scene *s)
 	expect_primary(s, s->first, 180, "after it has recovered");
 }
 
-static void a_second_client_is_elsewhere(struct scene *s)
+static void start_second_client(struct scene *s, bool names_session)
 {
 	struct client_opts o = {.name = "second",
 				.address_count = SITES,
@@ -178,7 +178,7 @@ static void a_second_client_is_elsewhere(struct scene *s)
 				.timeout_ns = 3 * SEC_NS,
 				.align = 4096,
 				.max_bytes = 4096,
-				.names_session = run_draw(s->r, 2) != 0};
+				.names_session = names_session};
 
 	run_create_volume(s->r, s->g, "w");
 	snprintf(o.export, sizeof(o.export), "%s/w", s->g->name);
@@ -187,9 +187,34 @@ static void a_second_client_is_elsewhere(struct scene *s)
 	s->second = client_new(s->r->pool.w, &o);
 	client_start(s->second);
 	client_restart_on(s->second, s->peer->node->host);
-	start_client_at(s, o.names_session ? s->first : s->peer);
+}
+
+static void a_second_client_is_elsewhere(struct scene *s)
+{
+	bool names_session = run_draw(s->r, 2) != 0;
+
+	start_second_client(s, names_session);
+	start_client_at(s, names_session ? s->first : s->peer);
 	expect_role_kept(s, STAY_S,
-			 o.names_session ? "to one of two machines" : "under a plain client");
+			 names_session ? "to one of two machines" : "under a plain client");
+}
+
+/* Like a backup, it begins before or after the switchover and runs for a while. */
+static void a_visitor_follows_a_switchover(struct scene *s)
+{
+	bool early = run_draw(s->r, 2) != 0;
+
+	start_client_at(s, s->first);
+	if (early)
+		start_second_client(s, run_draw(s->r, 2) != 0);
+	run_for(s, 5);
+	switch_to(s, s->peer);
+	if (!early)
+		start_second_client(s, run_draw(s->r, 2) != 0);
+	run_for(s, 40);
+	client_set_export(s->second, "none");
+	client_restart_on(s->second, 0);
+	expect_role_kept(s, STAY_S, "against an operator, after another client's visit");
 }
 
 struct rebalance {
@@ -276,7 +301,8 @@ static void (*const cases[])(struct scene *s) = {an_operator_switches_over,
 						 the_cluster_is_rebalanced,
 						 the_site_is_drained,
 						 the_site_restarts,
-						 the_option_is_off};
+						 the_option_is_off,
+						 a_visitor_follows_a_switchover};
 
 static void prepare(struct scene *s, uint8_t copies)
 {
