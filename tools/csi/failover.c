@@ -122,18 +122,18 @@ static int examine(struct suspect *s, json_t *attachment)
 {
 	struct loop *l = s->loop;
 	const char *name = text_at(attachment, "spec.source.persistentVolumeName"), *handle;
-	json_t *volume = kube_request(
-		l->kube, "GET", format("/api/v1/persistentvolumes/%s", url_escape(name)), NULL);
 	enum hold_state state;
-	json_t *now;
+	json_t *volume, *now;
 
-	if (volume == NULL)
+	if (get_optional(l->kube, format("/api/v1/persistentvolumes/%s", url_escape(name)),
+			 &volume) < 0)
 		return -1;
+	if (volume == NULL) /* its finalizers were removed by hand */
+		return 0;
 	handle = text_at(volume, "spec.csi.volumeHandle");
 	state = holds_examine(&l->holds, handle, s->name);
-	now = kube_request(l->kube, "GET",
-			   format(ATTACHMENTS "/%s", text_at(attachment, "metadata.name")), NULL);
-	if (now == NULL)
+	if (get_optional(l->kube, format(ATTACHMENTS "/%s", text_at(attachment, "metadata.name")),
+			 &now) < 0)
 		return -1;
 	if (is_attached(now) && equal(token_of(now), token_of(attachment)))
 		json_object_set(s->volumes, name,
@@ -383,11 +383,25 @@ static int delete_failed_attachments(struct suspect *s)
 
 /* --- a round --- */
 
-/* The node is read last, so that it is not older than the silence. */
+/* One pod's error, such as a policy that forbids its deletion, must not hold up the others. */
+static int handle_pods(struct suspect *s)
+{
+	int rc = 0;
+
+	FOR_ITEMS(entry, s->pods)
+	if (handle_pod(s, entry) < 0) {
+		tell_skipped(s, entry, failure.message);
+		rc = -1;
+	}
+	return rc;
+}
+
+/* The node is read last, so that it is not older than the silence.  Returns as run_round does. */
 static int handle_node(struct loop *l, const char *name, const json_t *attachments)
 {
 	SCOPE;
 	struct suspect s = {l, name, .volumes = PACK("{}")};
+	int rc;
 
 	FOR_ITEMS(attachment, attachments)
 	if (examine(&s, attachment) < 0)
@@ -399,13 +413,10 @@ static int handle_node(struct loop *l, const char *name, const json_t *attachmen
 	if (s.node == NULL)
 		return -1;
 	s.is_ready = is_ready(s.node);
-	FOR_ITEMS(entry, s.pods)
-	if (handle_pod(&s, entry) < 0)
-		return -1;
-	if (s.is_ready)
-		return delete_failed_attachments(&s);
-	fence_unused(&s);
-	return free_volumes(&s);
+	rc = handle_pods(&s) < 0;
+	if (!s.is_ready)
+		fence_unused(&s);
+	return (s.is_ready ? delete_failed_attachments(&s) : free_volumes(&s)) < 0 ? -1 : rc;
 }
 
 static void add_token(void *tokens, const char *token)
@@ -439,10 +450,12 @@ static json_t *attachments_by_node(struct loop *l)
 	return list != NULL ? nodes : NULL;
 }
 
+/* Returns -1 after an error that is yet to be reported, and 1 if all of its errors have been. */
 static int run_round(struct loop *l)
 {
 	SCOPE;
 	json_t *attachments = attachments_by_node(l), *unsuspected = PACK("{}"), *nodes;
+	bool incomplete = false;
 
 	if (json_object_size(attachments) == 0)
 		return attachments != NULL ? 0 : -1;
@@ -455,15 +468,18 @@ static int run_round(struct loop *l)
 		{
 			const char *name = text_at(node, "metadata.name");
 			const json_t *own = json_object_get(attachments, name);
+			int rc;
 
 			if (own == NULL || is_ready(node) != ready ||
 			    (ready && !has_suspect_hold(own, unsuspected)))
 				continue;
-			if (handle_node(l, name, own) < 0)
+			rc = handle_node(l, name, own);
+			if (rc < 0)
 				failover_log(format("node %s: %s", name, failure.message));
+			incomplete |= rc != 0;
 		}
 	}
-	return 0;
+	return incomplete;
 }
 
 static void *run(void *arg)
@@ -472,12 +488,12 @@ static void *run(void *arg)
 	bool failed = false;
 
 	for (;; sleep(ROUND_S)) {
-		bool failed_before = failed;
+		int rc = run_round(l);
 
-		failed = run_round(l) < 0;
-		failover_note_round(!failed);
-		if (failed && !failed_before)
+		failover_note_round(rc == 0);
+		if (rc < 0 && !failed)
 			failover_log(failure.message);
+		failed = rc < 0;
 	}
 	return NULL;
 }

@@ -16,8 +16,7 @@ static void set_reason(json_t *entry, const char *key, const char *text)
 		set_text(entry, key, text);
 }
 
-/* Returns -1 unless the object was found or is known not to exist. */
-static int get_optional(struct kube *k, const char *path, json_t **ret)
+int get_optional(struct kube *k, const char *path, json_t **ret)
 {
 	json_t *call = kube_call("GET", path, NULL);
 
@@ -50,6 +49,9 @@ static int add_claim(struct kube *k, const char *driver, json_t *entry, const ch
 	else if (volume != NULL && !read_only)
 		set_reason(entry, "obstacle",
 			   format("its claim %s is of another driver, and cannot be fenced", name));
+	else if (is_set(text_at(claim, "spec.volumeName")) && !read_only)
+		set_reason(entry, "obstacle",
+			   format("its claim %s has lost its volume, and cannot be fenced", name));
 	return 0;
 }
 

@@ -12,4 +12,7 @@
  */
 json_t *failover_pods(struct kube *k, const char *driver, const char *node);
 
+/* Returns -1 unless the object was found or is known not to exist, in which case *ret is NULL. */
+MUST_CHECK int get_optional(struct kube *k, const char *path, json_t **ret);
+
 #endif

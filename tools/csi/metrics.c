@@ -157,7 +157,7 @@ static void write_attachments(struct call *call, FILE *out)
 static void write_failover(FILE *out)
 {
 	family(out, "node_failover_ok", "gauge",
-	       "1 if the last round could read the nodes and attachments.");
+	       "1 if the Kubernetes API served every request of the last round.");
 	fprintf(out, PREFIX "node_failover_ok %d\n", failover.works);
 	family(out, "pod_failovers_total", "counter", "Pods that were moved off a failed node.");
 	fprintf(out, PREFIX "pod_failovers_total %lu\n", failover.moves);
