@@ -139,6 +139,20 @@ def raw_data_is_never_formatted(csi):
                 **Claim(csi, "clone", source=csi.create("blank")).stage)
 
 
+def a_raw_volume_has_statistics_where_kubelet_binds_it(csi):
+    v, other = Claim(csi, "bound", "block").mount(), Claim(csi, "other", "block").mount()
+    at = dict(volume_id=v.id, volume_path="/mnt/bound")
+    csi.sh("touch /mnt/bound")
+    csi.refuses("NOT_FOUND", "NodeGetVolumeStats", **at)
+    csi.sh(f"mount --bind {v.path} /mnt/bound")
+    stats = csi.NodeGetVolumeStats(**at)
+    expect("its size and health", stats.usage[0].total == 32 * MIB and not stats.volume_condition.abnormal, stats)
+    csi.refuses("NOT_FOUND", "NodeGetVolumeStats", **dict(at, volume_id=other.id))
+    csi.sh("umount /mnt/bound && rm /mnt/bound")
+    v.unmount()
+    other.unmount()
+
+
 def a_raw_volume_is_shared_with_another_node(csi):
     def stage(mode):
         request = dict(volume_id=v.id, volume_capability=capability("block", mode))
@@ -356,6 +370,7 @@ CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, ever
                          attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged,
                          publishing_replaces_a_failed_staging, a_missing_nbd_module_is_named,
                          a_direct_volume_resumes_and_is_fenced,
+                         a_raw_volume_has_statistics_where_kubelet_binds_it,
                          a_raw_volume_is_shared_with_another_node, a_shutdown_never_leaves_umount_waiting))
 
 

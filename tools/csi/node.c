@@ -508,7 +508,18 @@ static int unpublish(struct call *call, const void *in, void *out)
 	return rc == 0 && source[0] == '\0' ? mount_point_remove(call, path) : rc;
 }
 
-/* GRPC_NOT_FOUND unless the volume is staged or published at the path. */
+/* kubelet binds a raw volume's device to a path of its own, and asks for statistics there. */
+static bool is_bound_at(struct call *call, const Staging__Volume *staged, const char *path)
+{
+	struct attachment attachment = {0};
+	char *source;
+
+	return is_block(staged) && mount_source(call, path, &source) == 0 &&
+	       attachment_load(staging_attachments(call), staged->id, &attachment) == 0 &&
+	       source[0] != '\0' && streq(source, device_of(call, staged, &attachment));
+}
+
+/* GRPC_NOT_FOUND unless the volume is staged, published or bound at the path. */
 static int load_at(struct call *call, const char *volume, const char *volume_path,
 		   Staging__Volume **ret)
 {
@@ -516,7 +527,8 @@ static int load_at(struct call *call, const char *volume, const char *volume_pat
 	int rc = load(call, volume, ret);
 
 	if (rc == 0 && (mount_path(call, volume_path, &path) != 0 ||
-			(!streq(path, (*ret)->path) && target_at(*ret, path) == NULL)))
+			(!streq(path, (*ret)->path) && target_at(*ret, path) == NULL &&
+			 !is_bound_at(call, *ret, path))))
 		return call_fail(call, GRPC_NOT_FOUND, "%s is not mounted at %s", volume,
 				 volume_path);
 	return rc;
