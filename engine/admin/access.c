@@ -183,13 +183,23 @@ static bool admit_primary(struct session *s)
 	return false;
 }
 
+/* A change that is open to the certificates of NBD clients is not open to viewers. */
+static enum admin_role role_needed(const struct admin_command *command, const Adm__Request *request,
+				   enum admin_role role)
+{
+	if (command == NULL || request->require_admin)
+		return ADMIN_ROLE_ADMIN;
+	if (command->role == ADMIN_ROLE_NONE && command->audited && role == ADMIN_ROLE_VIEWER)
+		return ADMIN_ROLE_OPERATOR;
+	return command->role;
+}
+
 bool access_admit(struct session *s, const Adm__Request *request)
 {
 	const struct admin_command *command = admin_command_find(request);
 	const char *group = command != NULL ? admin_command_group(command, request) : "";
 	const struct admin_principal *who = &s->access.principal;
-	enum admin_role needed =
-		command == NULL || request->require_admin ? ADMIN_ROLE_ADMIN : command->role;
+	enum admin_role needed = role_needed(command, request, who->role);
 	bool denied = command != NULL && who->role < needed;
 
 	if (s->access.quota != NULL)
@@ -206,17 +216,20 @@ bool access_admit(struct session *s, const Adm__Request *request)
 	if (command->audited || denied)
 		audit_begin(s, command, request);
 	if (denied && who->role == ADMIN_ROLE_NONE) {
-		session_refuse(s, -ERR_PERMISSION, "Issue a certificate with 'twinshore pki admin'.",
+		session_refuse(s, -ERR_PERMISSION,
+			       "Issue a certificate with 'twinshore pki admin'.",
 			       "cannot admit '%s' from %s: the certificate has no admin role",
 			       who->name, s->access.peer);
 		return false;
 	}
 	if (denied) {
-		session_refuse(s, -ERR_PERMISSION,
-			       "Use another certificate, or the site's Unix socket.",
-			       "cannot run %s%s: it requires the role %s, but '%s' has the role %s",
-			       command->name, needed != command->role ? " with these options" : "",
-			       admin_role_name(needed), who->name, admin_role_name(who->role));
+		session_refuse(
+			s, -ERR_PERMISSION, "Use another certificate, or the site's Unix socket.",
+			"cannot run %s%s: it requires the role %s, but '%s' has the role %s",
+			command->name,
+			request->require_admin && needed != command->role ? " with these options"
+									  : "",
+			admin_role_name(needed), who->name, admin_role_name(who->role));
 		return false;
 	}
 	return !request->primary_only || admit_primary(s);
