@@ -50,6 +50,10 @@ class Bed:
                          *(claim(name, "16Mi", storageClassName="apart") for name in claims))
         wait("bound claims", lambda: all(
             self.plane.get(claim_path("default", name))["status"]["phase"] == "Bound" for name in claims))
+        self.add_pods(node, pods)
+
+    def add_pods(self, node: str, pods: dict[str, list[str]]) -> None:
+        claims = {name for names in pods.values() for name in names}
         owner = self.plane.get("/api/v1/namespaces/default/serviceaccounts/default")  # any controller will do
         for pod, names in pods.items():
             self.plane.request("POST", PODS, {
@@ -129,6 +133,18 @@ def test_a_pod_stays_until_the_storage_confirms_the_fence(bed: Bed) -> None:
     assert "deletionTimestamp" not in bed.pod("waiting") and bed.token("kept") == token
     with bed.loop():
         bed.wait_moved("waiting", "kept")
+
+
+def test_each_move_is_an_event_of_the_claim(bed: Bed) -> None:
+    bed.add_node("flapping", {"again": ["twice"]})
+    with bed.loop():
+        bed.set_ready("flapping", "Unknown")
+        bed.wait_moved("again", "twice")
+        bed.set_ready("flapping", "True")
+        bed.add_pods("flapping", {"again": ["twice"]})
+        bed.set_ready("flapping", "Unknown")
+        bed.wait_moved("again", "twice")
+    assert len(bed.plane.items("/api/v1/events?fieldSelector=reason%3DNodeFailover,involvedObject.name%3Dtwice")) == 2
 
 
 def test_a_pod_that_cannot_be_deleted_does_not_hold_up_the_others(bed: Bed) -> None:

@@ -232,7 +232,8 @@ static int delete_pod(struct suspect *s, json_t *entry, const char *reason, cons
 	record(s, (struct kube_event){.kind = "PersistentVolumeClaim",
 				      reason,
 				      format("pod %s: %s", name, message),
-				      json_object_get(at(entry, "volumes"), volume)});
+				      json_object_get(at(entry, "volumes"), volume),
+				      .occasion = text_at(pod, "metadata.uid")});
 	if (!s->is_ready)
 		set_at(options, "gracePeriodSeconds", json_integer(0));
 	rc = change(

@@ -13,8 +13,8 @@ static json_t *recorded; /* name of an event: when it was last recorded */
 
 static const char *name_of(const struct kube_event *e)
 {
-	const char *text =
-		format("%s %s %s", text_at(e->object, "metadata.uid"), e->reason, e->message);
+	const char *text = format("%s %s %s%s", text_at(e->object, "metadata.uid"), e->reason,
+				  e->message, or_else(e->occasion, ""));
 
 	return format("twinshore.%s", digest_of(text, NAME_DIGITS));
 }

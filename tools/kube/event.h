@@ -11,6 +11,7 @@ struct kube_event {
 	const char *component, *kind, *reason, *message;
 	const json_t *object;
 	bool warning;
+	const char *occasion; /* tells apart events that have the same text; may be NULL */
 };
 
 /* False if this process has recently recorded the same event. */
