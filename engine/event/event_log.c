@@ -10,9 +10,9 @@
 const char *event_kind_word(enum event_kind k)
 {
 	static const char *const words[] = {
-		[EVENT_ROLE] = "role",	   [EVENT_EPOCH] = "epoch", [EVENT_ISR] = "isr",
-		[EVENT_PEER] = "peer",	   [EVENT_STORE] = "store", [EVENT_POLICY] = "policy",
-		[EVENT_REPAIR] = "repair", [EVENT_LOSS] = "loss",   [EVENT_SNAPSHOT] = "snapshot",
+		[EVENT_ROLE] = "role",	     [EVENT_EPOCH] = "epoch", [EVENT_ISR] = "isr",
+		[EVENT_PEER] = "peer",	     [EVENT_STORE] = "store", [EVENT_POLICY] = "policy",
+		[EVENT_REPAIR] = "repair",   [EVENT_LOSS] = "loss",   [EVENT_SNAPSHOT] = "snapshot",
 		[EVENT_SERVICE] = "service", [EVENT_AUDIT] = "audit"};
 
 	return words[k];

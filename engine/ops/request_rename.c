@@ -78,7 +78,8 @@ static int check_unused(struct conductor_request *r, struct group *g, const stru
 
 	if (r->object != OBJECT_SNAPSHOT &&
 	    service_find_by_volume(g, r->object == OBJECT_VOLUME ? r->name : NULL, &service)) {
-		r->hint = "Remove the service from its machines, rename it, and add it under the new name.";
+		r->hint =
+			"Remove the service from its machines, rename it, and add it under the new name.";
 		snprintf(text, sizeof(text), "service %s/%s depends on its name", g->name,
 			 service.volumes.items[0]);
 		return refuse(r, -ERR_IN_USE, text);

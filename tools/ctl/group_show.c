@@ -11,8 +11,8 @@
 #include "engine/base/size.h"
 #include "engine/base/types.h"
 #include "tools/ctl/json.h"
-#include "tools/ctl/show.h"
 #include "tools/ctl/service_show.h"
+#include "tools/ctl/show.h"
 #include "tools/ctl/task_show.h"
 
 #define LABEL "%-15s"
