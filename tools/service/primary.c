@@ -174,7 +174,9 @@ static void learn_sites(struct poller *p, bool is_primary)
 			find_local_site(listed, near);
 		pthread_mutex_lock(&w->lock);
 		merge_sites(w, listed, is_primary);
-		if (is_primary && w->definition->near[0] == '\0')
+		/* The list lacks this machine's site while the primary has not reached it. */
+		if (is_primary && w->definition->near[0] == '\0' &&
+		    (near[0] != '\0' || site_named(listed, w->near) != NULL))
 			COPY(w->near, near);
 		pthread_mutex_unlock(&w->lock);
 	}
@@ -432,6 +434,8 @@ struct primary_watch *primary_watch_open(const struct service_definition *d, con
 	w->definition = d;
 	COPY(w->instance, instance);
 	COPY(w->near, d->near);
+	if (d->near[0] == '\0')
+		find_local_site(known, w->near);
 	w->reports = reports;
 	w->opened_ns = monotonic_ns();
 	w->sites = *known;
