@@ -1,22 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The case `capped-disk` of bench/fio: random overwrites of a full volume on disks that limit operations.
+"""The cases of bench/fio with random overwrites of a full volume on disks that limit operations.
 
-The volume is large for the memory, as 16 GiB is for the default. Each server process may read and write 3,000
-times a second. Every write is flushed, so that the QEMU pair is as durable as Twinshore, whose time also
-includes the destaging of what it has accepted. It needs root.
+Each server process may read and write 3,000 times a second, which needs root.
+
+In `capped-disk`, the volume is large for the memory, as 16 GiB is for the default. Every write is flushed, so that
+the QEMU pair is as durable as Twinshore, whose time also includes the destaging of what it has accepted.
+
+In `capped-snapshot`, a writer runs alone, beside a database's log in another group, and after a snapshot. The
+phases follow each other without a pause, so each inherits the backlog of the one before.
 """
 import contextlib
 import os
 import statistics
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 from contenders import Failed, QemuPair, Sync, wait_for
 
-CASE = "capped-disk"
-VOLUME_BYTES, IOPS, SECONDS = 2 << 30, 3000, 60
+IOPS = 3000
+VOLUME_BYTES, SECONDS = 2 << 30, 60
+PHASE_VOLUME_BYTES, LOG_BYTES, PHASE_SECONDS = 1 << 30, 16 << 20, 15
 
 
 @contextlib.contextmanager
@@ -40,15 +46,26 @@ def slow_disk(pid: int, directory: str, per_second: int, unit: str = "bps",
         group.rmdir()
 
 
+@contextlib.contextmanager
+def capped(contender: Any) -> Iterator[None]:
+    with contextlib.ExitStack() as limits:
+        for pid in contender.pids():
+            limits.enter_context(slow_disk(pid, contender.dir, IOPS, "iops", ("read", "write")))
+        yield
+
+
 class SmallSync(Sync):
     memory, journal_percent = "64MiB", 25
 
 
+class RoomySync(Sync):
+    """The store has room for a second version of every block."""
+    store_factor = 4
+
+
 def measure(contender: Any, fio: Callable[..., Any], seconds: float) -> float:
     """Writes per second."""
-    with contextlib.ExitStack() as limits:
-        for pid in contender.pids():
-            limits.enter_context(slow_disk(pid, contender.dir, IOPS, "iops", ("read", "write")))
+    with capped(contender):
         job = fio(contender, contender.bytes, ["--rw=randwrite", "--bs=4k", "--iodepth=32", "--fsync=1", "--time_based",
                                                f"--runtime={int(seconds * 1000)}ms"])["write"]
         ended = time.monotonic()
@@ -57,11 +74,9 @@ def measure(contender: Any, fio: Callable[..., Any], seconds: float) -> float:
     return float(job["total_ios"] / (job["runtime"] / 1000 + destaging_seconds))
 
 
-def run(folder: str, builds: dict[str, str], turns: int, scale: int, fio: Callable[..., Any]) -> dict[str, Any]:
-    if os.geteuid() != 0 or os.major(os.stat(folder).st_dev) == 0:
-        raise Failed(f"cannot run {CASE}: it needs root, and --dir on a block device")
+def overwrite(folder: str, builds: dict[str, str], turns: int, scale: int, fio: Callable[..., Any]) -> dict[str, Any]:
     kinds = [(QemuPair, ""), *((type(name, (SmallSync,), {"name": name}), build) for name, build in builds.items())]
-    contenders = [kind(os.path.join(folder, CASE), VOLUME_BYTES // scale, build) for kind, build in kinds]
+    contenders = [kind(folder, VOLUME_BYTES // scale, build) for kind, build in kinds]
     rates: dict[str, list[float]] = {c.name: [] for c in contenders}
     with contextlib.ExitStack() as running:
         for c in contenders:
@@ -74,6 +89,62 @@ def run(folder: str, builds: dict[str, str], turns: int, scale: int, fio: Callab
                 rates[c.name].append(measure(c, fio, SECONDS / scale))
     for name in builds:
         ratio = statistics.median(ours / theirs for ours, theirs in zip(rates[name], rates[QemuPair.name]))
-        print(f"{CASE}: {name}: {statistics.median(rates[name]):.0f} flushed writes a second, {ratio:.2f} times the "
-              f"{statistics.median(rates[QemuPair.name]):.0f} of {QemuPair.name}", flush=True)
-    return {"case": CASE, "iops": rates}
+        print(f"capped-disk: {name}: {statistics.median(rates[name]):.0f} flushed writes a second, "
+              f"{ratio:.2f} times the {statistics.median(rates[QemuPair.name]):.0f} of {QemuPair.name}", flush=True)
+    return rates
+
+
+def disk_reads(folder: str) -> int:
+    device = os.stat(folder).st_dev
+    return int(Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[0])
+
+
+def phases(c: Sync, fio: Callable[..., Any], seconds: float) -> dict[str, float]:
+    """Writes per second of each job, and each site's disk reads per second after the snapshot."""
+    def job(*args: str) -> float:
+        return float(fio(c, c.bytes, ["--bs=4k", "--time_based", f"--runtime={int(seconds * 1000)}ms",
+                                      *args])["write"]["iops"])
+
+    c.ctl("group", "create", "db", "--sync", "west")
+    c.ctl("volume", "create", "db/log", "--size", str(LOG_BYTES))
+    wait_for("both groups are in sync", 60, lambda: all(
+        g["state"] == "in-sync" for g in c.cluster.status("east")["groups"]))
+    writer = "--rw=randwrite", "--iodepth=32"
+    log = "--rw=write", "--iodepth=1", f"--size={LOG_BYTES}", f"--uri={c.cluster.uri('east', 'db/log')}"
+    with capped(c), ThreadPoolExecutor() as pool:
+        result = {"log alone": job(*log), "writer alone": job(*writer)}
+        beside = pool.submit(job, *log)
+        result.update({"writer beside the log": job(*writer), "log beside the writer": beside.result()})
+        c.ctl("snapshot", "create", "pg", "--name", "s")
+        before = disk_reads(c.dir)
+        result["writer after the snapshot"] = job(*writer)
+        result["disk reads after the snapshot"] = (disk_reads(c.dir) - before) / seconds / 2
+    return result
+
+
+def snapshot(folder: str, builds: dict[str, str], turns: int, scale: int, fio: Callable[..., Any]) -> dict[str, Any]:
+    results: dict[str, list[dict[str, float]]] = {name: [] for name in builds}
+    for turn in range(turns):
+        for name, build in builds.items():
+            c = RoomySync(os.path.join(folder, f"{name}-{turn}"), PHASE_VOLUME_BYTES // scale, build)
+            try:
+                c.start()
+                fio(c, c.bytes, ["--rw=write", "--bs=1m", "--iodepth=8"])
+                c.settle()
+                results[name].append(phases(c, fio, PHASE_SECONDS / scale))
+            finally:
+                c.stop()
+    for name, rows in results.items():
+        print(f"capped-snapshot: {name}, per second:",
+              ", ".join(f"{key} {statistics.median(row[key] for row in rows):.0f}" for key in rows[0]), flush=True)
+    return results
+
+
+CASES = {"capped-disk": overwrite, "capped-snapshot": snapshot}
+
+
+def run(case: str, folder: str, builds: dict[str, str], turns: int, scale: int,
+        fio: Callable[..., Any]) -> dict[str, Any]:
+    if os.geteuid() != 0 or os.major(os.stat(folder).st_dev) == 0:
+        raise Failed(f"cannot run {case}: it needs root, and --dir on a block device")
+    return {"case": case, "iops": CASES[case](os.path.join(folder, case), builds, turns, scale, fio)}

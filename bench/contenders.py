@@ -203,11 +203,11 @@ class Sync(Twinshore):
     """East serves, west must have every write on its disk, a witness looks on; loopback TCP."""
     name = "sync"
     tls = False
-    memory, journal_percent = "512MiB", JOURNAL_PERCENT
+    memory, journal_percent, store_factor = "512MiB", JOURNAL_PERCENT, STORE_FACTOR
 
     def start(self):
-        self.cluster = Cluster(self.build, size=str(self.bytes * STORE_FACTOR), memory=self.memory, base=self.dir,
-                               tls=self.tls, journal=f"{self.journal_percent}%", stores=1)
+        self.cluster = Cluster(self.build, size=str(self.bytes * self.store_factor), memory=self.memory,
+                               base=self.dir, tls=self.tls, journal=f"{self.journal_percent}%", stores=1)
         self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
 
