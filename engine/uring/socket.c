@@ -28,6 +28,7 @@
 #include "engine/base/err.h"
 #include "engine/base/loss.h"
 #include "engine/base/saturate.h"
+#include "engine/base/types.h"
 #include "engine/port/net.h"
 #include "engine/uring/address.h"
 #include "engine/uring/loop.h"
@@ -98,6 +99,12 @@ static void socket_retransmit_promptly(int fd)
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_RTO_MIN_US, &minimum_us, sizeof(minimum_us));
 }
 
+/* Unlike TCP, a Unix socket does not grow its buffer, and 1 MiB would take five turns of both ends. */
+void socket_enlarge_buffer(int fd)
+{
+	(void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){IO_BYTES_MAX}, sizeof(int));
+}
+
 int socket_open(struct uring_loop *loop, int fd, struct net_conn **ret_conn)
 {
 	struct conn *c = calloc(1, sizeof(*c));
@@ -111,6 +118,8 @@ int socket_open(struct uring_loop *loop, int fd, struct net_conn **ret_conn)
 		(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
 		socket_limit_silence(fd);
 		socket_retransmit_promptly(fd);
+	} else {
+		socket_enlarge_buffer(fd);
 	}
 	c->conn.ops = &uring_net_ops;
 	c->loop = loop;

@@ -14,6 +14,9 @@ struct net_io_req;
 struct packet_counts;
 struct uring_loop;
 
+/* Lets a Unix socket hold a whole request, as far as net.core.wmem_max allows. */
+void socket_enlarge_buffer(int fd);
+
 /* Takes fd on success.  -ERR_NOMEM: fd is still the caller's. */
 MUST_CHECK int socket_open(struct uring_loop *loop, int fd, struct net_conn **ret_conn);
 

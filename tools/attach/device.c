@@ -31,6 +31,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/vformat.h"
+#include "engine/uring/socket.h"
 #include "proto/nbd.h"
 #include "tools/attach/genl.h"
 
@@ -137,6 +138,7 @@ static int helper_connect(const char *path, uint64_t *ret_bytes, uint16_t *ret_f
 
 	if (fd < 0)
 		return -ERR_IO;
+	socket_enlarge_buffer(fd);
 	(void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof(wait));
 	snprintf(to.sun_path, sizeof(to.sun_path), "%s", path);
 	if (connect(fd, (const struct sockaddr *)(const void *)&to, sizeof(to)) == 0 &&

@@ -95,6 +95,29 @@ START_TEST(net_bytes_arrive_in_order_also_after_short_sends)
 }
 END_TEST
 
+/* The kernel's default buffer holds 208 KiB, and its default limit twice that. */
+START_TEST(net_a_large_send_to_a_unix_socket_does_not_wait_for_the_reader)
+{
+	static uint8_t out[320 << 10];
+	struct pair p;
+	struct world w;
+
+	world_open(&w, masks[_i]);
+	pair_open(&w, &p, true);
+	for (int side = 0; side < 2; side++) {
+		struct iovec from = {out, sizeof(out)};
+		struct net_io_req send = {.iov = &from, .iov_count = 1};
+
+		completion_arm(&send.done, &w.op, SEND);
+		net_send(side == 0 ? p.a : p.b, &send);
+		world_wait(&w, SEND);
+		ck_assert_int_eq(send.done.rc, 0);
+	}
+	pair_close(&p);
+	world_close(&w);
+}
+END_TEST
+
 START_TEST(net_one_buffer_is_sent_and_scattered_to_two)
 {
 	char in1[4] = "", in2[8] = "", out[] = "abcdefgh";
@@ -459,6 +482,8 @@ static void add(TCase *tc)
 	tcase_add_loop_test(tc, net_the_kernel_ends_streams_of_vanished_peers_within_a_minute, 0,
 			    MASKS);
 	tcase_add_loop_test(tc, net_bytes_arrive_in_order_also_after_short_sends, 0, PORT_CASES);
+	tcase_add_loop_test(tc, net_a_large_send_to_a_unix_socket_does_not_wait_for_the_reader, 0,
+			    MASKS);
 	tcase_add_loop_test(tc, net_one_buffer_is_sent_and_scattered_to_two, 0, PORT_CASES);
 	tcase_add_loop_test(tc, net_end_of_stream_is_zero_and_peer_closed_tells_it_before, 0,
 			    PORT_CASES);
