@@ -15,7 +15,7 @@ import subprocess
 import sys
 
 from bed_images import CLUSTER, ROOT, install, write
-from cluster import Failed, die_with_parent, wait_for
+from cluster import Failed, die_with_parent, find_bin, wait_for
 from csi_driver import Controller, Pool
 from deployment import SYSTEM, claim, secret
 from scenes import expect
@@ -45,24 +45,27 @@ class Side(ControlPlane):
         self.bed, self.name, self.csi = bed, name, None
 
     def deploy(self):
-        homes, pools = HOMES[self.name], self.bed.pools.values()
-        certificates = [{**secret(pool, f"csi-{kind}"), "metadata": {"name": f"{pool.name}-{kind}"}}
-                        for pool in pools for kind in ("admin", "nbd")]
-        self.create(SYSTEM, *snapshot_definitions(), *certificates,
-                    item("v1", "Secret", "twinshore-app-key", stringData={"key": self.bed.key}))
+        homes = HOMES[self.name]
         classes = {"twinshore-sync": {"replication": "sync", "pool": "main", "primary": homes["main"]},
                    "single": {"replication": "none", "pool": "main"},
                    "streamed": {"replication": "async", "pool": "far"},
                    "shipped": {"replication": "async", "pool": "far", "mode": "snapshot", "every": "5s"}}
+        self.install({p: p.entry(home=homes[p.name]) for p in self.bed.pools.values()}, classes)
+
+    def install(self, pools, classes):
+        """`pools` maps each Pool to its entry in the driver's configuration."""
+        certificates = [{**secret(pool, f"csi-{kind}"), "metadata": {"name": f"{pool.name}-{kind}"}}
+                        for pool in pools for kind in ("admin", "nbd")]
+        self.create(SYSTEM, *snapshot_definitions(), *certificates,
+                    item("v1", "Secret", "twinshore-app-key", stringData={"key": self.bed.key}))
         values = {"cluster": self.name, "snapshots": {"enabled": True},
                   "agent": {"enabled": True, "standby": self.name in self.bed.standbys},
                   "storageClasses": {name: {"parameters": parameters} for name, parameters in classes.items()},
                   "pools": [{"name": p.name, "adminSecret": f"{p.name}-admin", "nbdSecret": f"{p.name}-nbd",
-                             "sites": p.entry(home=homes[p.name])["sites"]} for p in pools]}
+                             "sites": entry["sites"]} for p, entry in pools.items()]}
         self.run_tool("helm", "install", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM,
                       "-f", write(f"{self.dir}/values.json", values))
-        self.csi = self.bed.enter_context(
-            Controller(self.bed.build, *(p.entry(home=homes[p.name]) for p in pools), cluster=self.name))
+        self.csi = self.bed.enter_context(Controller(self.bed.build, *pools.values(), cluster=self.name))
         self.bed.enter_context(StandIn(self, self.as_account(SYSTEM, f"{SYSTEM}-controller"), self.csi))
 
     def create(self, namespace, *items):
@@ -92,7 +95,7 @@ class Side(ControlPlane):
         return write(f"{self.dir}/kubeconfig-{account}", config)
 
     def command(self, verb, *args):
-        no_pods = ["--no-wait"] if verb in ("failover", "relocate", "restore", "drill") else []
+        no_pods = ["--no-wait"] if verb in ("failover", "relocate", "restore", "drill", "undelete") else []
         return [self.bed.twinshore, "app", verb, "--kubeconfig", self.bed.kubeconfig, "--context", self.name, "--json",
                 "--timeout=3m", *no_pods, *args]
 
@@ -137,10 +140,8 @@ class Bed(contextlib.ExitStack):
         super().__init__()
         install(CLUSTER)
         self.build, self.key, self.standbys = os.path.abspath(build), secrets.token_hex(32), standbys
-        self.pools = {name: Pool(self.build, name, "127.0.0.1", nbd_tls=True, base="/dev/shm", south=south, size=size,
-                                 stores=1)
-                      for name, south, size in (("main", None, "512MiB"), ("far", "pair", "128MiB"))}
-        self.twinshore = self.pools["main"].bin("twinshore")
+        self.pools = self.make_pools()
+        self.twinshore = find_bin(self.build, "twinshore")
         self.a, self.b = sides = [Side(self, name) for name in HOMES]
         self.kubeconfig = write(f"{self.a.dir}/both", {
             "apiVersion": "v1", "kind": "Config", "current-context": "a",
@@ -149,11 +150,21 @@ class Bed(contextlib.ExitStack):
             "users": [{"name": s.name, "user": {"token": s.token}} for s in sides],
             "contexts": [{"name": s.name, "context": {"cluster": s.name, "user": s.name}} for s in sides]})
 
+    def make_pool(self, name, **options):
+        return Pool(self.build, name, "127.0.0.1", nbd_tls=True, base="/dev/shm", stores=1, **options)
+
+    def make_pools(self):
+        return {"main": self.make_pool("main", size="512MiB"),
+                "far": self.make_pool("far", south="pair", size="128MiB")}
+
+    def deploy(self, side):
+        side.deploy()
+
     def start(self):
         for pool in self.pools.values():
             self.enter_context(pool).make_admin_cert("root", "admin")
         for side in (self.a, self.b):
-            self.enter_context(side).deploy()
+            self.deploy(self.enter_context(side))
 
     def as_admin(self, pool):
         """The options for a forced failover or the restore of a backup."""

@@ -137,7 +137,8 @@ static void tend_foreign(struct agent *a, struct app_group *g, const char *name,
 {
 	bool standby = equal(group_standby(g), a->cluster->name);
 
-	if (standby && group_number(g, APP_AUTO_FAILOVER) > 0 && owner_is_lost(a, g))
+	if (standby && group_number(g, APP_AUTO_FAILOVER) > 0 && !has_key(g->labels, APP_DELETED) &&
+	    owner_is_lost(a, g))
 		want(a, "failover", name, g->name, group_label(g, APP_HEARTBEAT));
 	else if (standby || (equal(annotation(namespace, MARK), g->name) &&
 			     !equal(annotation(namespace, STATE), PHASE_STOPPED)))
@@ -169,7 +170,9 @@ static int tick(struct agent *a, struct watch *w)
 
 		if (group_is_ours(g) || equal(annotation(namespace, MARK), g->name))
 			json_object_set(known, key, json_true());
-		if (!group_is_ours(g))
+		if (group_check_located(g) < 0)
+			complain(a);
+		else if (!group_is_ours(g))
 			tend_foreign(a, g, name, namespace);
 		else if (g->served && !has_key(g->labels, APP_DRILL))
 			tend_own(a, g, name, namespace);

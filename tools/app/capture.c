@@ -282,6 +282,7 @@ static int confirm(struct app_group *g, const json_t *capture, const struct sett
 	json_t *changes = PACK("{}");
 
 	describe_gaps(capture, labels);
+	set_text(labels, APP_DELETED, "");
 	if (settings->auto_failover_s != 0)
 		set_text(labels, APP_AUTO_FAILOVER, format("%d", (int)settings->auto_failover_s));
 	else
@@ -298,7 +299,19 @@ static int confirm(struct app_group *g, const json_t *capture, const struct sett
 	return group_change(g, changes, "");
 }
 
-static int check_running(const struct app_group *g, const json_t *namespace)
+/* Other clusters cannot see the Namespace, and must not start the application again by themselves. */
+static int note_deletion(struct app_group *g, const char *name)
+{
+	if (!has_key(g->labels, APP_DELETED) &&
+	    group_change(g, PACK("{ss}", APP_DELETED, format("%lld", (long long)wall_s())), "") < 0)
+		return -1;
+	return fail_hint(
+		"not_found",
+		"Recover it with 'twinshore app restore' or 'failover', or discard the capture with 'unprotect'.",
+		"cannot capture %s: the protected namespace was deleted", name);
+}
+
+static int check_running(struct app_group *g, const json_t *namespace)
 {
 	const char *name = group_label(g, APP_NAMESPACE);
 
@@ -309,6 +322,10 @@ static int check_running(const struct app_group *g, const json_t *namespace)
 	if (is_set(group_label(g, APP_PHASE)))
 		return fail_hint("busy", "If a command was interrupted, repeat it.",
 				 "cannot capture %s: it is %s", name, group_label(g, APP_PHASE));
+	if (has_key(g->labels, APP_INSTANCE) &&
+	    (is_terminating(namespace) ||
+	     !equal(group_label(g, APP_INSTANCE), text_at(namespace, "metadata.uid"))))
+		return note_deletion(g, name);
 	if (!group_runs_in(g, namespace))
 		return fail_hint(
 			"not_found",

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replicas for a restored group.
+ * Replicas for a restored group, or for a former standby.
  *
  * A backup is restored at one site and has no group options.  The group then gets what the driver would have given
  * a new one: placed copies among three or more synchronous sites, and otherwise named ones.  The other options come
- * last, because some of them suspend a group that has no peer.
+ * last, because some of them suspend a group that has no peer.  For the same reason, min-isr is left alone if the
+ * copies cannot be provided.  A standby keeps the copies that it has, even if the class asks for fewer.
  */
 #include "tools/app/class_replicas.h"
 
@@ -15,6 +16,7 @@ struct request {
 	const struct storage_class *class;
 	const Adm__ClusterReply *cluster;
 	const Adm__Group *status;
+	bool has_copies; /* the synchronous ones */
 };
 
 static void *provide(void *unused, size_t bytes)
@@ -47,6 +49,14 @@ static uint32_t count_peers(const struct request *r, bool synchronous)
 	for (size_t i = 0; i < r->status->n_peers; i++)
 		count += equal(r->status->peers[i]->mode, "sync") == synchronous;
 	return count;
+}
+
+static bool is_placed(const struct request *r)
+{
+	for (size_t i = 0; i < r->cluster->n_groups; i++)
+		if (equal(r->cluster->groups[i]->name, r->group->name))
+			return r->cluster->groups[i]->copies != 0;
+	return false;
 }
 
 static int add_async(struct request *r)
@@ -85,6 +95,10 @@ static int add_named(const struct request *r, uint32_t copies)
 
 	if (1 + count_peers(r, true) >= copies)
 		return 0;
+	for (size_t i = 0; i < r->status->n_peers; i++)
+		if (equal(r->status->peers[i]->mode, "sync"))
+			set.sync_site = format("%s%s%s", set.sync_site, count++ > 1 ? "," : "",
+					       r->status->peers[i]->site);
 	for (int others = 0; others < 2; others++)
 		for (size_t i = 0; i < r->cluster->n_sites && count < copies; i++) {
 			const Adm__ClusterSite *s = r->cluster->sites[i];
@@ -100,55 +114,80 @@ static int add_named(const struct request *r, uint32_t copies)
 	return change(r, set, 0, &r->class->group);
 }
 
-static int add_replicas(struct request *r)
+static uint32_t count_near_sites(const struct request *r)
 {
-	const struct storage_class *class = r->class;
-	struct group_options placed = {0};
 	uint32_t near = 0;
-	int rc = 0;
 
 	for (size_t i = 0; i < r->cluster->n_sites; i++)
 		near += !r->cluster->sites[i]->async;
-	if (storage_class_is_automatic(class) && near < 2)
+	return near;
+}
+
+static int add_sync(const struct request *r)
+{
+	const struct storage_class *class = r->class;
+	uint32_t copies = storage_class_copies(class), near = count_near_sites(r);
+	struct group_options placed = {.config.copies = (uint8_t)copies};
+
+	if (count_peers(r, true) > 0 && 1 + count_peers(r, true) >= copies)
+		return 0;
+	if (!is_placed(r) &&
+	    (near < SITES_TO_PLACE || is_set(class->primary.text) || is_set(class->sync.text)))
+		return add_named(r, copies);
+	if (near < copies)
+		return fail("not_found", "the pool has too few sites for %u synchronous copies",
+			    copies);
+	return change(r, (Adm__GroupSet)ADM__GROUP_SET__INIT, OPTION_BIT(GROUP_OPTION_COPIES),
+		      &placed);
+}
+
+static int add_replicas(struct request *r)
+{
+	int rc = 0;
+
+	if (storage_class_is_automatic(r->class) && count_near_sites(r) < 2)
 		return r->cluster->n_sites > 1 ? add_async(r) : 0;
 	/* Where the sites do not suffice for both kinds, the synchronous copies take precedence. */
-	placed.config.copies = (uint8_t)storage_class_copies(class);
-	if (storage_class_needs_async(class))
-		rc = r->cluster->n_sites > placed.config.copies
+	if (storage_class_needs_async(r->class) && count_peers(r, false) == 0)
+		rc = r->cluster->n_sites > storage_class_copies(r->class)
 			     ? add_async(r)
 			     : fail("not_found", "no site can take its asynchronous replica");
-	if (r->status == NULL)
+	r->has_copies = r->status != NULL && add_sync(r) == 0;
+	return r->has_copies ? rc : -1;
+}
+
+static int set_options(const struct request *r, uint64_t except)
+{
+	const struct group_options *options = &r->class->group;
+	uint64_t mask =
+		options_differing(&group_option_table, options, NULL) &
+		~(except | OPTION_BIT(GROUP_OPTION_COPIES) | OPTION_BIT(GROUP_OPTION_QUOTA));
+
+	if (mask != 0 && change(r, (Adm__GroupSet)ADM__GROUP_SET__INIT, mask, options) < 0)
 		return -1;
-	if (near < SITES_TO_PLACE || is_set(class->primary.text) || is_set(class->sync.text))
-		return rc | add_named(r, placed.config.copies);
-	return rc | change(r, (Adm__GroupSet)ADM__GROUP_SET__INIT, OPTION_BIT(GROUP_OPTION_COPIES),
-			   &placed);
+	if (options->quota_bytes != 0 &&
+	    ASK(r->group->site, GROUP_QUOTA, group_quota, .group = r->group->name,
+		.bytes = options->quota_bytes) == NULL)
+		return -1;
+	return 0;
 }
 
 int class_replicas_provide(struct app_group *g, const struct storage_class *class)
 {
-	const Adm__Response *response = ASK(g->site, CLUSTER, cluster, .no_groups = true);
+	const Adm__Response *response = ASK(g->site, CLUSTER, cluster);
 	struct request r = {g, class};
+	struct ts_error cause;
 
 	if (response == NULL || (r.status = group_status(g, g->site)) == NULL)
 		return -1;
 	if (response->body_case != ADM__RESPONSE__BODY_CLUSTER)
 		return fail("protocol", "invalid response from site %s", g->site->name);
 	r.cluster = response->cluster;
-	return add_replicas(&r) < 0 ? -1 : class_options_provide(g, class);
-}
-
-int class_options_provide(struct app_group *g, const struct storage_class *class)
-{
-	uint64_t mask = options_differing(&group_option_table, &class->group, NULL) &
-			~(OPTION_BIT(GROUP_OPTION_COPIES) | OPTION_BIT(GROUP_OPTION_QUOTA));
-	const struct request r = {g, class};
-
-	if (mask != 0 && change(&r, (Adm__GroupSet)ADM__GROUP_SET__INIT, mask, &class->group) < 0)
-		return -1;
-	if (class->group.quota_bytes != 0 &&
-	    ASK(g->site, GROUP_QUOTA, group_quota, .group = g->name,
-		.bytes = class->group.quota_bytes) == NULL)
-		return -1;
-	return 0;
+	if (add_replicas(&r) == 0)
+		return set_options(&r, 0);
+	cause = failure;
+	if (set_options(&r, r.has_copies ? 0 : OPTION_BIT(GROUP_OPTION_MIN_ISR)) < 0)
+		ctl_note("cannot give group %s the options of its class: %s", g->name,
+			 failure.message);
+	return fail_hint(cause.code, cause.hint, "%s", cause.message);
 }

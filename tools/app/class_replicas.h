@@ -8,7 +8,5 @@
 
 /* Can be repeated.  It does not wait for the new replicas to be filled. */
 MUST_CHECK int class_replicas_provide(struct app_group *g, const struct storage_class *class);
-/* Only the options and the quota. */
-MUST_CHECK int class_options_provide(struct app_group *g, const struct storage_class *class);
 
 #endif

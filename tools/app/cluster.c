@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "tools/app/archive.h"
-#include "tools/common/csi_config.h"
 
 #define MOUNT_POINT "/etc/twinshore"
 #define KEY_SECRET "twinshore-app-key"
@@ -194,6 +193,7 @@ static void add_pool(struct cluster *c, const struct pool *pool, const char *roo
 	added->template =
 		(struct storage_site){.pool = pool->name,
 				      .tag = pool->tag,
+				      .config = pool,
 				      .nbd_certs = rebase(or_else(pool->nbd_certs, ""), root)};
 	for (size_t i = 0; i < pool->n_sites; i++) {
 		add_site(c, added, pool->sites[i]);
@@ -206,15 +206,16 @@ static void add_pool(struct cluster *c, const struct pool *pool, const char *roo
 		ts_follow(added->router);
 }
 
-static struct storage_site *pool_site(struct cluster *c, const struct storage_pool *pool,
-				      const char *wanted)
+struct storage_site *cluster_site(struct cluster *c, const struct storage_pool *pool,
+				  const char *wanted)
 {
 	const char *name, *admin;
 
 	for (struct storage_site *s = c->sites; s < c->sites + c->site_count; s++)
 		if (s->pool == pool->template.pool && equal(s->name, wanted))
 			return s;
-	for (uint32_t i = 0; ts_listed_site(pool->router, i, &name, &admin); i++)
+	for (uint32_t i = 0; pool->router != NULL && ts_listed_site(pool->router, i, &name, &admin);
+	     i++)
 		if (equal(name, wanted) && c->site_count < c->site_capacity)
 			return add_site(c, pool,
 					&(struct site){(char *)name, (char *)admin,
@@ -226,7 +227,8 @@ static struct storage_site *pool_site(struct cluster *c, const struct storage_po
 
 struct storage_site *cluster_locate(struct cluster *c, const char *group)
 {
-	bool absent = false;
+	bool absent = false, incomplete = false;
+	struct ts_error unreadable = {0};
 
 	for (const struct storage_pool *pool = c->pools; pool < c->pools + c->pool_count; pool++) {
 		struct storage_site *site;
@@ -236,15 +238,23 @@ struct storage_site *cluster_locate(struct cluster *c, const char *group)
 			continue;
 		if (ts_status_lookup(pool->router, group, &status, &failure) < 0) {
 			absent |= failed_with("not_found") || failure.incomplete;
+			incomplete |= !failed_with("not_found");
+			if (failed_with("unavailable"))
+				unreadable = failure;
 			continue;
 		}
-		site = pool_site(c, pool, ts_status_site(status));
+		site = cluster_site(c, pool, ts_status_site(status));
 		ts_status_free(status);
 		return site;
 	}
-	if (absent)
-		return fail_null("not_found", "", "cannot find group %s at any reachable site",
-				 group);
+	if (is_set(unreadable.code))
+		return fail_null(unreadable.code, unreadable.hint, "%s", unreadable.message);
+	if (absent) {
+		error_set(&failure, "not_found", "", "cannot find group %s at any reachable site",
+			  group);
+		failure.incomplete = incomplete;
+		return NULL;
+	}
 	return fail_null("unreachable", failure.hint, "cannot reach any site: %s",
 			 or_else(cluster_outage(c), failure.message));
 }

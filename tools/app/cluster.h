@@ -5,6 +5,7 @@
 
 #include "tools/app/inventory.h"
 #include "tools/backup/site.h"
+#include "tools/common/csi_config.h"
 #include "tools/ctl/ctl.h"
 
 /* All of these may be NULL. */
@@ -15,6 +16,7 @@ struct cluster_options {
 struct storage_site {
 	char name[NAME_BYTES], nbd[PATH_BYTES];
 	const char *pool, *tag, *nbd_certs;
+	const struct pool *config; /* of its pool */
 	bool local;
 	struct ts_client *client;
 	struct ts_client *bulk; /* for the backup library, with the default timeout */
@@ -50,7 +52,11 @@ const char *cluster_outage(const struct cluster *c);
 /* Announce a step, if progress is wanted. */
 void cluster_progress(const struct cluster *c, const char *step);
 
-/* The site with the group's newest epoch, which is added if the configuration lacks it. */
+/* A site by its name.  It is added if the configuration lacks it and another site has listed it. */
+struct storage_site *cluster_site(struct cluster *c, const struct storage_pool *pool,
+				  const char *wanted);
+/* The site with the group's newest epoch, which is added if the configuration lacks it.  After
+ * "not_found", `failure.incomplete` tells that a site which may have the group has not answered. */
 struct storage_site *cluster_locate(struct cluster *c, const char *group);
 
 /* The first response.  ASK takes the arguments of REQUEST_OF. */

@@ -46,6 +46,7 @@ int run_failover(struct invocation *v)
 	const struct opt opts[] = {{"--accept-loss", &loss},
 				   {"--fenced", &fenced},
 				   {"--without-quorum", NULL, &without_quorum},
+				   {"--without-target", NULL, &v->request.without_target},
 				   {"--all", NULL, &all},
 				   {NULL}};
 

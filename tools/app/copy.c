@@ -10,6 +10,7 @@
 
 #include "engine/base/size.h"
 #include "proto/settings.h"
+#include "tools/app/pairing.h"
 #include "tools/app/recovery.h"
 #include "tools/backup/own_group.h"
 #include "tools/common/storage_class.h"
@@ -336,7 +337,7 @@ int copy_run(struct recovery *r, const struct origin *o, const char *name)
 				 origin_text(o), text_at(r->plan.capture, "namespace"));
 	if (label_volumes(&r->plan) < 0)
 		return -1;
-	if (starts_alone(r, o) && !r->plan.mapping.drill)
+	if ((starts_alone(r, o) || pairing_is_standby(o->replica)) && !r->plan.mapping.drill)
 		recovery_add_replicas(r);
 	return recovery_complete(r);
 }

@@ -4,9 +4,10 @@
  *
  * Each is recovered by a child process with our options, so one failure does not affect the others.
  * A first round starts them all without waiting for pods, because they may depend on each other.  A
- * second one repeats each command, which then only waits.
+ * second one repeats each command, which then only waits.  Whatever is left out is named.
  */
 #include "tools/app/command.h"
+#include "tools/app/pairing.h"
 #include "tools/common/child.h"
 
 #define OUTPUT_BYTES (4U << 20)
@@ -63,27 +64,67 @@ static void print_report(const struct recovery *r, const json_t *report)
 		       loss_text(at(report, "loss")));
 }
 
+/* Sort the applications into those to recover and those to leave out.  Ours that run are in neither. */
+static void choose(const struct app_group *g, json_t *reports, json_t *skipped)
+{
+	for (; g != NULL; g = g->next) {
+		const char *namespace = group_label(g, APP_NAMESPACE);
+		json_t *entry = PACK("{ss ss}", "namespace", namespace, "group", g->name);
+
+		if (has_key(g->labels, APP_DRILL))
+			continue;
+		if (has_key(g->labels, APP_DELETED)) {
+			set_text(
+				entry, "message",
+				format("%s: skipped, because it was deleted in cluster %s at %s; 'twinshore app failover %s' starts it nevertheless",
+				       namespace, group_label(g, OWNER),
+				       time_of(group_number(g, APP_DELETED)), namespace));
+			json_array_append(skipped, entry);
+		} else if (group_is_ours(g) && group_check_located(g) < 0) {
+			/* It may have moved since, but a failover could also revert a relocation. */
+			json_object_update(entry,
+					   PACK("{s{ss ss ss} si}", "error", "code", failure.code,
+						"message", failure.message, "hint", failure.hint,
+						"exit_code", CTL_FAILED));
+			json_array_append(reports, entry);
+		} else if (!group_is_ours(g) || equal(group_label(g, APP_PHASE), PHASE_RESTORING) ||
+			   has_key(g->labels, APP_REFUSED)) {
+			json_array_append(reports, entry);
+		}
+	}
+}
+
+static void note_pairings(struct cluster *c)
+{
+	for (size_t i = 0; i < c->site_count; i++) {
+		const char *target = pairing_default_target(&c->sites[i]);
+
+		if (is_set(target)) {
+			ctl_note(
+				"a namespace that was never backed up to target %s is unknown in this cluster, and is not recovered",
+				target);
+			return;
+		}
+	}
+}
+
 int failover_all(struct invocation *v)
 {
-	json_t *reports = PACK("[]");
+	json_t *reports = PACK("[]"), *skipped = PACK("[]"), *gaps = PACK("[]");
 	struct app_group *g;
 
-	if (groups_survey(v->cluster, NULL, &g) < 0)
+	if (groups_survey_all(v->cluster, NULL, &g, gaps) < 0)
 		return -1;
-	if (cluster_outage(v->cluster) != NULL)
-		ctl_note("%s", cluster_outage(v->cluster));
+	FOR_ITEMS(gap, gaps)
+		ctl_note("%s", text_at(gap, "message"));
+	note_pairings(v->cluster);
 	if (g == NULL)
 		return fail("not_found",
 			    "cannot fail over: no reachable site has a protected application");
-	for (; g != NULL; g = g->next)
-		if (!has_key(g->labels, APP_DRILL) &&
-		    (!group_is_ours(g) || equal(group_label(g, APP_PHASE), PHASE_RESTORING) ||
-		     has_key(g->labels, APP_REFUSED)))
-			json_array_append(reports,
-					  PACK("{ss ss}", "namespace",
-					       group_label(g, APP_NAMESPACE), "group", g->name));
+	choose(g, reports, skipped);
 	FOR_ITEMS(report, reports)
-		run_one(v, report, true);
+		if (!has_key(report, "error"))
+			run_one(v, report, true);
 	FOR_ITEMS(report, reports) {
 		if (!has_key(report, "error") && !v->request.no_wait && !v->request.dry_run)
 			run_one(v, report, false);
@@ -92,9 +133,12 @@ int failover_all(struct invocation *v)
 		if (!v->ctl.json)
 			print_report(&v->request, report);
 	}
-	if (!command_print_json(
-		    v, PACK("{ss sO}", "cluster", v->cluster->name, "applications", reports)) &&
-	    json_array_size(reports) == 0)
+	if (command_print_json(v, PACK("{ss sO sO sO}", "cluster", v->cluster->name, "applications",
+				       reports, "skipped", skipped, "gaps", gaps)))
+		return v->exit_code == 0 ? 0 : -1;
+	FOR_ITEMS(entry, skipped)
+		puts(text_at(entry, "message"));
+	if (json_array_size(reports) + json_array_size(skipped) + json_array_size(gaps) == 0)
 		printf("all protected applications already belong to cluster %s\n",
 		       v->cluster->name);
 	return v->exit_code == 0 ? 0 : -1;

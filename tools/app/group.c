@@ -8,6 +8,7 @@
 #include "tools/app/group.h"
 
 #include "engine/base/utf8.h"
+#include "proto/deleted.h"
 #include "tools/backup/standby.h"
 #include "tools/client/holder_list.h"
 
@@ -19,12 +20,14 @@ static json_t *describe(const Adm__Object *o)
 {
 	json_t *labels = PACK("{}"), *members = PACK("{}"), *holders = PACK("{}"),
 	       *ids = PACK("{}");
+	struct standby_state pairing;
 
 	for (size_t i = 0; object_holder(o, i) != NULL; i++)
 		json_object_set(holders, object_holder(o, i)->node, json_true());
 	for (size_t i = 0; i < o->n_labels; i++)
 		json_object_set_new(labels, o->labels[i]->key, json_string(o->labels[i]->value));
-	if (standby_state_of(labels, o->uuid).role == STANDBY_UNPAIRED) {
+	pairing = standby_state_of(labels, o->uuid);
+	if (pairing.role == STANDBY_UNPAIRED) {
 		json_object_del(labels, STANDBY_STATE); /* they may have come with a backup */
 		json_object_del(labels, STANDBY_LOCK);
 	}
@@ -32,12 +35,12 @@ static json_t *describe(const Adm__Object *o)
 		json_object_set(members, o->members[i]->name, json_true());
 		json_object_set(ids, o->members[i]->uuid, json_true());
 	}
-	return PACK("{sO sO sO sO ss* ss* sI sI sb sb sb}", "labels", labels, "members", members,
+	return PACK("{sO sO sO sO ss* ss* sI sI sb sb sb sb}", "labels", labels, "members", members,
 		    "member_ids", ids, "holders", holders, "holder",
 		    o->holder != NULL ? o->holder->node : NULL, "token",
 		    o->holder != NULL ? o->holder->token : NULL, "time_ns", (json_int_t)o->time_ns,
 		    "lsn", (json_int_t)o->lsn, "ready", o->ready, "partial", o->partial, "current",
-		    o->current);
+		    o->current, "was_paired", pairing.is_stored);
 }
 
 static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, const char *group)
@@ -136,34 +139,144 @@ static int no_site_answers(const struct cluster *c)
 			 or_else(cluster_outage(c), failure.message));
 }
 
-int groups_survey(struct cluster *c, const char *namespace, struct app_group **ret)
+struct survey {
+	struct cluster *cluster;
+	const char *namespace;
+	struct app_group *first;
+	json_t *listed; /* the descriptions of all groups, by name */
+	json_t *silent; /* by pool: why one of its sites has not listed its groups */
+};
+
+static void survey_add(struct survey *s, struct storage_site *site, const char *name, json_t *group)
 {
-	struct app_group **link;
+	struct app_group **link = &s->first;
+
+	if (!has_key(s->listed, name) || json_is_true(at(group, "current")))
+		json_object_set(s->listed, name, group);
+	if (!is_application(at(group, "labels"), name, s->namespace))
+		return;
+	while (*link != NULL && !equal((*link)->name, name))
+		link = &(*link)->next;
+	if (*link == NULL)
+		*link = group_new(s->cluster, name);
+	else if (!json_is_true(at(group, "current")))
+		return;
+	(*link)->site = site;
+	take_labels(*link, group);
+}
+
+static bool survey_site(struct survey *s, struct storage_site *site)
+{
+	json_t *groups = list_objects(site, ADM__OBJECT_KIND__GROUP, "");
+
+	if (groups == NULL)
+		json_object_set(s->silent, site->pool, PACK("s", failure.message));
+	FOR_KEYS(name, groups)
+		survey_add(s, site, name, json_object_get(groups, name));
+	return groups != NULL;
+}
+
+/* Whether a listed group is still an application.  A failed lookup is no proof that it is not. */
+static bool survey_locate(const struct survey *s, struct app_group *g)
+{
+	const char *cause;
+
+	if (group_refresh(g) == 0)
+		return is_application(g->labels, g->name, s->namespace);
+	if (failed_with("not_found") && !failure.incomplete)
+		return false;
+	cause = failed_with("not_found") ? "a site that has it does not answer" : failure.message;
+	g->lookup_error = format("cannot locate group %s: %s", g->name, cause);
+	return group_list(g, g->site, ADM__OBJECT_KIND__GROUP) != NULL || !failed_with("not_found");
+}
+
+static void add_gap(json_t *gaps, const char *group, bool unreadable, const char *message)
+{
+	json_array_append(gaps, PACK("{ss* ss sb}", "group", group, "message", message,
+				     "unreadable", unreadable));
+}
+
+/* The quorum also knows the groups of silent sites, and of sites that the driver does not list. */
+static void survey_quorum(struct survey *s, const struct storage_pool *pool, json_t *gaps)
+{
+	struct cluster *c = s->cluster;
+	const char *name = pool->template.pool;
+	const Adm__Response *r = NULL;
+
+	for (size_t i = 0; r == NULL && i < c->site_count; i++) {
+		r = c->sites[i].pool == name ? ASK(&c->sites[i], CLUSTER, cluster) : NULL;
+		r = r != NULL && r->body_case == ADM__RESPONSE__BODY_CLUSTER ? r : NULL;
+	}
+	if (has_key(s->silent, name) && (r == NULL || !r->cluster->confirmed))
+		add_gap(gaps, NULL, true,
+			format("the list of pool %s may be incomplete: %s", name,
+			       member_text(s->silent, name)));
+	for (size_t i = 0; r != NULL && i < r->cluster->n_groups; i++) {
+		const Adm__ClusterGroup *known = r->cluster->groups[i];
+		struct storage_site *primary;
+
+		if (has_key(s->listed, known->name) ||
+		    strstr(known->name, DELETED_MARK "-") != NULL)
+			continue;
+		primary = cluster_site(c, pool, known->primary);
+		if (primary == NULL || !survey_site(s, primary))
+			add_gap(gaps, known->name, true,
+				format("cannot tell whether group %s holds an application: %s",
+				       known->name, failure.message));
+	}
+}
+
+static void survey_standbys(const struct survey *s, json_t *gaps)
+{
+	FOR_KEYS(name, s->listed) {
+		const json_t *labels = at(json_object_get(s->listed, name), "labels");
+
+		if (has_key(labels, STANDBY_LOCK) && !is_application(labels, name, NULL))
+			add_gap(gaps, name, false,
+				format("standby group %s has applied no backup with captured objects",
+				       name));
+	}
+}
+
+int groups_survey_all(struct cluster *c, const char *namespace, struct app_group **ret,
+		      json_t *gaps)
+{
+	struct survey s = {c, namespace, NULL, PACK("{}"), PACK("{}")};
 	bool answered = false;
 
 	*ret = NULL;
-	for (size_t i = 0; i < c->site_count; i++) {
-		json_t *groups = list_objects(&c->sites[i], ADM__OBJECT_KIND__GROUP, "");
-
-		answered |= groups != NULL;
-		FOR_KEYS(name, groups) {
-			if (!is_application(at(json_object_get(groups, name), "labels"), name,
-					    namespace))
-				continue;
-			for (link = ret; *link != NULL && !equal((*link)->name, name);)
-				link = &(*link)->next;
-			if (*link == NULL)
-				*link = group_new(c, name);
-		}
-	}
-	for (link = ret; *link != NULL;) {
-		if (group_refresh(*link) == 0 &&
-		    is_application((*link)->labels, (*link)->name, namespace))
+	for (size_t i = 0; i < c->site_count; i++)
+		answered |= survey_site(&s, &c->sites[i]);
+	if (!answered)
+		return no_site_answers(c);
+	for (size_t i = 0; gaps != NULL && i < c->pool_count; i++)
+		survey_quorum(&s, &c->pools[i], gaps);
+	if (gaps != NULL)
+		survey_standbys(&s, gaps);
+	for (struct app_group **link = &s.first; *link != NULL;) {
+		if (survey_locate(&s, *link))
 			link = &(*link)->next;
 		else
 			*link = (*link)->next;
 	}
-	return answered ? 0 : no_site_answers(c);
+	*ret = s.first;
+	return 0;
+}
+
+int groups_survey(struct cluster *c, const char *namespace, struct app_group **ret)
+{
+	return groups_survey_all(c, namespace, ret, NULL);
+}
+
+int group_check_located(const struct app_group *g)
+{
+	return g->lookup_error == NULL
+		       ? 0
+		       : fail_hint(
+				 "unreachable",
+				 format("Repeat the command, or run 'twinshore explain %s' at a site.",
+					g->name),
+				 "%s", g->lookup_error);
 }
 
 struct app_group *group_find(struct cluster *c, const char *namespace, const char *name)
@@ -171,7 +284,9 @@ struct app_group *group_find(struct cluster *c, const char *namespace, const cha
 	struct app_group *all, *found = NULL;
 	json_t *matches = PACK("[]");
 
-	if (groups_survey(c, namespace, &all) < 0)
+	/* Asking the quorum takes time if it is lost, so that is the second attempt. */
+	if (groups_survey(c, namespace, &all) < 0 ||
+	    (all == NULL && groups_survey_all(c, namespace, &all, PACK("[]")) < 0))
 		return NULL;
 	for (struct app_group *g = all; g != NULL; g = g->next) {
 		if (name != NULL && !equal(g->name, name))
@@ -191,7 +306,7 @@ struct app_group *group_find(struct cluster *c, const char *namespace, const cha
 		return fail_null("ambiguous", "Select one with --group.",
 				 "cannot choose among the groups of %s: %s", namespace,
 				 summarize(matches));
-	return found;
+	return group_check_located(found) == 0 ? found : NULL;
 }
 
 int group_refresh(struct app_group *g)
@@ -206,6 +321,8 @@ int group_refresh(struct app_group *g)
 		return fail("not_found", "cannot find group %s at any reachable site", g->name);
 	g->site = site;
 	g->served = json_is_true(at(json_object_get(groups, g->name), "current"));
+	g->was_paired = json_is_true(at(json_object_get(groups, g->name), "was_paired"));
+	g->lookup_error = NULL;
 	g->home = find_home(g);
 	take_labels(g, json_object_get(groups, g->name));
 	return 0;

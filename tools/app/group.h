@@ -14,6 +14,7 @@
 #define APP_PREVIOUS "app/previous"
 #define APP_SOURCE "app/source"
 #define APP_REVERTED "app/reverted"
+#define APP_DELETED "app/deleted"
 #define APP_CAPTURE "app/capture"
 #define APP_CHECKED "app/checked"
 #define APP_ALLOW "app/allow"
@@ -45,14 +46,26 @@ struct app_group {
 	char *name;
 	struct storage_site *site; /* its primary, or a replica if no primary answers */
 	struct storage_site
-		*home; /* --site, or the cluster's first site that has it; may be NULL */
-	bool served;   /* `site` is the primary, so the labels are current */
+		*home;	 /* --site, or the cluster's first site that has it; may be NULL */
+	bool served;	 /* `site` is the primary, so the labels are current */
+	bool was_paired; /* it is paired with another cluster's group, or has been */
+	/* Why a survey could not locate it, or NULL.  `site` is then one that has listed it. */
+	const char *lookup_error;
 	json_t *labels;
 	struct app_group *next;
 };
 
 /* The groups of all protected applications, or of one namespace, as a list. */
 MUST_CHECK int groups_survey(struct cluster *c, const char *namespace, struct app_group **ret);
+/*
+ * The same, but it also looks for the groups that only the quorum names.  It appends to the array `gaps` what
+ * may hide an application: {group, message, unreadable}.  `group` is absent for a site or a pool, and
+ * `unreadable` is false for a standby that has no captured objects.
+ */
+MUST_CHECK int groups_survey_all(struct cluster *c, const char *namespace, struct app_group **ret,
+				 json_t *gaps);
+/* Fails with the group's `lookup_error`, if it has one. */
+MUST_CHECK int group_check_located(const struct app_group *g);
 /* The group of a protected namespace.  `name` may be NULL; it selects one of several. */
 struct app_group *group_find(struct cluster *c, const char *namespace, const char *name);
 struct app_group *group_open(struct cluster *c, const char *name); /* any group */

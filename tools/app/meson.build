@@ -4,7 +4,8 @@ app_parsing_sources = files('archive.c', 'mapping.c', 'object.c', 'omission.c', 
 app_lib = static_library('ts_app', app_parsing_sources,
   files('apply.c', 'capture.c', 'class_replicas.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'failover_all.c', 'group.c', 'heartbeat.c', 'hooks.c',
         'inventory.c', 'late_claims.c', 'move.c', 'pairing.c', 'plan.c', 'promotion.c', 'protection.c',
-        'recovery.c', 'restore.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'watch.c', 'workloads.c'),
+        'recovery.c', 'restore.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'status.c', 'survival.c',
+        'watch.c', 'workloads.c'),
   c_args: admin_c_args, dependencies: app_deps)
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',

@@ -36,8 +36,8 @@ static int take_over(struct recovery *r)
 	    (workloads_stop(&r->plan) < 0 || holders_revoke(g, true) < 0 ||
 	     recovery_claim(r, PHASE_RESTORING, PACK("{}")) < 0))
 		return -1;
-	if (pairing_exists(g))
-		recovery_apply_class(r);
+	if (g->was_paired)
+		recovery_add_replicas(r);
 	return recovery_complete(r);
 }
 
@@ -55,6 +55,20 @@ static void announce_capture_age(struct recovery *r)
 		return;
 	set_text(r->report, "capture_error", group_label(g, APP_ERROR));
 	ctl_note("%s: its last capture failed: %s", r->namespace, group_label(g, APP_ERROR));
+}
+
+static void announce_obstacles(struct recovery *r)
+{
+	const struct app_group *g = r->plan.group;
+
+	if (has_key(g->labels, APP_DELETED))
+		ctl_note("%s: its namespace was deleted in cluster %s at %s", r->namespace,
+			 group_label(g, OWNER), time_of(group_number(g, APP_DELETED)));
+	if (!pairing_is_standby(g) || !has_key(g->labels, STANDBY_ERROR) || r->without_target)
+		return;
+	set_text(r->report, "standby_error", group_label(g, STANDBY_ERROR));
+	ctl_note("%s: its standby is failing: %s; if the target is lost, add --without-target",
+		 r->namespace, group_label(g, STANDBY_ERROR));
 }
 
 static json_t *expected_loss(struct app_group *g)
@@ -78,10 +92,11 @@ int recovery_failover(struct recovery *r)
 		return -1;
 	recovery_announce(r, loss);
 	announce_capture_age(r);
+	announce_obstacles(r);
 	if (r->dry_run)
 		return 0;
 	if (pairing_is_standby(g))
-		return pairing_take_over(g, &r->consent) < 0 ? -1 : take_over(r);
+		return pairing_take_over(g, &r->consent, r->without_target) < 0 ? -1 : take_over(r);
 	if (r->heartbeat == NULL && promotion_run(g, r->consent) < 0) {
 		r->refusal = failure.detail != NULL ? failure.detail->loss : NULL;
 		return -1;

@@ -144,6 +144,7 @@ int recovery_claim(struct recovery *r, const char *phase, json_t *labels)
 	json_object_update(labels, PACK("{ss ss ss ss ss ss ss}", APP_HEARTBEAT, "", APP_HOOKS, "",
 					APP_ERROR, "", APP_SNAPSHOT_ERROR, "", APP_STANDBY_ERROR,
 					"", TS_LABEL_RELEASED, "", "csi/added-replica", ""));
+	set_text(labels, APP_DELETED, "");
 	return group_change(g, labels, r->heartbeat != NULL ? APP_HEARTBEAT : "");
 }
 
@@ -215,18 +216,6 @@ static int adopt_class(const struct plan *p)
 			set_text(labels, LABEL_SCHEDULE, class.schedule.text);
 	}
 	return group_change(p->group, labels, "");
-}
-
-void recovery_apply_class(struct recovery *r)
-{
-	struct app_group *g = r->plan.group;
-	struct storage_class class;
-
-	apply_volume_classes(&r->plan);
-	if (read_class(&r->plan, &class) == 0 && class_options_provide(g, &class) < 0)
-		ctl_note(
-			"cannot give group %s the options of its class: %s; set them with 'twinshore group set %s'",
-			g->name, failure.message, g->name);
 }
 
 void recovery_add_replicas(struct recovery *r)

@@ -21,6 +21,7 @@ struct recovery {
 	struct backup_options backup;
 	Adm__Failover consent;
 	bool dry_run, no_wait, allow_partial;
+	bool without_target; /* failover: end the pairing instead of recording the new owner */
 	struct plan plan;
 	struct progress transfer; /* of a backup */
 	uint64_t begun_ns;
@@ -50,10 +51,8 @@ void recovery_announce(struct recovery *r, json_t *loss);
 MUST_CHECK int recovery_claim(struct recovery *r, const char *phase, json_t *labels);
 /* From PHASE_RESTORING to a running application. */
 MUST_CHECK int recovery_complete(struct recovery *r);
-/* For a new group.  A failure is only reported, because the application can run without replicas. */
+/* For a new group or a former standby.  A failure is only reported, because the application can run without replicas. */
 void recovery_add_replicas(struct recovery *r);
-/* For a former standby, which keeps its replicas.  Likewise. */
-void recovery_apply_class(struct recovery *r);
 /* 1 if the application already runs here, 0 if not, or -1. */
 MUST_CHECK int recovery_is_complete(struct app_group *g);
 /* The end of a command that finds nothing to do. */

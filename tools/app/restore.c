@@ -101,7 +101,7 @@ static int restore_copy(struct recovery *r, const struct origin *o)
 		g = g->next;
 	if (g == NULL)
 		return copy_run(r, o, unused_name(r, o));
-	complete = recovery_is_complete(g);
+	complete = group_check_located(g) == 0 ? recovery_is_complete(g) : -1;
 	if (complete < 0)
 		return -1;
 	if (!equal(group_label(g, APP_SOURCE), origin_text(o)) ||

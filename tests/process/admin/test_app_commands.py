@@ -207,6 +207,13 @@ def test_one_failover_takes_all_applications_and_reports_each():
         assert {r["namespace"]: r["exit_code"] == 0 for r in reports} == {"shop": False, "blog": True}
         assert [r["namespace"] for r in b.app("failover", "--all", "--overwrite")["applications"]] == ["shop"]
         assert [(s["cluster"], s["state"]) for s in b.app("status")["applications"]] == [("b", "protected")] * 2
+        assert [s["copy"] for s in a.app("status")["applications"]] == ["replica"] * 2
+
+        del b.objects[NAMESPACE]
+        b.app("snapshot", "shop", error="was deleted")
+        report = a.app("failover", "--all", "--overwrite")
+        assert [[r["namespace"] for r in report[key]] for key in ("applications", "skipped")] == [["blog"], ["shop"]]
+        assert a.app("status", "shop")["applications"][0]["state"] == "deleted"
 
 
 def test_a_former_primary_in_snapshot_mode_recovers_from_the_current_history():

@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What `twinshore app` promises and chooses is true, on two control planes without nodes.
+
+Clusters a and b each have a pool of three sites, and are paired through a directory. The tests share them, and each has
+its own namespace. A volume's content is one repeated byte.
+"""
+import contextlib
+import json
+import os
+import secrets
+import subprocess
+
+import pytest
+
+from app_bed import Bed, item, until
+from app_shop import settings, template
+from bed_images import write
+from cluster import BUILD
+from deployment import claim
+from stand_in import VOLUMES
+
+pytestmark = [pytest.mark.applications, pytest.mark.xdist_group("app_answers"), pytest.mark.timeout(1800)]
+
+CLASSES = {"twinshore-sync": {"replication": "sync"}, "single": {"replication": "none"},
+           "paired": {"schedule": "often"}, "triple": {"schedule": "often", "copies": "3", "min-isr": "2"}}
+CONSENT = "--fenced=a", "--accept-loss=unknown"
+
+
+class PairedBed(Bed):
+    def make_pools(self):
+        return {name: self.make_pool("main", sites=("east", "west", "north"), size="1GiB") for name in "ab"}
+
+    def deploy(self, side):
+        pool = side.pool = self.pools[side.name]
+        self.bucket, self.key_file = f"{self.a.dir}/bucket", write(f"{self.a.dir}/bucket.key", self.key)
+        ctl(side, "backup", "target", "add", "dr", self.bucket, "--key-file", self.key_file, "--cluster")
+        ctl(side, "policy", "default", "set", "often", "--every=4s", "--keep=3", "--backup=dr",
+            "--selector=csi/schedule=often")
+        ctl(side, "standby", "default", "set", "dr", "--as", side.name, "--interval=3s")
+        ctl(side, "settings", "set", "--keep-deleted=3d")
+        entry = pool.entry()
+        side.install({pool: {**entry, "sites": [{**site, "local": True} for site in entry["sites"]]}}, CLASSES)
+        side.apply({**side.read("default", "storageclass/paired"), "metadata": {"name": "retained"},
+                    "reclaimPolicy": "Retain"})
+
+
+@pytest.fixture(scope="module", name="bed")
+def paired_bed():
+    with PairedBed(BUILD, standbys=()) as bed:
+        bed.start()
+        yield bed
+
+
+def ctl(side, *words):
+    sites = ",".join(side.pool.path(site, "admin") for site in side.pool.sites)
+    return json.loads(side.pool.sh([side.bed.twinshore, "--admin", sites, "--json", *words], timeout=180))
+
+
+def io(side, command, volume):
+    return any(side.pool.try_io(volume, command, site=site) for site in side.pool.sites)
+
+
+def fill(side, volume, byte):
+    until("a write", lambda: io(side, f"write -P {byte} 0 64k", volume))
+
+
+def holds(side, namespace, name, byte):
+    return io(side, f"read -P {byte} 0 64k", side.handle(namespace, name))
+
+
+def new_application(side, storage_class, claims=("data",), name=None):
+    """Returns its namespace and group. The claims hold the bytes 1, 2 and so on."""
+    name = name or f"shop-{secrets.token_hex(3)}"
+    side.create(name, settings("version", "1"), *(claim(c, "4Mi", storageClassName=storage_class) for c in claims))
+    for byte, claim_name in enumerate(claims, 1):
+        fill(side, side.handle(name, claim_name), byte)
+    return name, side.handle(name, claims[0]).split("/")[0]
+
+
+def volumes_of(side, namespace):
+    return [v for v in side.items(VOLUMES) if v["spec"]["claimRef"]["namespace"] == namespace]
+
+
+def delete_namespace(side, name):
+    side.kubectl("delete", "namespace", name)
+    until("its volumes are deleted", lambda: all(
+        v["spec"]["persistentVolumeReclaimPolicy"] == "Retain" for v in volumes_of(side, name)))
+
+
+def standby_of(bed, namespace, condition=lambda entry: True):
+    return until("the standby", lambda: next((entry for entry in bed.b.app("status")["applications"]
+                                              if entry["namespace"] == namespace and condition(entry)), None))
+
+
+def stop_backups(bed, group):
+    """Spares the CPU for the later tests."""
+    ctl(bed.a, "policy", "pause", group, "often")
+
+
+@contextlib.contextmanager
+def site_lost(side, site):
+    side.pool.kill(site)
+    try:
+        yield
+    finally:
+        side.pool.start(site)
+        side.pool.wait_admin(site)
+
+
+def test_all_leaves_out_a_namespace_that_was_deleted(bed):
+    a, b = bed.a, bed.b
+    (gone, group), (alive, _) = new_application(a, "retained"), new_application(a, "paired")
+    job = {"template": template("job", restartPolicy="Never")}
+    a.create(gone, item("batch/v1", "CronJob", "bill", spec={"schedule": "0 0 30 2 *", "jobTemplate": {"spec": job}}))
+    for name in gone, alive:
+        a.app("protect", name)
+    with a.agent():
+        delete_namespace(a, gone)
+        standby_of(bed, gone, lambda entry: "was deleted" in str(entry["problems"]))
+    standby_of(bed, alive)
+    report = b.app("failover", "--all", *CONSENT, *bed.as_admin("b"))
+    assert not b.read("default", f"namespace/{gone}") and holds(b, alive, "data", 1)
+    assert gone in [entry["namespace"] for entry in report["skipped"]]
+    assert a.status(gone)["state"] == b.status(gone)["state"] == "deleted"
+    b.app("failover", gone, *CONSENT, *bed.as_admin("b"))
+    assert b.read(gone, "cronjob/bill") and b.status(gone)["state"] != "deleted"
+    for name in group, b.status(alive)["group"]:
+        ctl(b, "policy", "pause", name, "often")
+
+
+def test_an_application_is_protected_only_once_it_leaves_a_paired_cluster(bed):
+    a = bed.a
+    name, group = new_application(a, "twinshore-sync")
+    a.app("protect", name)
+    entry = a.status(name)
+    assert entry["state"] == "unprotected" and entry["copy"] == "none" and "no running schedule" in entry["problems"][0]
+    ctl(a, "label", "set", group, "csi/schedule=often")
+    assert standby_of(bed, name)["copy"] == "standby"
+    until("it is protected", lambda: [a.status(name)[key] for key in ("state", "copy")] == ["protected", "standby"])
+    stop_backups(bed, group)
+    until("a paused schedule protects nothing", lambda: a.status(name)["state"] == "unprotected")
+
+
+def test_a_group_that_no_site_can_list_is_named(bed):
+    a = bed.a
+    name, group = new_application(a, "single")
+    a.app("protect", name)
+    with site_lost(a, a.status(name)["site"]):
+        assert group in str(a.app("status"))
+
+
+def test_a_failover_gives_the_group_the_copies_of_its_class(bed):
+    a, b = bed.a, bed.b
+    name, group = new_application(a, "triple")
+    a.app("protect", name)
+    standby_of(bed, name)
+    assert "replicas_error" not in b.app("failover", name, *CONSENT, *bed.as_admin("b"))
+    ctl(b, "policy", "pause", group, "often")
+    assert [g["copies"] for g in ctl(b, "status", "--cluster")["groups"] if g["name"] == group] == [3]
+    primary = b.status(name)["site"]
+    until("three copies", lambda: len(b.pool.group(primary, group)["in_sync"]) == 3)
+    assert b.pool.group(primary, group)["min_isr"] == 2
+    with site_lost(b, next(site for site in b.pool.sites if site != primary)):
+        fill(b, b.handle(name), 7)
+
+
+def test_a_failover_without_the_bucket_is_named_and_works(bed):
+    a, b = bed.a, bed.b
+    name, _ = new_application(a, "paired")
+    a.app("protect", name)
+    standby_of(bed, name)
+    os.rename(bed.bucket, bed.bucket + ".lost")
+    try:
+        for consent in (), CONSENT:
+            hint = b.command("failover", name, *consent, *bed.as_admin("b"))
+            hint = json.loads(subprocess.run(hint, capture_output=True, check=False).stdout)["error"]["hint"]
+            assert "--without-target --fenced a --accept-loss unknown" in hint
+        b.refuses("refused", "without consent", "failover", name, "--without-target", status=3)
+        b.refuses("permission", "", "failover", name, "--without-target", *CONSENT)
+        b.app("failover", name, "--without-target", *CONSENT, *bed.as_admin("b"))
+        assert holds(b, name, "data", 1)
+        fill(b, b.handle(name), 2)
+        assert b.app("failover", name, "--without-target", *CONSENT, *bed.as_admin("b"))["unchanged"]
+    finally:
+        os.rename(bed.bucket + ".lost", bed.bucket)
