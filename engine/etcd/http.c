@@ -18,6 +18,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/uring/http_setup.h"
 #include "engine/uring/resolver_curl.h"
 
 #define CONNECTIONS_MAX 32L
@@ -134,12 +135,15 @@ static bool set_headers(struct job *job)
 	return ok;
 }
 
-static bool set_tls(const struct http *h, CURL *easy)
+static bool set_security(const struct http *h, CURL *easy)
 {
-	bool ok = true;
+	struct http_setup protocols = {easy};
+	bool ok;
 
+	http_restrict_protocols(&protocols);
+	ok = protocols.result == CURLE_OK;
 	if (h->ca[0] != '\0') /* H3 */
-		ok = curl_easy_setopt(easy, CURLOPT_CAINFO, h->ca) == CURLE_OK &&
+		ok = ok && curl_easy_setopt(easy, CURLOPT_CAINFO, h->ca) == CURLE_OK &&
 		     curl_easy_setopt(easy, CURLOPT_CAPATH, NULL) == CURLE_OK;
 	if (h->cert[0] != '\0')
 		ok = ok && curl_easy_setopt(easy, CURLOPT_SSLCERT, h->cert) == CURLE_OK &&
@@ -178,7 +182,7 @@ static bool set_request(const struct http *h, struct job *job)
 	       curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, job->error) == CURLE_OK &&
 	       curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, job_take) == CURLE_OK &&
 	       curl_easy_setopt(easy, CURLOPT_WRITEDATA, job) == CURLE_OK &&
-	       curl_easy_setopt(easy, CURLOPT_PRIVATE, job) == CURLE_OK && set_tls(h, easy);
+	       curl_easy_setopt(easy, CURLOPT_PRIVATE, job) == CURLE_OK && set_security(h, easy);
 }
 
 static void http_start(struct http_port *port, struct http_call *call)

@@ -21,6 +21,7 @@
 #include "engine/event/event_log.h"
 #include "engine/node/alerts.h"
 #include "engine/uring/file.h"
+#include "engine/uring/http_setup.h"
 #include "engine/uring/resolver_curl.h"
 #include "engine/uring/system_clock.h"
 #include "engine/uring/ticker.h"
@@ -192,7 +193,7 @@ const char *webhook_check(const char *url, const void *token, size_t token_bytes
 	return why;
 }
 
-static bool authorize(struct webhook *w, CURL *curl)
+static bool authorize(struct webhook *w, struct http_setup *s)
 {
 	char content[TOKEN_BYTES] = "", *token;
 	int rc;
@@ -204,8 +205,8 @@ static bool authorize(struct webhook *w, CURL *curl)
 	if (rc < 0 || token[0] == '\0')
 		snprintf(w->cause, sizeof(w->cause), "cannot read a token from %.160s: %s",
 			 w->target.token_file, rc < 0 ? err_text(rc) : "its first line is empty");
-	curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
-	curl_easy_setopt(curl, CURLOPT_XOAUTH2_BEARER, token);
+	HTTP_SET(s, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
+	HTTP_SET(s, CURLOPT_XOAUTH2_BEARER, token);
 	explicit_bzero(content, sizeof(content));
 	return w->cause[0] == '\0';
 }
@@ -221,32 +222,34 @@ static int is_stopping(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl
 }
 
 /* The URL may contain a secret, so no message repeats it. */
-static void perform(struct webhook *w, CURL *curl, const char *body, struct curl_slist *headers)
+static void perform(struct webhook *w, struct http_setup *s, const char *body,
+		    struct curl_slist *headers)
 {
 	char detail[CURL_ERROR_SIZE] = "";
 	struct resolver_curl addresses;
 	long status = 0;
 	CURLcode rc;
 
-	resolver_curl_supply(w->resolver, curl, w->target.url, RESOLVER_GRACE_NS, &addresses);
-	curl_easy_setopt(curl, CURLOPT_URL, w->target.url);
-	curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body);
-	curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
-	curl_easy_setopt(curl, CURLOPT_USERAGENT, "twinshored");
-	curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-	curl_easy_setopt(curl, CURLOPT_TIMEOUT, POST_TIMEOUT_S);
-	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
-	curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, discard);
-	curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, is_stopping);
-	curl_easy_setopt(curl, CURLOPT_XFERINFODATA, w);
-	curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+	resolver_curl_supply(w->resolver, s->curl, w->target.url, RESOLVER_GRACE_NS, &addresses);
+	http_restrict_protocols(s);
+	HTTP_SET(s, CURLOPT_URL, w->target.url);
+	HTTP_SET(s, CURLOPT_POSTFIELDS, body);
+	HTTP_SET(s, CURLOPT_HTTPHEADER, headers);
+	HTTP_SET(s, CURLOPT_USERAGENT, "twinshored");
+	HTTP_SET(s, CURLOPT_NOSIGNAL, 1L);
+	HTTP_SET(s, CURLOPT_TIMEOUT, POST_TIMEOUT_S);
+	HTTP_SET(s, CURLOPT_ERRORBUFFER, detail);
+	HTTP_SET(s, CURLOPT_WRITEFUNCTION, discard);
+	HTTP_SET(s, CURLOPT_XFERINFOFUNCTION, is_stopping);
+	HTTP_SET(s, CURLOPT_XFERINFODATA, w);
+	HTTP_SET(s, CURLOPT_NOPROGRESS, 0L);
 	if (w->target.ca[0] != '\0') {
-		curl_easy_setopt(curl, CURLOPT_CAINFO, w->target.ca);
-		curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+		HTTP_SET(s, CURLOPT_CAINFO, w->target.ca);
+		HTTP_SET(s, CURLOPT_CAPATH, NULL);
 	}
-	rc = curl_easy_perform(curl);
-	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
-	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+	rc = http_setup_failed(s, detail, sizeof(detail)) ? s->result : curl_easy_perform(s->curl);
+	curl_easy_setopt(s->curl, CURLOPT_ERRORBUFFER, NULL);
+	curl_easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &status);
 	if (rc != CURLE_OK)
 		snprintf(w->cause, sizeof(w->cause), "%s",
 			 detail[0] != '\0' ? detail : curl_easy_strerror(rc));
@@ -257,15 +260,15 @@ static void perform(struct webhook *w, CURL *curl, const char *body, struct curl
 static void post(struct webhook *w, const json_t *document)
 {
 	struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
-	CURL *curl = curl_easy_init();
+	struct http_setup setup = {curl_easy_init()};
 	char *body = document != NULL ? json_dumps(document, JSON_COMPACT) : NULL;
 
 	w->cause[0] = '\0';
-	if (headers == NULL || curl == NULL || body == NULL)
+	if (headers == NULL || setup.curl == NULL || body == NULL)
 		snprintf(w->cause, sizeof(w->cause), "out of memory");
-	else if (authorize(w, curl))
-		perform(w, curl, body, headers);
-	curl_easy_cleanup(curl);
+	else if (authorize(w, &setup))
+		perform(w, &setup, body, headers);
+	curl_easy_cleanup(setup.curl);
 	curl_slist_free_all(headers);
 	free(body);
 }

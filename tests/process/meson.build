@@ -14,5 +14,6 @@ if get_option('tests')
              link_with: client_shared, link_args: '-Wl,--wrap=ts_open',
              include_directories: [root_inc, '../../tools/client'], dependencies: [dep_protobuf, dep_threads])
   shared_module('clock_step', 'clock_step.c', override_options: ['b_sanitize=none'])
+  shared_module('refusing_curl', 'refusing_curl.c', dependencies: dep_curl, override_options: ['b_sanitize=none'])
   shared_module('fake_nbd_driver', 'fake_nbd_driver.c', override_options: ['b_sanitize=none'])
 endif

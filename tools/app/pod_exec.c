@@ -155,6 +155,8 @@ struct pod_exec *pod_exec_start(struct kube *k, const json_t *pod, const char *c
 	FOR_ITEMS(word, command)
 		path = format("%s&command=%s", path, url_escape(text_of(word)));
 	e->curl = scope_own(kube_handle(k, credentials, ""), curl_easy_cleanup);
+	if (e->curl == NULL)
+		return NULL;
 	curl_easy_setopt(e->curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 	curl_easy_setopt(e->curl, CURLOPT_CONNECT_ONLY, 1L);
 	rc = curl_easy_perform(e->curl);

@@ -92,6 +92,8 @@ struct watch *watch_start(struct kube *k)
 		struct stream *s = scope_allocate(sizeof(*s));
 
 		*s = (struct stream){w, kind, kube_handle(k, credentials, path)};
+		if (s->curl == NULL)
+			return NULL;
 		curl_easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
 		curl_easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, receive);
 		curl_easy_setopt(s->curl, CURLOPT_WRITEDATA, s);

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 dep_expat = dependency('expat', include_type: 'system')
 repository_deps = [common_dep, proto_dep, dep_expat, dep_jansson, dep_ssl, dep_threads, dep_zstd,
-                   dependency('libnbd', include_type: 'system'), dependency('libcurl', version: '>=7.88', include_type: 'system')]
+                   dependency('libnbd', include_type: 'system'), dep_curl]
 repository_lib = static_library('ts_repository',
   files('block_pack.c', 'bucket.c', 'bucket_directory.c', 'bucket_s3.c', 'catalog.c', 'create.c', 'export.c', 'history.c', 'retention.c',
         'layer_read.c',

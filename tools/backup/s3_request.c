@@ -102,25 +102,26 @@ static size_t on_header(char *data, size_t size, size_t bytes, void *arg)
 	return bytes;
 }
 
-static void set_connection_options(struct attempt *a)
+static struct http_setup set_connection_options(struct attempt *a)
 {
 	const struct backup_target *t = a->s->bucket.target;
 	long buffer_bytes = t->bandwidth_bytes_s != 0 ? PACED_BUFFER_BYTES : BUFFER_BYTES;
-	CURL *curl = http_prepare(a->s->curl, CONNECT_TIMEOUT_S);
+	struct http_setup setup = http_prepare(a->s->curl, CONNECT_TIMEOUT_S);
 
-	curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
-	curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-	curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 64L);
-	curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, STALL_TIMEOUT_S);
-	curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, buffer_bytes);
-	curl_easy_setopt(curl, CURLOPT_UPLOAD_BUFFERSIZE, buffer_bytes);
-	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, a->problem);
-	curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_download);
-	curl_easy_setopt(curl, CURLOPT_WRITEDATA, a);
-	curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_header);
-	curl_easy_setopt(curl, CURLOPT_HEADERDATA, a);
+	HTTP_SET(&setup, CURLOPT_PATH_AS_IS, 1L);
+	HTTP_SET(&setup, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+	HTTP_SET(&setup, CURLOPT_LOW_SPEED_LIMIT, 64L);
+	HTTP_SET(&setup, CURLOPT_LOW_SPEED_TIME, STALL_TIMEOUT_S);
+	HTTP_SET(&setup, CURLOPT_BUFFERSIZE, buffer_bytes);
+	HTTP_SET(&setup, CURLOPT_UPLOAD_BUFFERSIZE, buffer_bytes);
+	HTTP_SET(&setup, CURLOPT_ERRORBUFFER, a->problem);
+	HTTP_SET(&setup, CURLOPT_WRITEFUNCTION, on_download);
+	HTTP_SET(&setup, CURLOPT_WRITEDATA, a);
+	HTTP_SET(&setup, CURLOPT_HEADERFUNCTION, on_header);
+	HTTP_SET(&setup, CURLOPT_HEADERDATA, a);
 	if (t->ca_file[0] != '\0')
-		curl_easy_setopt(curl, CURLOPT_CAINFO, t->ca_file);
+		HTTP_SET(&setup, CURLOPT_CAINFO, t->ca_file);
+	return setup;
 }
 
 static CURLcode transfer(struct attempt *a)
@@ -128,30 +129,32 @@ static CURLcode transfer(struct attempt *a)
 	struct s3_request *r = a->r;
 	char text[sizeof(r->query) + 4 * PATH_BYTES];
 	CURL *curl = a->s->curl;
+	struct http_setup setup = set_connection_options(a);
 	struct resolver_curl addresses;
 	struct curl_slist *headers;
 	CURLcode result;
 
-	set_connection_options(a);
 	resolver_curl_supply(tsi_resolver(), curl, a->s->url, RESOLVER_GRACE_NS, &addresses);
 	a->s->bucket.clock_s = wall_s();
 	FORMAT(text, "%s/%s%s", a->s->url, r->key != NULL ? a->s->prefix : "",
 	       r->key != NULL ? r->key : "");
 	headers = s3_sign(a->s, r, text + a->s->origin_bytes, &a->keys, wall_s());
 	format_into(text + strlen(text), sizeof(text) - strlen(text), "%s", r->query);
-	curl_easy_setopt(curl, CURLOPT_URL, text);
-	curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
-	curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, r->method);
+	HTTP_SET(&setup, CURLOPT_URL, text);
+	HTTP_SET(&setup, CURLOPT_HTTPHEADER, headers);
+	HTTP_SET(&setup, CURLOPT_CUSTOMREQUEST, r->method);
 	if (r->upload != NULL) {
-		curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
-		curl_easy_setopt(curl, CURLOPT_INFILESIZE_LARGE, (curl_off_t)r->upload->bytes);
-		curl_easy_setopt(curl, CURLOPT_READFUNCTION, on_upload);
-		curl_easy_setopt(curl, CURLOPT_READDATA, a);
+		HTTP_SET(&setup, CURLOPT_UPLOAD, 1L);
+		HTTP_SET(&setup, CURLOPT_INFILESIZE_LARGE, (curl_off_t)r->upload->bytes);
+		HTTP_SET(&setup, CURLOPT_READFUNCTION, on_upload);
+		HTTP_SET(&setup, CURLOPT_READDATA, a);
 	}
 	a->body = r->download != NULL ? r->download : &a->document;
 	a->position = a->sent_bytes = a->body->bytes = a->document.bytes = 0;
 	a->body->locked_until_s = 0;
-	result = curl_easy_perform(curl);
+	result = http_setup_failed(&setup, a->problem, sizeof(a->problem))
+			 ? setup.result
+			 : curl_easy_perform(curl);
 	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &r->status);
 	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
 	curl_slist_free_all(headers);
@@ -199,17 +202,21 @@ static bool needs_renewal(const struct s3_reply *reply)
 /* Errors in the settings, or in our use of the library, which no repetition cures. */
 static bool is_permanent(CURLcode result)
 {
-	static const CURLcode permanent[] = {CURLE_PEER_FAILED_VERIFICATION,
-					     CURLE_SSL_CACERT_BADFILE,
-					     CURLE_URL_MALFORMAT,
-					     CURLE_UNSUPPORTED_PROTOCOL,
-					     CURLE_BAD_FUNCTION_ARGUMENT,
-					     CURLE_NOT_BUILT_IN,
-					     CURLE_UNKNOWN_OPTION,
-					     CURLE_SETOPT_OPTION_SYNTAX,
-					     CURLE_FAILED_INIT,
-					     CURLE_SSL_CERTPROBLEM,
-					     CURLE_SSL_CIPHER};
+	static const CURLcode permanent[] = {
+		CURLE_PEER_FAILED_VERIFICATION,
+		CURLE_SSL_CACERT_BADFILE,
+		CURLE_URL_MALFORMAT,
+		CURLE_UNSUPPORTED_PROTOCOL,
+		CURLE_BAD_FUNCTION_ARGUMENT,
+		CURLE_NOT_BUILT_IN,
+		CURLE_UNKNOWN_OPTION,
+#if LIBCURL_VERSION_NUM >= 0x074e00
+		CURLE_SETOPT_OPTION_SYNTAX,
+#endif
+		CURLE_FAILED_INIT,
+		CURLE_SSL_CERTPROBLEM,
+		CURLE_SSL_CIPHER
+	};
 
 	for (size_t i = 0; i < ARRAY_COUNT(permanent); i++)
 		if (result == permanent[i])

@@ -3,20 +3,23 @@
 #ifndef TS_COMMON_HTTP_H
 #define TS_COMMON_HTTP_H
 
-#include <curl/curl.h>
+#include "engine/uring/http_setup.h"
 
 /* Reset a handle.  It raises no signals, notices a dead peer and speaks only HTTP and HTTPS. */
-static inline CURL *http_prepare(CURL *curl, long connect_timeout_s)
+static inline struct http_setup http_prepare(CURL *curl, long connect_timeout_s)
 {
+	struct http_setup s = {curl};
+
 	curl_easy_reset(curl);
-	curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-	curl_easy_setopt(curl, CURLOPT_TCP_KEEPALIVE, 1L);
-	curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
-	curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, connect_timeout_s);
+	http_restrict_protocols(&s);
+	HTTP_SET(&s, CURLOPT_NOSIGNAL, 1L);
+	HTTP_SET(&s, CURLOPT_TCP_KEEPALIVE, 1L);
+	HTTP_SET(&s, CURLOPT_CONNECTTIMEOUT, connect_timeout_s);
 #if LIBCURL_VERSION_NUM >= 0x075700
-	curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L); /* a renewed CA file counts at once */
+	/* A renewed CA file counts at once.  A library without this option has no cache. */
+	(void)curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L);
 #endif
-	return curl;
+	return s;
 }
 
 #endif

@@ -8,6 +8,10 @@
  */
 #include "tools/kube/kube.h"
 
+#include <errno.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
 #include "engine/base/size.h"
 #include "engine/uring/resolver_curl.h"
 #include "tools/common/http.h"
@@ -36,6 +40,8 @@ static void kube_close(void *item)
 	curl_multi_cleanup(k->multi);
 	curl_slist_free_all(k->connect_to);
 	resolver_close(&k->resolver);
+	if (k->ca_fd >= 0)
+		close(k->ca_fd);
 	free(k->addresses);
 	free(k);
 }
@@ -76,6 +82,7 @@ struct kube *kube_open(const char *kubeconfig, const char *context)
 	CURLU *url = curl_url();
 	int rc;
 
+	k->ca_fd = -1;
 	k->access = kubeconfig_load(kubeconfig, context);
 	k->kinds = PACK("{}");
 	k->unserved = PACK("{}");
@@ -92,44 +99,78 @@ const char *url_escape(const char *text)
 	return or_else(scope_own(curl_easy_escape(NULL, text, 0), curl_free), "");
 }
 
-static void set_pem(CURL *curl, CURLoption option, const char *pem)
+static struct curl_blob blob_of(const char *pem)
 {
-	struct curl_blob blob = {(char *)pem, strlen(pem), CURL_BLOB_COPY};
-
-	if (is_set(pem))
-		curl_easy_setopt(curl, option, &blob);
+	return (struct curl_blob){(char *)pem, strlen(pem), CURL_BLOB_COPY};
 }
 
-CURL *kube_handle(const struct kube *k, const json_t *credentials, const char *path)
+/* Trust these certificates and no others.  Before 7.77, libcurl reads them only from a file. */
+static int set_authority(struct kube *k, struct http_setup *s, const char *pem)
 {
-	const char *proxy = text_at(k->access, "cluster.proxy-url");
-	CURL *curl = http_prepare(curl_easy_init(), CONNECT_TIMEOUT_S);
+	struct curl_blob blob = blob_of(pem);
+
+	HTTP_SET(s, CURLOPT_CAINFO, NULL);
+	HTTP_SET(s, CURLOPT_CAPATH, NULL);
+	if (!is_set(pem))
+		return 0;
+#if LIBCURL_VERSION_NUM >= 0x074d00
+	if (curl_easy_setopt(s->curl, CURLOPT_CAINFO_BLOB, &blob) == CURLE_OK)
+		return 0;
+#endif
+	if (k->ca_fd < 0)
+		k->ca_fd = memfd_create("kube-ca", MFD_CLOEXEC);
+	if (k->ca_fd < 0 || pwrite(k->ca_fd, blob.data, blob.len, 0) != (ssize_t)blob.len ||
+	    ftruncate(k->ca_fd, (off_t)blob.len) < 0)
+		return fail("failed", "cannot pass the CA of the Kubernetes API to libcurl: %s",
+			    strerror(errno));
+	HTTP_SET(s, CURLOPT_CAINFO, format("/proc/self/fd/%d", k->ca_fd));
+	return 0;
+}
+
+static int set_tls(struct kube *k, struct http_setup *s, const json_t *credentials)
+{
+	struct curl_blob cert = blob_of(text_at(credentials, "cert"));
+	struct curl_blob key = blob_of(text_at(credentials, "key"));
 	bool insecure = false;
 
-	curl_easy_setopt(curl, CURLOPT_URL, format("%s%s", k->url, path));
-	curl_easy_setopt(curl, CURLOPT_CONNECT_TO, k->connect_to);
-	curl_easy_setopt(curl, CURLOPT_PIPEWAIT, 1L);
+	if (cert.len > 0)
+		HTTP_SET(s, CURLOPT_SSLCERT_BLOB, &cert);
+	if (key.len > 0)
+		HTTP_SET(s, CURLOPT_SSLKEY_BLOB, &key);
+	if (bool_parse(text_at(k->access, "cluster.insecure-skip-tls-verify"), &insecure) == 0 &&
+	    insecure) {
+		HTTP_SET(s, CURLOPT_SSL_VERIFYPEER, 0L);
+		HTTP_SET(s, CURLOPT_SSL_VERIFYHOST, 0L);
+	}
+	return has_key(credentials, "ca") ? set_authority(k, s, text_at(credentials, "ca")) : 0;
+}
+
+CURL *kube_handle(struct kube *k, const json_t *credentials, const char *path)
+{
+	const char *proxy = text_at(k->access, "cluster.proxy-url");
+	struct http_setup s = http_prepare(curl_easy_init(), CONNECT_TIMEOUT_S);
+	char cause[CURL_ERROR_SIZE];
+	int rc;
+
+	HTTP_SET(&s, CURLOPT_URL, format("%s%s", k->url, path));
+	HTTP_SET(&s, CURLOPT_CONNECT_TO, k->connect_to);
+	(void)curl_easy_setopt(s.curl, CURLOPT_PIPEWAIT, 1L); /* only saves connections */
 	if (k->connect_to == NULL && !is_set(proxy))
-		resolver_curl_supply(k->resolver, curl, k->url, RESOLVER_GRACE_NS, k->addresses);
+		resolver_curl_supply(k->resolver, s.curl, k->url, RESOLVER_GRACE_NS, k->addresses);
 	if (starts_with(proxy, "socks5://")) /* as for kubectl, the proxy resolves the name */
 		proxy = format("socks5h%s", strchr(proxy, ':'));
 	if (is_set(proxy))
-		curl_easy_setopt(curl, CURLOPT_PROXY, proxy);
+		HTTP_SET(&s, CURLOPT_PROXY, proxy);
 	else if (starts_with(k->host, "127.") || starts_with(k->host, "localhost:"))
-		curl_easy_setopt(curl, CURLOPT_PROXY, "");
-	if (has_key(credentials, "ca")) {
-		curl_easy_setopt(curl, CURLOPT_CAINFO, NULL);
-		curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
-	}
-	set_pem(curl, CURLOPT_CAINFO_BLOB, text_at(credentials, "ca"));
-	set_pem(curl, CURLOPT_SSLCERT_BLOB, text_at(credentials, "cert"));
-	set_pem(curl, CURLOPT_SSLKEY_BLOB, text_at(credentials, "key"));
-	if (bool_parse(text_at(k->access, "cluster.insecure-skip-tls-verify"), &insecure) == 0 &&
-	    insecure) {
-		curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, 0L);
-		curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, 0L);
-	}
-	return curl;
+		HTTP_SET(&s, CURLOPT_PROXY, "");
+	rc = set_tls(k, &s, credentials);
+	if (http_setup_failed(&s, cause, sizeof(cause)))
+		rc = fail("config", "cannot connect to the Kubernetes API at %s: %s",
+			  text_at(k->access, "cluster.server"), cause);
+	if (rc == 0)
+		return s.curl;
+	curl_easy_cleanup(s.curl);
+	return NULL;
 }
 
 struct curl_slist *kube_headers(const struct kube *k, const json_t *credentials)
@@ -158,14 +199,16 @@ static size_t receive(char *data, size_t size, size_t count, void *arg)
 	return sink != NULL && ftell(sink) < REPLY_BYTES_MAX ? fwrite(data, size, count, sink) : 0;
 }
 
-static void transfer_start(struct kube *k, struct transfer *t, const json_t *credentials,
-			   json_t *call)
+static int transfer_start(struct kube *k, struct transfer *t, const json_t *credentials,
+			  json_t *call)
 {
 	SCOPE;
 	const char *method = text_at(call, "method");
 
-	*t = (struct transfer){kube_handle(k, credentials, text_at(call, "path")), call,
-			       kube_headers(k, credentials)};
+	*t = (struct transfer){kube_handle(k, credentials, text_at(call, "path")), call};
+	if (t->curl == NULL)
+		return -1;
+	t->headers = kube_headers(k, credentials);
 	t->sink = open_memstream(&t->data, &t->bytes);
 	curl_slist_append(t->headers, "Accept: application/json");
 	curl_slist_append(t->headers, equal(method, "PATCH")
@@ -181,6 +224,7 @@ static void transfer_start(struct kube *k, struct transfer *t, const json_t *cre
 	curl_easy_setopt(t->curl, CURLOPT_ERRORBUFFER, t->error);
 	curl_easy_setopt(t->curl, CURLOPT_PRIVATE, t);
 	curl_multi_add_handle(k->multi, t->curl);
+	return 0;
 }
 
 /* A call that fails here keeps the status 0. */
@@ -226,10 +270,13 @@ static int run_once(struct kube *k, json_t *calls, const json_t *credentials)
 		size_t before = finished;
 
 		for (size_t i = 0; rc == 0 && i < TRANSFERS_MAX && started < json_array_size(calls);
-		     i++)
-			if (transfers[i].curl == NULL)
-				transfer_start(k, &transfers[i], credentials,
-					       json_array_get(calls, started++));
+		     i++) {
+			if (transfers[i].curl != NULL)
+				continue;
+			rc = transfer_start(k, &transfers[i], credentials,
+					    json_array_get(calls, started));
+			started += rc == 0;
+		}
 		curl_multi_perform(k->multi, &unused);
 		for (CURLMsg *m; (m = curl_multi_info_read(k->multi, &unused)) != NULL;
 		     finished++) {

@@ -29,6 +29,7 @@ struct kube {
 	const char *url, *host, *prefix; /* the base URL, and its authority and path */
 	struct curl_slist *connect_to;
 	CURLM *multi;
+	int ca_fd; /* the CA as a file in memory, for an old libcurl; or -1 */
 	struct resolver *resolver;
 	struct resolver_curl *addresses; /* of the server, for all transfers */
 	/* From kube_discover.  A kind is named as in "Secret" or "Deployment.apps". */
@@ -48,8 +49,8 @@ int kube_fail(const json_t *call); /* sets `failure` */
 json_t *kube_request(struct kube *k, const char *method, const char *path, json_t *body);
 const char *url_escape(const char *text);
 
-/* For other kinds of transfer: a handle with the URL and TLS settings, and the request headers. */
-CURL *kube_handle(const struct kube *k, const json_t *credentials, const char *path);
+/* For other kinds of transfer: a handle with the URL and TLS settings, or NULL; and the headers. */
+CURL *kube_handle(struct kube *k, const json_t *credentials, const char *path);
 struct curl_slist *kube_headers(const struct kube *k, const json_t *credentials);
 
 #endif
