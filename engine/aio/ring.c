@@ -24,6 +24,7 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -300,11 +301,12 @@ void aio_ring_forget(struct aio_ring *s, int fd)
 
 static int events_get(struct aio_ring *s, struct epoll_event *events, uint64_t wait_ns)
 {
-	struct timespec ts = {(time_t)(wait_ns / SEC_NS), (long)(wait_ns % SEC_NS)};
+	struct __kernel_timespec ts = {(int64_t)(wait_ns / SEC_NS), (int64_t)(wait_ns % SEC_NS)};
 	int n;
 
 	if (!s->coarse) {
-		n = epoll_pwait2(s->epoll_fd, events, EVENTS_MAX, &ts, NULL);
+		/* glibc has no wrapper before 2.35. */
+		n = (int)syscall(SYS_epoll_pwait2, s->epoll_fd, events, EVENTS_MAX, &ts, NULL, 0UL);
 		if (n >= 0 || errno == EINTR)
 			return n;
 		s->coarse = true;

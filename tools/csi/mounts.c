@@ -16,7 +16,13 @@
 #include <stdlib.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
+
+/* Before 2.36, glibc has neither the constants nor the wrappers of the new mount API. */
+#ifndef OPEN_TREE_CLONE
+#include <linux/mount.h>
+#endif
 
 #include "tools/csi/system.h"
 
@@ -111,11 +117,12 @@ int mount_bind(struct call *call, const char *source, const char *path, bool is_
 
 	if (rc != 0)
 		return rc;
-	tree = open_tree(AT_FDCWD, source, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+	tree = (int)syscall(SYS_open_tree, AT_FDCWD, source, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
 	if (tree < 0)
 		return system_fail(call, "bind", source);
-	if (mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof(attributes)) < 0 ||
-	    move_mount(tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) < 0)
+	if (syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH, &attributes, sizeof(attributes)) <
+		    0 ||
+	    syscall(SYS_move_mount, tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) < 0)
 		rc = system_fail(call, "mount at", path);
 	close(tree);
 	return rc;
