@@ -24,7 +24,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/time.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "engine/base/assert.h"
@@ -59,32 +58,35 @@ static bool driver_stands(struct direct_driver *port);
 static void driver_cut(struct direct_driver *port);
 static void driver_end(struct direct_driver *port);
 
-/* Older ones answer an error when a connection has ended, or do not know what a device is for. */
-static int check_version(char reason[DIRECT_REASON_BYTES])
+/*
+ * A driver without backend identifiers cannot say what a device is for, and may answer an error when
+ * a connection has ended.  Distributions backport them, so the kernel's version does not tell.
+ */
+int driver_check_features(int netlink, char reason[DIRECT_REASON_BYTES])
 {
-	unsigned major = 0, minor = 0;
-	struct utsname u;
+	int known = genl_attribute_max(netlink, NBD_GENL_FAMILY_NAME);
 
-	if (uname(&u) < 0 || sscanf(u.release, "%u.%u", &major, &minor) != 2 || major > 5 ||
-	    (major == 5 && minor >= 14))
+	if (known >= NBD_ATTR_BACKEND_IDENTIFIER)
 		return 0;
-	snprintf(reason, DIRECT_REASON_BYTES,
-		 "--direct requires Linux 5.14 or later, but this is %.40s; omit --direct",
-		 u.release);
+	if (known < 0)
+		snprintf(reason, DIRECT_REASON_BYTES, "cannot query the nbd driver: %s",
+			 strerror(-known));
+	else
+		snprintf(reason, DIRECT_REASON_BYTES,
+			 "--direct requires an nbd driver with backend identifiers, as in Linux 5.14 "
+			 "or later; omit --direct");
 	return -ERR_UNSUPPORTED;
 }
 
 int driver_check(char reason[DIRECT_REASON_BYTES])
 {
-	int family = 0, rc = check_version(reason), fd;
+	int family = 0, fd = device_driver(&family, reason), rc;
 
-	if (rc < 0)
-		return rc;
-	fd = device_driver(&family, reason);
 	if (fd < 0)
 		return fd;
+	rc = driver_check_features(fd, reason);
 	close(fd);
-	return 0;
+	return rc;
 }
 
 int driver_open(const char *device, const char *backend, bool read_only, struct log *log,

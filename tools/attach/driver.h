@@ -15,6 +15,8 @@ struct log;
 
 /* Can this kernel do it at all, for us?  -ERR_UNSUPPORTED, -ERR_PERMISSION, with a sentence. */
 MUST_CHECK int driver_check(char reason[DIRECT_REASON_BYTES]);
+/* The part of it that asks the driver, on a socket of device_driver. */
+MUST_CHECK int driver_check_features(int netlink, char reason[DIRECT_REASON_BYTES]);
 
 /* backend is what the device has, or gets; log is borrowed.  -ERR_NOMEM, -ERR_UNSUPPORTED with a sentence. */
 MUST_CHECK int driver_open(const char *device, const char *backend, bool read_only, struct log *log,

@@ -46,10 +46,18 @@ int genl_exchange(int fd, const struct genl_message *m)
 	return exchange(fd, m, NULL, NULL);
 }
 
-static int take_family(const struct nlattr *a, void *family)
+struct family {
+	int id, attribute_max;
+};
+
+static int take_family(const struct nlattr *a, void *arg)
 {
+	struct family *family = arg;
+
 	if (mnl_attr_get_type(a) == CTRL_ATTR_FAMILY_ID)
-		*(int *)family = mnl_attr_get_u16(a);
+		family->id = mnl_attr_get_u16(a);
+	else if (mnl_attr_get_type(a) == CTRL_ATTR_MAXATTR)
+		family->attribute_max = (int)mnl_attr_get_u32(a);
 	return MNL_CB_OK;
 }
 
@@ -58,19 +66,35 @@ static int read_family(const struct nlmsghdr *answer, void *family)
 	return mnl_attr_parse(answer, sizeof(struct genlmsghdr), take_family, family);
 }
 
+static int find_family(int fd, const char *name, struct family *ret)
+{
+	struct genl_message m;
+
+	genl_begin(&m, GENL_ID_CTRL, CTRL_CMD_GETFAMILY);
+	mnl_attr_put_strz(&m.head, CTRL_ATTR_FAMILY_NAME, name);
+	*ret = (struct family){0};
+	return exchange(fd, &m, read_family, ret);
+}
+
+int genl_attribute_max(int fd, const char *name)
+{
+	struct family family;
+	int rc = find_family(fd, name, &family);
+
+	return rc < 0 ? rc : family.attribute_max;
+}
+
 int genl_open(const char *name, int *ret_family)
 {
 	const struct timeval wait = {.tv_sec = WAIT_SECONDS};
 	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_GENERIC), rc;
-	struct genl_message m;
+	struct family family;
 
 	if (fd < 0)
 		return -errno;
 	(void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof(wait));
-	genl_begin(&m, GENL_ID_CTRL, CTRL_CMD_GETFAMILY);
-	mnl_attr_put_strz(&m.head, CTRL_ATTR_FAMILY_NAME, name);
-	*ret_family = 0;
-	rc = exchange(fd, &m, read_family, ret_family);
+	rc = find_family(fd, name, &family);
+	*ret_family = family.id;
 	if (rc == 0 && *ret_family != 0)
 		return fd;
 	close(fd);

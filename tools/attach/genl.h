@@ -21,6 +21,9 @@ struct genl_message {
 /* A socket and the number of the family with that name; a negative errno: -ENOENT: the kernel has none. */
 MUST_CHECK int genl_open(const char *name, int *ret_family);
 
+/* The highest attribute that the family knows, or a negative errno. */
+MUST_CHECK int genl_attribute_max(int fd, const char *name);
+
 void genl_begin(struct genl_message *m, int family, uint8_t command);
 
 /* Send m: 0, or the negative errno that the kernel says. */

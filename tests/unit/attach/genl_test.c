@@ -3,12 +3,14 @@
 #include <check.h>
 #include <errno.h>
 #include <linux/genetlink.h>
+#include <linux/nbd-netlink.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "tools/attach/device.h"
+#include "tools/attach/driver.h"
 #include "tools/attach/genl.h"
 
 static const struct nlattr *attr_at(const struct genl_message *m, size_t at)
@@ -83,6 +85,25 @@ START_TEST(the_kernel_resolves_a_family)
 }
 END_TEST
 
+/* Whatever the version of the running kernel is. */
+START_TEST(direct_devices_need_a_driver_that_knows_backend_identifiers)
+{
+	char reason[DIRECT_REASON_BYTES] = "";
+	struct genl_message m;
+	int ends[2];
+
+	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET, 0, ends), 0);
+	genl_begin(&m, GENL_ID_CTRL, CTRL_CMD_NEWFAMILY);
+	mnl_attr_put_u32(&m.head, CTRL_ATTR_MAXATTR, NBD_ATTR_DEVICE_LIST + (uint32_t)_i);
+	ck_assert_int_eq(send(ends[1], &m, m.head.nlmsg_len, 0), m.head.nlmsg_len);
+	answer(ends[1], NLMSG_ERROR, 0);
+	ck_assert_int_eq(driver_check_features(ends[0], reason) == 0, _i > 0);
+	ck_assert_int_eq(strstr(reason, "omit --direct") != NULL, _i == 0);
+	close(ends[0]);
+	close(ends[1]);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("attach genl");
@@ -95,6 +116,7 @@ int main(void)
 		attributes_follow_each_other_in_fours_and_nests_have_the_length_of_what_is_in_them);
 	tcase_add_test(t, the_verdict_is_the_last_answer);
 	tcase_add_test(t, the_kernel_resolves_a_family);
+	tcase_add_loop_test(t, direct_devices_need_a_driver_that_knows_backend_identifiers, 0, 3);
 	suite_add_tcase(s, t);
 	r = srunner_create(s);
 	srunner_run_all(r, CK_NORMAL);
