@@ -25,16 +25,17 @@ CLIENT_ADDRESS, GUEST_MAC = "10.0.2.2", "52:54:00:00:02:01"
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 
 
-def server_system(build, to):
-    return blank_system(build, to, "bookworm-server", f"--include={SYSTEM}")
+def server_system(build, to, suite="bookworm"):
+    return blank_system(build, to, f"{suite}-server", f"--include={SYSTEM}")
 
 
-def offline_system(build, work, packages):
+def offline_system(build, work, packages, suite="bookworm"):
     """A blank system whose mirror has the dependencies of these packages."""
-    online, root = server_system(build, work / "online"), server_system(build, work / "blank")
+    online, root = server_system(build, work / "online", suite), server_system(build, work / "blank", suite)
     (online / "new").mkdir()
     for package in packages:
-        shutil.copy(package, online / "new")
+        if suite != "bookworm" or not package.name.startswith("twinshore-libs_"):  # it would displace Debian's
+            shutil.copy(package, online / "new")
     inside(online, "apt-get clean; apt-get -q update; apt-get -qy --download-only install /new/*.deb")
     mirror = root / "var/mirror"
     mirror.mkdir()

@@ -32,15 +32,16 @@ def make_release(directory, gpg):
     command = [str(ROOT / "tools/release"), str(directory), "--mirror", mirror(), "--key", KEY]
     result = subprocess.run(command, env=gpg, capture_output=True, check=False)
     expect("an unknown key is refused", result.returncode == 1 and not directory.exists(), result)
-    sh(["gpg", "--batch", "--passphrase", "", "--quick-generate-key", KEY, "ed25519", "sign"], env=gpg)
+    sh(["gpg", "--batch", "--passphrase", "", "--quick-generate-key", KEY, "rsa3072", "sign"], env=gpg)
     subprocess.run(command, env=gpg, check=True)
 
 
 def blank_system(build, to, name="bookworm", *options):
-    base = build / name
+    """`name` starts with the suite."""
+    base, suite = build / name, name.partition("-")[0]
     if not (base / "ready").exists():
         shutil.rmtree(base, ignore_errors=True)
-        sh(["unshare", "--mount", "debootstrap", "--variant=minbase", *options, "bookworm", str(base), mirror()])
+        sh(["unshare", "--mount", "debootstrap", "--variant=minbase", *options, suite, str(base), mirror()])
         (base / "ready").touch()
     sh(["cp", "-a", str(base), str(to)])
     (to / "etc/dpkg/dpkg.cfg.d/fast").write_text("force-unsafe-io\n")
@@ -64,6 +65,10 @@ class Release:
             sh(["gpg", "--batch", "--import", "apt/key.asc"], cwd=self.directory, env=self.gpg)
             sh(["gpg", "--batch", "--verify", "SHA256SUMS.asc", "SHA256SUMS"], cwd=self.directory, env=self.gpg)
 
+    def the_sources_of_other_projects_are_included(self):
+        names = {path.name.split("_")[0] for path in self.directory.glob("sources/*.dsc")}
+        expect("there are libraft and ten bundled libraries", {"raft", "libaio"} <= names and len(names) == 11, names)
+
     def a_release_is_not_overwritten(self):
         result = subprocess.run([ROOT / "tools/release", self.directory], capture_output=True, text=True, check=False)
         expect("it is refused", result.returncode == 1 and "not an empty directory" in result.stderr, result)
@@ -81,6 +86,7 @@ class Release:
             expect("a damaged repository installs nothing", not (root / "usr/sbin/twinshored").exists())
             (root / "root/apt/InRelease").write_text(signed)
         inside(root, "sh /root/apt/install.sh && rm -r /root/apt && apt-get -q update")
+        expect("Debian 12 keeps its own libraries", not list(root.glob("usr/lib/twinshore/*.so.*")))
         expect("libraft is not installed", not list(root.glob("usr/lib/*/libraft*")))
         for program in "twinshore", "twinshored", "twinshore-witness":
             expect(f"{program} runs", self.version in inside(root, f"{program} --version"))
@@ -107,8 +113,9 @@ class Release:
 
 
 def run(arguments):
-    if os.geteuid() != 0 or not all(map(shutil.which, ("buildah", "debootstrap", "apt-ftparchive", "skopeo", "gpg"))):
-        raise Skipped("needs root, buildah, debootstrap, apt-utils, skopeo and gpg")
+    if os.geteuid() != 0 or not all(map(shutil.which, ("buildah", "debootstrap", "apt-ftparchive", "skopeo", "gpg",
+                                                       "rpmbuild", "createrepo_c"))):
+        raise Skipped("needs root, buildah, debootstrap, apt-utils, skopeo, gpg, rpm and createrepo-c")
     build = Path(arguments[0]).resolve()
     directory = Path(arguments[1]).resolve() if arguments[1:] else build / "release"
     with tempfile.TemporaryDirectory(prefix="ts-release-", dir="/var/tmp") as work, \
@@ -118,6 +125,7 @@ def run(arguments):
             make_release(directory, gpg)
         r = Release(build, directory, Path(work), gpg)
         scenes = (r.the_checksums_cover_every_file, r.a_release_is_not_overwritten, r.the_image_can_be_copied,
+                  r.the_sources_of_other_projects_are_included,
                   r.the_source_archive_is_that_of_the_chart, r.the_packages_install_without_backports,
                   r.the_image_and_the_chart_run_under_a_kubelet)
         play([(scene.__name__, scene) for scene in scenes])

@@ -14,7 +14,7 @@ from machine import Machine, initramfs, kernel, outcome, put  # also finds tests
 from cluster import Cluster
 from scenes import play
 
-DEBIAN = Path(__file__).resolve().parents[2] / "debian"
+PACKAGE = Path(__file__).resolve().parents[2] / "tools/package"
 LONG = f"{'g' * 60}/{'v' * 60}"
 WRITABLE = "echo x >> /mnt/file && sync /mnt/file"
 
@@ -71,14 +71,14 @@ UNIT_SCENES = {
 
 
 def install_service_user(root):
-    """The files of the Debian package that set up the service user, and the programs that they run."""
+    """The files of the packages that set up the service user, and the programs that they run."""
     files = {"/usr/lib/sysusers.d/twinshore.conf": "twinshore.sysusers",
              "/usr/lib/tmpfiles.d/twinshore.conf": "twinshore.tmpfiles",
              "/usr/lib/twinshore/prepare-service": "prepare-service"}
     files.update({f"{services.UNITS}/{name}.service.d/user.conf": "service-user.conf" for name in services.PROGRAMS})
     for target, source in files.items():
         os.makedirs(root + os.path.dirname(target), exist_ok=True)
-        shutil.copy(DEBIAN / source, root + target)
+        shutil.copy(PACKAGE / source, root + target)
     for program in ("systemd-sysusers", "systemd-tmpfiles", "chown", "dash"):
         put(root, shutil.which(program))
     script = Path(root, "usr/lib/twinshore/prepare-service")  # the shell of busybox would use its own chown

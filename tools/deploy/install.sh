@@ -1,42 +1,126 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# sh install.sh [PACKAGE...]: makes this directory a package source of the machine, upgrades the packages that it has,
-# and installs the named ones.  The default is twinshore, if the machine has none of them.  Their dependencies come from
-# Debian.  No service is started or restarted.
+# sh install.sh [PACKAGE...]: makes a release a package source of this machine, upgrades the packages that it has, and
+# installs the named ones.  The default is twinshore, if the machine has none of them.  Their dependencies come from the
+# system's own sources.  It asks nothing, and no service is started or restarted.
+#
+# A release has this script at its top and in the directories apt and rpm.  A machine needs only the one for its system.
 set -eu
-
-here=$(cd "$(dirname "$0")" && pwd -P)
-copy=/usr/local/share/twinshore/apt # apt reads it without privileges, also after this directory is gone
 
 fail() {
 	echo "cannot install Twinshore: $*" >&2
 	exit 1
 }
 
-[ "$(id -u)" = 0 ] || fail "this needs root"
-[ -e "$here/Release" ] || fail "$here is not the directory apt of a release"
-built="$(sed -n 's/^Codename: //p' "$here/Release") $(sed -n 's/^Architectures: //p' "$here/Release")"
-running="$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release) $(dpkg --print-architecture)"
-[ "$built" = "$running" ] || fail "the packages are for $built, but this machine has $running"
+os_release() {
+	sed -n "s/^$1=//p" /etc/os-release | tr -d "\"'"
+}
 
-umask 022
-if [ "$here" != $copy ]; then
-	rm -rf $copy
-	mkdir -p $copy
-	cp "$here"/* $copy
-	chmod a+r $copy/*
-fi
-trust="Trusted: yes"
-[ ! -e $copy/key.asc ] || trust="Signed-By: $copy/key.asc"
-printf 'Types: deb\nURIs: file:%s\nSuites: ./\n%s\n' $copy "$trust" >/etc/apt/sources.list.d/twinshore.sources
-
-offered=$(sed -n 's/^Package: //p' $copy/Packages)
-for package in $offered; do
-	case $(dpkg-query -W -f '${db:Status-Want}' "$package" 2>/dev/null) in
-	install*) set -- "$@" "$package" ;;
+# Sets $kind to the directory for this system.  Either package manager can be installed on the other's systems too.
+choose_repository() {
+	case " $(os_release ID) $(os_release ID_LIKE) " in
+	*" debian "* | *" ubuntu "*) kind=apt index=Release manager=apt-get ;;
+	*) kind=rpm index=repodata/repomd.xml manager=dnf ;;
 	esac
-done
-[ $# != 0 ] || set -- twinshore
-export DEBIAN_FRONTEND=noninteractive
-apt-get -q update
-apt-get -q -y install "$@"
+	command -v $manager >/dev/null ||
+		fail "$system has no $manager; the packages are for Debian, Ubuntu and RHEL, so install from source"
+	from=$here
+	[ -e "$from/$index" ] || from=$here/$kind
+	[ -e "$from/$index" ] ||
+		fail "$system needs the directory $kind of a release, but $here neither is nor has one"
+}
+
+check_glibc() {
+	glibc=$(getconf GNU_LIBC_VERSION)
+	[ "$(printf '%s\n' 'glibc 2.34' "$glibc" | sort -V | head -n 1)" = 'glibc 2.34' ] ||
+		fail "$system has $glibc; the packages need Debian 12, Ubuntu 22.04, RHEL 9 or later"
+}
+
+# The package manager reads the copy without privileges, also after the release directory is gone.
+copy_repository() {
+	[ "$from" != "$copy" ] || return 0
+	rm -rf "$copy.new"
+	mkdir -p "$copy.new"
+	cp -R "$from"/* "$copy.new"
+	chmod -R a+rX "$copy.new"
+	rm -rf "$copy"
+	mv "$copy.new" "$copy"
+}
+
+is_installed() {
+	if [ $kind = rpm ]; then
+		rpm --quiet --query "$1"
+	else
+		dpkg-query -W -f '${db:Status-Want}' "$1" 2>/dev/null | grep -q '^install'
+	fi
+}
+
+# Sets $present to those of the offered packages that are installed, and $default to what to add if none is named.
+find_installed() {
+	present='' default=twinshore
+	for package; do
+		is_installed "$package" || continue
+		present="$present $package"
+		[ "$package" = twinshore-libs ] || default=''
+	done
+}
+
+# shellcheck disable=SC2046,SC2086 # package names have no spaces
+install_with_apt() {
+	suite=$(sed -n 's/^Codename: //p' "$from/Release")
+	built=$(sed -n 's/^Architectures: //p' "$from/Release")
+	[ "$built" = "$(dpkg --print-architecture)" ] ||
+		fail "the packages are for $built, but this machine has $(dpkg --print-architecture)"
+	# Only the packages that were built on Debian 12 serve other systems.
+	[ "$suite" = bookworm ] || [ "$suite" = "$(os_release VERSION_CODENAME)" ] ||
+		fail "the packages are only for $suite, but this machine has $system; make the release without --suite"
+	copy_repository
+	trust="Trusted: yes"
+	[ ! -e "$copy/key.asc" ] || trust="Signed-By: $copy/key.asc"
+	printf 'Types: deb\nURIs: file:%s\nSuites: ./\n%s\n' "$copy" "$trust" >/etc/apt/sources.list.d/twinshore.sources
+
+	find_installed $(sed -n 's/^Package: //p' "$copy/Packages")
+	[ $# != 0 ] || set -- $default
+	export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 # Ubuntu's needrestart would restart services
+	# apt refuses to continue after an interrupted dpkg.  If that still runs, apt waits for it.
+	[ -z "$(ls /var/lib/dpkg/updates)" ] || dpkg --force-confold --configure --pending || true
+	apt-get -q update
+	apt-get -q -y -o DPkg::Lock::Timeout=300 -o DPkg::Options::=--force-confold --no-remove install "$@" $present
+}
+
+# shellcheck disable=SC2046,SC2086
+install_with_dnf() {
+	ls "$from"/*."$(uname -m)".rpm >/dev/null 2>&1 || fail "$from has no packages for $(uname -m)"
+	copy_repository
+	trust="gpgcheck=0"
+	[ ! -e "$copy/key.asc" ] || trust=$(printf 'gpgcheck=1\nrepo_gpgcheck=1\ngpgkey=file://%s/key.asc' "$copy")
+	mkdir -p /etc/yum.repos.d
+	printf '[twinshore]\nname=Twinshore\nbaseurl=file://%s\nmetadata_expire=0\nskip_if_unavailable=0\n%s\n' \
+		"$copy" "$trust" >/etc/yum.repos.d/twinshore.repo
+
+	find_installed $(rpm --query --package --nosignature --queryformat '%{NAME}\n' "$copy"/*.rpm)
+	[ $# != 0 ] || set -- $default
+	[ -z "$present" ] || dnf -y --best upgrade $present
+	[ $# = 0 ] || dnf -y --best install "$@"
+}
+
+advise_on_firewall() {
+	is_installed twinshore && firewall-cmd --state >/dev/null 2>&1 || return 0
+	firewall-cmd --query-service=twinshore >/dev/null 2>&1 && return
+	echo "firewalld is running. To open Twinshore's ports in the default zone, run:"
+	echo "  firewall-cmd --reload && firewall-cmd --permanent --add-service=twinshore && firewall-cmd --reload"
+}
+
+here=$(cd "$(dirname "$0")" && pwd -P)
+system=$(os_release PRETTY_NAME)
+[ "$(id -u)" = 0 ] || fail "this needs root"
+choose_repository
+check_glibc
+copy=/usr/local/share/twinshore/$kind
+umask 022
+if [ $kind = apt ]; then
+	install_with_apt "$@" </dev/null
+else
+	install_with_dnf "$@" </dev/null
+fi
+advise_on_firewall
