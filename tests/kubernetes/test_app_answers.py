@@ -164,6 +164,66 @@ def test_a_failover_gives_the_group_the_copies_of_its_class(bed):
         fill(b, b.handle(name), 7)
 
 
+def back_up(side, group):
+    primary = next(g["primary"] for g in ctl(side, "status", "--cluster")["groups"] if g["name"] == group)
+    side.pool.ctl(primary, "backup", "create", group, "--target=dr", timeout=180)
+
+
+def restore(bed, side, name, *options):
+    return side.app("restore", name, "--backup=dr", *bed.as_admin(side.name), *options)
+
+
+def test_a_restore_follows_an_application_into_its_restored_group(bed):
+    a, b = bed.a, bed.b
+    name, group = new_application(a, "single", name=f"a-long-prefix-{secrets.token_hex(3)}")
+    neighbor, other = new_application(a, "single", name=f"{name}-2")
+    for namespace in name, neighbor:
+        a.app("protect", namespace)
+    back_up(a, group)
+    delete_namespace(a, name)
+    a.app("unprotect", name)
+    successor = restore(bed, a, name)["group"]
+    fill(a, a.handle(name), 2)
+    for backed_up in successor, other:
+        back_up(a, backed_up)
+    assert restore(bed, a, name)["unchanged"]
+    restore(bed, b, name, f"--as=copy-{name}")
+    assert holds(b, f"copy-{name}", "data", 2)
+
+
+def test_an_interrupted_restore_continues_although_there_are_newer_backups(bed):
+    a, b = bed.a, bed.b
+    name, group = new_application(a, "single")
+    a.app("protect", name)
+    back_up(a, group)
+    command = b.command("restore", name, "--backup=dr", *bed.as_admin("b"), "--progress")
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env={**os.environ, "TMPDIR": b.dir}) as p:
+        assert any("applying volumes" in line for line in p.stderr)
+        p.kill()
+    unfinished = b.status(name)
+    assert unfinished["state"] == "restoring"
+    back_up(b, unfinished["group"])
+    fill(a, a.handle(name), 2)
+    back_up(a, group)
+    assert restore(bed, b, name)["group"] == unfinished["group"] and holds(b, name, "data", 1)
+    back_up(b, unfinished["group"])
+    back_up(a, group)
+    a.refuses("ambiguous", "of cluster b", "restore", name, "--backup=dr", *bed.as_admin("a"), f"--as=copy-{name}")
+
+
+def test_a_restore_skips_the_backup_between_the_deletions_of_two_claims(bed):
+    a = bed.a
+    name, group = new_application(a, "single", ("one", "two"))
+    a.app("protect", name)
+    for left, claim_name in (1, "one"), (0, "two"):
+        back_up(a, group)
+        a.kubectl("delete", "-n", name, f"pvc/{claim_name}")
+        until("the volume is deleted", lambda left=left: len(volumes_of(a, name)) == left)
+    back_up(a, group)
+    restore(bed, a, name, f"--as=copy-{name}")
+    assert holds(a, f"copy-{name}", "one", 1) and holds(a, f"copy-{name}", "two", 2)
+
+
 def test_a_failover_without_the_bucket_is_named_and_works(bed):
     a, b = bed.a, bed.b
     name, _ = new_application(a, "paired")

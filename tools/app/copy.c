@@ -12,7 +12,6 @@
 #include "proto/settings.h"
 #include "tools/app/pairing.h"
 #include "tools/app/recovery.h"
-#include "tools/backup/own_group.h"
 #include "tools/common/storage_class.h"
 
 #define GROUP_PREFIX "%.13s-" /* the driver's names are NAMESPACE-HASH-POOL */
@@ -96,78 +95,9 @@ int origin_of_snapshot(struct app_group *g, struct storage_site *site, const cha
 	return 0;
 }
 
-struct search {
-	const struct recovery *request;
-	struct origin *found;
-	json_t *groups;
-};
-
-static void note_point(void *arg, const struct backup_point *point)
-{
-	struct search *s = arg;
-	const char *name = s->request->snapshot,
-		   *prefix = format(GROUP_PREFIX, s->request->namespace);
-
-	if (s->request->group == NULL &&
-	    (!starts_with(point->group, prefix) ||
-	     strlen(point->group) !=
-		     strlen(prefix) + NAME_HASH_CHARS + 1 + strlen(s->found->site->tag)))
-		return;
-	if (name != NULL && !equal(point->name, name) && !equal(point->id, name))
-		return;
-	json_object_set(s->groups, point->group, json_true());
-	s->found->group = format("%s", point->group);
-}
-
-static bool has_claims(const struct backup_point *point)
-{
-	return point->volume_count > 1;
-}
-
-/* Keeps the newest backup with claims, preferably a current one and never a discarded one. */
-static void note_claims(void *arg, const struct backup_point *point)
-{
-	struct backup_point *best = arg;
-
-	if (has_claims(point) && point->standing != BACKUP_DISCARDED &&
-	    (point->standing == BACKUP_CURRENT || !has_claims(best) ||
-	     best->standing != BACKUP_CURRENT))
-		*best = *point;
-}
-
-static int choose_backup(const struct recovery *r, struct origin *o)
-{
-	struct backup_point point;
-	struct own_group own;
-
-	own_group_load(o->site->bulk, o->group, &own);
-	ts_disconnect(o->site->bulk); /* it would be idle for long */
-	if (backup_select(o->repo, o->group, own.id, or_else(r->snapshot, ""), &point, &failure) <
-	    0) {
-		if (failed_with("ambiguous"))
-			COPY(failure.hint, "Pass the ID of a backup in --snapshot.");
-		return -1;
-	}
-	/* The backups of a deleted namespace continue, with only the volume of its objects. */
-	if (r->snapshot == NULL && !has_claims(&point)) {
-		if (backup_list_for(o->repo, o->group, own.id, false, note_claims, &point,
-				    &failure) < 0)
-			return -1;
-		if (has_claims(&point))
-			ctl_note(
-				"using backup %s, because the later ones have no claims; --snapshot chooses another",
-				point.name);
-	}
-	o->point = format("%s", or_else(r->snapshot, point.name));
-	o->id = format("%s", point.id);
-	o->time_s = point.time_s;
-	return 0;
-}
-
 int origin_of_backup(struct recovery *r, struct origin *ret)
 {
 	struct cluster *c = r->plan.cluster;
-	struct search search = {r, ret, PACK("{}")};
 
 	*ret = (struct origin){0};
 	for (size_t i = 0; ret->site == NULL && i < c->site_count; i++)
@@ -175,24 +105,7 @@ int origin_of_backup(struct recovery *r, struct origin *ret)
 		    ASK(&c->sites[i], PING, ping) != NULL)
 			ret->site = &c->sites[i];
 	ret->repo = ret->site != NULL ? repository_open(r, ret->site, false) : NULL;
-	if (ret->repo == NULL)
-		return -1;
-	/* Damaged metadata may hide the newest backup, but not one that was found by name. */
-	if (backup_list(ret->repo, or_else(r->group, ""), note_point, &search, &failure) < 0 &&
-	    (r->snapshot == NULL || ret->group == NULL))
-		return -1;
-	if (ret->group == NULL)
-		return fail_hint(
-			"not_found",
-			"If the CSI driver did not create the group, name it with --group.",
-			"cannot find %s of %s in %s",
-			r->snapshot != NULL ? format("backup %s", r->snapshot) : "a backup",
-			r->namespace, r->backup.location);
-	if (json_object_size(search.groups) > 1)
-		return fail_hint("ambiguous", "Select one with --group.",
-				 "cannot choose among the backed-up groups of %s: %s", r->namespace,
-				 summarize(keys_of(search.groups, NULL)));
-	return choose_backup(r, ret);
+	return ret->repo != NULL ? backup_choose(r, ret) : -1;
 }
 
 const char *origin_text(const struct origin *o)
@@ -202,14 +115,25 @@ const char *origin_text(const struct origin *o)
 	return format("%s %s@%s", o->repo != NULL ? "backup" : "snapshot", o->group, o->point);
 }
 
+bool group_name_fits(const char *group, const char *namespace, const struct storage_site *site)
+{
+	const char *prefix = format(GROUP_PREFIX, namespace);
+
+	return starts_with(group, prefix) &&
+	       strlen(group) == strlen(prefix) + NAME_HASH_CHARS + 1 + strlen(site->tag);
+}
+
+const char *group_name_for(const char *namespace, const char *seed, const struct storage_site *site)
+{
+	return format(GROUP_PREFIX "%s-%s", namespace, digest_of(seed, NAME_HASH_CHARS), site->tag);
+}
+
 const char *copy_name(const struct recovery *r, const struct storage_site *site, const char *seed)
 {
 	const char *namespace = r->plan.mapping.namespace;
 
-	return format(GROUP_PREFIX "%s-%s", namespace,
-		      digest_of(format("%s/%s/%s", r->plan.cluster->name, namespace, seed),
-				NAME_HASH_CHARS),
-		      site->tag);
+	return group_name_for(namespace, format("%s/%s/%s", r->plan.cluster->name, namespace, seed),
+			      site);
 }
 
 /* Otherwise the new group is a clone with the replicas of its source. */
@@ -262,6 +186,7 @@ static int label_group(struct recovery *r, const struct origin *o, struct app_gr
 			      r->plan.mapping.namespace);
 	json_t *inherited = copy_of(g->labels);
 
+	set_text(labels, APP_RESTORED, format("%lld", (long long)wall_s()));
 	/* A restored group admits no TCP client until its allow list is set. */
 	if (o->repo != NULL && set_allow(g, group_label(g, APP_ALLOW)) < 0)
 		return -1;

@@ -16,6 +16,19 @@
 #define LIST_TIMEOUT_MS 10000u
 #define ERROR_BYTES_MAX 700
 
+static json_t *describe_storage(const Adm__Object *o)
+{
+	json_t *d = PACK("{ss sb}", "uuid", o->uuid, "cloned", o->origin != NULL);
+
+	if (o->volume != NULL)
+		json_object_update(d, PACK("{sI sI}", "bytes", (json_int_t)o->volume->size,
+					   "block_bytes", (json_int_t)o->volume->block_size));
+	if (o->deletion != NULL)
+		json_object_update(d, PACK("{ss sI}", "former_name", o->deletion->name,
+					   "deleted_ns", (json_int_t)o->deletion->time_ns));
+	return d;
+}
+
 static json_t *describe(const Adm__Object *o)
 {
 	json_t *labels = PACK("{}"), *members = PACK("{}"), *holders = PACK("{}"),
@@ -43,10 +56,10 @@ static json_t *describe(const Adm__Object *o)
 		    o->current, "was_paired", pairing.is_stored);
 }
 
-static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, const char *group)
+json_t *site_list(struct storage_site *site, Adm__ObjectKind kind, const char *group, bool deleted)
 {
-	Adm__Request *request =
-		REQUEST_OF(OBJECT_LIST, object_list, .kind = kind, .group = (char *)group);
+	Adm__Request *request = REQUEST_OF(OBJECT_LIST, object_list, .kind = kind,
+					   .group = (char *)group, .deleted = deleted);
 	json_t *objects = PACK("{}");
 
 	request->timeout_ms = LIST_TIMEOUT_MS;
@@ -58,9 +71,15 @@ static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, con
 		if (r->body_case != ADM__RESPONSE__BODY_OBJECTS)
 			return fail_null("protocol", "", "invalid response from site %s",
 					 site->name);
-		for (size_t i = 0; i < r->objects->n_objects; i++)
-			json_object_set(objects, r->objects->objects[i]->name,
-					describe(r->objects->objects[i]));
+		for (size_t i = 0; i < r->objects->n_objects; i++) {
+			const Adm__Object *o = r->objects->objects[i];
+			json_t *description = describe(o);
+
+			json_object_update(description, describe_storage(o));
+			if (deleted ==
+			    (o->deletion != NULL)) /* an older daemon lists the live ones */
+				json_object_set(objects, o->name, description);
+		}
 		request->object_list->after = r->objects->next;
 	} while (is_set(request->object_list->after));
 	return objects;
@@ -68,7 +87,7 @@ static json_t *list_objects(struct storage_site *site, Adm__ObjectKind kind, con
 
 json_t *group_list(const struct app_group *g, struct storage_site *site, Adm__ObjectKind kind)
 {
-	return list_objects(site, kind, g->name);
+	return site_list(site, kind, g->name, false);
 }
 
 const struct site_snapshots *group_history(const struct app_group *g, struct storage_site *site)
@@ -167,7 +186,7 @@ static void survey_add(struct survey *s, struct storage_site *site, const char *
 
 static bool survey_site(struct survey *s, struct storage_site *site)
 {
-	json_t *groups = list_objects(site, ADM__OBJECT_KIND__GROUP, "");
+	json_t *groups = site_list(site, ADM__OBJECT_KIND__GROUP, "", false);
 
 	if (groups == NULL)
 		json_object_set(s->silent, site->pool, PACK("s", failure.message));
@@ -215,10 +234,11 @@ static void survey_quorum(struct survey *s, const struct storage_pool *pool, jso
 		const Adm__ClusterGroup *known = r->cluster->groups[i];
 		struct storage_site *primary;
 
-		if (has_key(s->listed, known->name) ||
-		    strstr(known->name, DELETED_MARK "-") != NULL)
+		if (has_key(s->listed, known->name))
 			continue;
 		primary = cluster_site(c, pool, known->primary);
+		if (strstr(known->name, DELETED_MARK "-") != NULL)
+			continue; /* its site is now known, for an undelete */
 		if (primary == NULL || !survey_site(s, primary))
 			add_gap(gaps, known->name, true,
 				format("cannot tell whether group %s holds an application: %s",
@@ -412,6 +432,15 @@ static Adm__Label **encode_labels(json_t *labels, size_t *count)
 	return list;
 }
 
+static void encode_change(json_t *labels, Adm__LabelChange *m)
+{
+	m->set = encode_labels(labels, &m->n_set);
+	m->remove = scope_allocate(json_object_size(labels) * sizeof(*m->remove));
+	FOR_KEYS(key, labels)
+		if (!is_set(member_text(labels, key)))
+			m->remove[m->n_remove++] = (char *)key;
+}
+
 static int moved(const struct app_group *g)
 {
 	return fail_hint("stale", "Check 'twinshore app status', then repeat the command.",
@@ -426,11 +455,7 @@ int group_change(struct app_group *g, json_t *labels, const char *unchanged)
 	const Adm__Response *r;
 
 	m.group = g->name;
-	m.set = encode_labels(labels, &m.n_set);
-	m.remove = scope_allocate(json_object_size(labels) * sizeof(*m.remove));
-	FOR_KEYS(key, labels)
-		if (!is_set(member_text(labels, key)))
-			m.remove[m.n_remove++] = (char *)key;
+	encode_change(labels, &m);
 	m.expect = scope_allocate(strlen(rest) * sizeof(*m.expect));
 	for (char *key; is_set(key = strsep(&rest, " "));) {
 		Adm__LabelMatch *match = m.expect[m.n_expect++] = scope_allocate(sizeof(*match));
@@ -488,7 +513,7 @@ int volume_label(struct app_group *g, const char *volume, json_t *labels)
 
 	m.group = g->name;
 	m.volume = (char *)volume;
-	m.set = encode_labels(labels, &m.n_set);
+	encode_change(labels, &m);
 	return site_ask(g->site, REQUEST(LABEL_CHANGE, label_change, &m)) != NULL ? 0 : -1;
 }
 

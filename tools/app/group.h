@@ -13,6 +13,7 @@
 #define APP_MOVE "app/move"
 #define APP_PREVIOUS "app/previous"
 #define APP_SOURCE "app/source"
+#define APP_RESTORED "app/restored"
 #define APP_REVERTED "app/reverted"
 #define APP_DELETED "app/deleted"
 #define APP_CAPTURE "app/capture"
@@ -98,6 +99,9 @@ const struct site_snapshots *group_history(const struct app_group *g, struct sto
 bool history_has_discarded(const struct site_snapshots *history, const char *name);
 /* Volumes or snapshots by name: {labels, holders, holder, token, time_ns, lsn, ready, partial, members, member_ids}. */
 json_t *group_list(const struct app_group *g, struct storage_site *site, Adm__ObjectKind kind);
+/* The same for a group by name, or for "" all groups.  The live or the `deleted` objects also have {uuid, bytes,
+ * block_bytes, cloned}, and the latter {former_name, deleted_ns}. */
+json_t *site_list(struct storage_site *site, Adm__ObjectKind kind, const char *group, bool deleted);
 const Adm__Group *group_status(const struct app_group *g, struct storage_site *site);
 
 /* With `volume`, snapshot only that. */

@@ -2,10 +2,11 @@
 app_deps = [repository_dep, ctl_common_dep, kube_dep]
 app_parsing_sources = files('archive.c', 'mapping.c', 'object.c', 'omission.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
-  files('apply.c', 'capture.c', 'class_replicas.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'failover_all.c', 'group.c', 'heartbeat.c', 'hooks.c',
+  files('apply.c', 'backup_choice.c', 'backup_rules.c',
+        'capture.c', 'class_replicas.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'failover_all.c', 'group.c', 'heartbeat.c', 'hooks.c',
         'inventory.c', 'late_claims.c', 'move.c', 'pairing.c', 'plan.c', 'promotion.c', 'protection.c',
         'recovery.c', 'restore.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'status.c', 'survival.c',
-        'watch.c', 'workloads.c'),
+        'undelete.c', 'undelete_claims.c', 'undelete_rules.c', 'undelete_storage.c', '../kube/volume_manifest.c', 'watch.c', 'workloads.c'),
   c_args: admin_c_args, dependencies: app_deps)
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',

@@ -230,7 +230,7 @@ json_t *object_portable(const json_t *object)
 		"resourceVersion generation creationTimestamp deletionTimestamp "
 		"deletionGracePeriodSeconds managedFields finalizers selfLink");
 	drop_at(o, "metadata.annotations",
-		MARK " " STATE " " ARRIVAL " " NUDGE " " CREATED
+		MARK " " STATE " " ARRIVAL " " NUDGE " " CREATED " " UNDELETED
 		     " deployment.kubernetes.io/revision deprecated.daemonset.template.generation "
 		     "pv.kubernetes.io/bind-completed pv.kubernetes.io/bound-by-controller "
 		     "volume.kubernetes.io/selected-node control-plane.alpha.kubernetes.io/leader");

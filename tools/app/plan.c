@@ -269,7 +269,7 @@ const char *plan_conflict(const struct plan *p, const char *key)
 	const char *volume = text_at(o, "spec.volumeName"),
 		   *wanted_volume = text_at(json_object_get(p->wanted, key), "spec.volumeName");
 
-	if (o == NULL)
+	if (o == NULL || (p->replaces_claims && key_is(key, CLAIM)))
 		return NULL;
 	if (is_terminating(o) && key_is(key, "Namespace " DEFINITION " " VOLUME " " CLAIM) &&
 	    !has_key(p->replaced, key))

@@ -10,8 +10,9 @@ struct plan {
 	struct cluster *cluster;
 	struct app_group *group; /* must be set before any change */
 	struct mapping mapping;
-	bool overwrite; /* adopt conflicting objects */
-	bool historic;	/* the capture is old, so shared objects are not reverted to it */
+	bool overwrite;	      /* adopt conflicting objects */
+	bool replaces_claims; /* the caller resolves the conflicts of claims */
+	bool historic;	      /* the capture is old, so shared objects are not reverted to it */
 	/* Set by plan_load. */
 	json_t *capture;
 	json_t *wanted;	 /* objects by key */

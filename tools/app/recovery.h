@@ -33,6 +33,7 @@ struct recovery {
 MUST_CHECK int recovery_failover(struct recovery *r);
 MUST_CHECK int recovery_relocate(struct recovery *r, const struct cluster_options *source);
 MUST_CHECK int recovery_restore(struct recovery *r);
+MUST_CHECK int recovery_undelete(struct recovery *r);
 MUST_CHECK int recovery_drill(struct recovery *r, const char *check, bool keep);
 MUST_CHECK int recovery_drill_cleanup(struct recovery *r);
 
@@ -75,8 +76,15 @@ MUST_CHECK int origin_of_snapshot(struct app_group *g, struct storage_site *site
 				  struct origin *ret);
 MUST_CHECK int origin_of_backup(struct recovery *r, struct origin *ret);
 const char *origin_text(const struct origin *o); /* the value of APP_SOURCE */
+/* Groups are named as by the driver, so that their backups are found by the namespace. */
+const char *group_name_for(const char *namespace, const char *seed,
+			   const struct storage_site *site);
+bool group_name_fits(const char *group, const char *namespace, const struct storage_site *site);
 const char *copy_name(const struct recovery *r, const struct storage_site *site, const char *seed);
 /* Create the group `name` from the origin, and run the application on it. */
 MUST_CHECK int copy_run(struct recovery *r, const struct origin *o, const char *name);
+
+/* backup_choice.c: complete an origin that has its site and repository. */
+MUST_CHECK int backup_choose(const struct recovery *r, struct origin *o);
 
 #endif

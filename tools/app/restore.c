@@ -116,6 +116,43 @@ static int restore_copy(struct recovery *r, const struct origin *o)
 	return complete ? recovery_confirm(r) : copy_run(r, o, g->name);
 }
 
+/*
+ * A repeated command continues with the backup that it began with.  Meanwhile, the original may have got a newer
+ * one, and the copy backups of its own.
+ */
+static int restore_backup(struct recovery *r)
+{
+	struct recovery first = *r;
+	struct app_group *g;
+	struct origin o;
+	char *source;
+
+	if (origin_of_backup(r, &o) < 0 ||
+	    groups_survey(r->plan.cluster, r->plan.mapping.namespace, &g) < 0)
+		return -1;
+	while (g != NULL && !group_is_ours(g))
+		g = g->next;
+	if (g == NULL || r->snapshot != NULL ||
+	    (has_key(g->labels, APP_INSTANCE) && !equal(o.group, g->name)))
+		return restore_copy(r, &o);
+	source = format("%s", group_label(g, APP_SOURCE));
+	if (!equal(strsep(&source, " "), "backup") || source == NULL)
+		return restore_copy(r, &o);
+	first.group = strsep(&source, "@");
+	first.snapshot = source;
+	if (first.snapshot != NULL &&
+	    (r->group != NULL ? equal(r->group, first.group)
+			      : group_name_fits(first.group, r->namespace, o.site))) {
+		struct origin begun = o;
+
+		if (backup_choose(&first, &begun) == 0)
+			o = begun;
+		else if (!failed_with("not_found"))
+			return -1;
+	}
+	return restore_copy(r, &o);
+}
+
 int recovery_restore(struct recovery *r)
 {
 	bool same_name = equal(r->namespace, r->plan.mapping.namespace);
@@ -123,7 +160,7 @@ int recovery_restore(struct recovery *r)
 	struct origin o;
 
 	if (r->backup.location != NULL)
-		return origin_of_backup(r, &o) < 0 ? -1 : restore_copy(r, &o);
+		return restore_backup(r);
 	if (groups_survey(r->plan.cluster, r->namespace, &all) < 0)
 		return -1;
 	/* A copy under the same name, which this command has made, is not its own source. */

@@ -27,6 +27,8 @@ struct slots {
 	const char *name;	   /* for messages */
 	struct slot_header newest; /* its sequence is 0 if there is none */
 	bool damaged;
+	struct backup_reader *backup; /* if set, it is read instead of the link */
+	const struct backup_volume *volume;
 };
 
 static int access_failed(const struct slots *s)
@@ -40,6 +42,8 @@ static int access_failed(const struct slots *s)
 static int transfer(struct slots *s, uint8_t *data, uint64_t bytes, uint64_t offset, bool write)
 {
 	bytes = u64_round_up(bytes, BLOCK_BYTES);
+	if (s->backup != NULL)
+		return backup_reader_read(s->backup, s->volume, offset, bytes, data, &failure);
 	for (uint64_t done = 0; done < bytes; done += IO_BYTES) {
 		size_t part = MIN(IO_BYTES, bytes - done);
 
@@ -56,21 +60,11 @@ static uint64_t slot_offset(uint64_t sequence)
 	return sequence % 2 * SLOT_BYTES;
 }
 
-/* `suffix` is "@SNAPSHOT", "+TOKEN" or "".  The caller closes the slots even after a failure. */
-static int slots_open(struct slots *s, const struct app_group *g, const struct storage_site *site,
-		      const char *suffix)
+static int read_headers(struct slots *s)
 {
 	static const struct slot_header blank;
 	struct slot_header *header = scope_allocate(BLOCK_BYTES);
-	char address[ADDRESS_BYTES_MAX + 1];
 
-	*s = (struct slots){{.silence_ms = IO_TIMEOUT_MS},
-			    format("volume %s/" SLOTS_VOLUME " at site %s", g->name, site->name)};
-	if (address_complete(site->nbd, PORT_NBD, false, address) < 0)
-		return fail("config", "cannot access %s: invalid address %s", s->name, site->nbd);
-	if (nbd_link_open(&s->link, address, format("%s/" SLOTS_VOLUME "%s", g->name, suffix),
-			  or_else(site->nbd_certs, NULL), &failure) < 0)
-		return access_failed(s);
 	for (uint64_t slot = 0; slot < 2; slot++) {
 		if (transfer(s, (uint8_t *)header, BLOCK_BYTES, slot_offset(slot), false) < 0)
 			return -1;
@@ -80,6 +74,22 @@ static int slots_open(struct slots *s, const struct app_group *g, const struct s
 			s->newest = *header;
 	}
 	return 0;
+}
+
+/* `suffix` is "@SNAPSHOT", "+TOKEN" or "".  The caller closes the slots even after a failure. */
+static int slots_open(struct slots *s, const struct app_group *g, const struct storage_site *site,
+		      const char *suffix)
+{
+	char address[ADDRESS_BYTES_MAX + 1];
+
+	*s = (struct slots){{.silence_ms = IO_TIMEOUT_MS},
+			    format("volume %s/" SLOTS_VOLUME " at site %s", g->name, site->name)};
+	if (address_complete(site->nbd, PORT_NBD, false, address) < 0)
+		return fail("config", "cannot access %s: invalid address %s", s->name, site->nbd);
+	if (nbd_link_open(&s->link, address, format("%s/" SLOTS_VOLUME "%s", g->name, suffix),
+			  or_else(site->nbd_certs, NULL), &failure) < 0)
+		return access_failed(s);
+	return read_headers(s);
 }
 
 static json_t *read_capture(struct slots *s, const json_t *keys)
@@ -137,6 +147,21 @@ json_t *slots_read(struct app_group *g, struct storage_site *site, const char *s
 		    !backoff_wait(&backoff))
 			return capture;
 	}
+}
+
+json_t *slots_read_backup(struct backup_repo *repo, const struct backup_point *point,
+			  const json_t *keys)
+{
+	struct slots s = {.name = format("the objects in backup %s@%s", point->group, point->name)};
+	json_t *capture = NULL;
+
+	s.backup =
+		backup_reader_open(repo, point->group, point->id, &(struct own_group){0}, &failure);
+	s.volume = s.backup != NULL ? backup_reader_volume(s.backup, SLOTS_VOLUME, &failure) : NULL;
+	if (s.volume != NULL && read_headers(&s) == 0)
+		capture = read_capture(&s, keys);
+	backup_reader_close(s.backup);
+	return capture;
 }
 
 struct wanted {

@@ -4,6 +4,7 @@
 #define TS_APP_SLOTS_H
 
 #include "tools/app/group.h"
+#include "tools/backup/reader.h"
 
 #define SLOTS_VOLUME "app-objects"
 
@@ -12,6 +13,8 @@ json_t *slots_read(struct app_group *g, struct storage_site *site, const char *s
 		   const json_t *keys);
 /* The newest capture that `site` has, whether it is the primary or a replica. */
 json_t *slots_read_newest(struct app_group *g, struct storage_site *site, const json_t *keys);
+json_t *slots_read_backup(struct backup_repo *repo, const struct backup_point *point,
+			  const json_t *keys);
 /* The site's newest snapshot that holds a capture; with `whole`, one of the whole group. */
 const char *slots_newest_snapshot(struct app_group *g, struct storage_site *site, bool whole);
 

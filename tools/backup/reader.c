@@ -42,36 +42,68 @@ struct backup_reader {
 	uint8_t slice[SLICE_BLOCKS * BLOCK_BYTES];
 };
 
-static int select_point(struct backup_reader *r, const char *name, struct ts_error *error)
+/* `labels` may be NULL, and receives those of the group. */
+static int load_contents(const struct catalog *c, struct point *p, struct backup_contents *ret,
+			 json_t *labels, struct ts_error *error)
 {
-	struct point_content *content;
-	struct point *p;
-	int rc;
+	struct point_content *content = allocate(sizeof(*content));
+	int rc = point_load(c, p, content, error);
 
-	if (catalog_load(&r->catalog, error) < 0)
-		return -1;
-	p = catalog_select(&r->catalog, name, error);
-	if (p == NULL)
-		return -1;
-	content = allocate(sizeof(*content));
-	rc = point_load(&r->catalog, p, content, error);
+	ret->volume_count = 0;
 	for (uint32_t i = 0; rc == 0 && i < content->begin.volume_count; i++) {
 		const struct archive_volume *from = &content->begin.volumes[i];
-		struct backup_volume *to = &r->contents.volumes[r->contents.volume_count];
+		struct backup_volume *to = &ret->volumes[ret->volume_count];
 
 		if (from->deleted)
 			continue;
 		*to = (struct backup_volume){"", from->uuid, from->bytes, from->block_bytes};
 		COPY(to->name, from->name);
 		to->unfinished = content_has_unfinished_volume(content, &from->uuid);
-		r->contents.volume_count++;
+		ret->volume_count++;
 	}
-	r->contents.point = p->info;
-	r->last = p->layer;
-	r->rival = name[0] == '\0' ? lineage_rival(&r->catalog) : "";
+	for (uint32_t i = 0; labels != NULL && i < content->labels.count; i++) {
+		const struct label *l = content->labels.items[i];
+
+		if (l->kind == OBJECT_GROUP)
+			json_object_set_new(labels, l->key, json_string(l->value));
+	}
+	ret->point = p->info;
 	label_set_clear(&content->labels);
 	free(content);
 	return rc;
+}
+
+int backup_walk(struct backup_repo *repo, const char *group, const char *group_id,
+		backup_contents_visit *visit, void *arg, struct ts_error *error)
+{
+	struct backup_contents *contents = allocate(sizeof(*contents));
+	struct catalog c = {repo, group, group_id};
+	int rc = catalog_load(&c, error);
+
+	for (size_t i = c.point_count; rc == 0 && i-- > 0;) {
+		json_t *labels = json_object();
+		bool loaded = load_contents(&c, &c.points[i], contents, labels, error) == 0;
+
+		rc = visit(arg, contents, loaded ? labels : NULL, error);
+		json_decref(labels);
+	}
+	catalog_free(&c);
+	free(contents);
+	return MIN(rc, 0);
+}
+
+static int select_point(struct backup_reader *r, const char *name, struct ts_error *error)
+{
+	struct point *p;
+
+	if (catalog_load(&r->catalog, error) < 0)
+		return -1;
+	p = catalog_select(&r->catalog, name, error);
+	if (p == NULL)
+		return -1;
+	r->last = p->layer;
+	r->rival = name[0] == '\0' ? lineage_rival(&r->catalog) : "";
+	return load_contents(&r->catalog, p, &r->contents, NULL, error);
 }
 
 struct backup_reader *backup_reader_open(struct backup_repo *repo, const char *group,

@@ -20,6 +20,14 @@ struct backup_contents {
 	bool pinned; /* false: the storage refused our lease, so prune can remove the backup */
 };
 
+/* Returns 0 to continue, 1 to stop, or -1 and an error.  `labels` are those of the backup's group.
+ * They are NULL if only `contents->point` could be read, and `error` then has the cause. */
+typedef int backup_contents_visit(void *arg, const struct backup_contents *contents, json_t *labels,
+				  struct ts_error *error);
+/* Visit a group's backups, newest first, with the standings of backup_list_for. */
+MUST_CHECK int backup_walk(struct backup_repo *repo, const char *group, const char *group_id,
+			   backup_contents_visit *visit, void *arg, struct ts_error *error);
+
 struct backup_reader;
 
 /* Open a point, chosen as by backup_restore.

@@ -8,6 +8,7 @@
 
 #define KUBERNETES_PREFIX "csi.storage.k8s.io/" /* of parameters that are not ours */
 #define LABEL_SCHEDULE "csi/schedule" /* of a group: its class's `schedule`, for default policies */
+#define LABEL_BLOCK "csi/block" /* of a volume with volumeMode Block: its claim's access mode */
 
 struct setting {
 	char *text;	/* as given; "" if it was not */

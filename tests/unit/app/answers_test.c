@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What survives a cluster, and what a survey finds.  The linker replaces the requests to the sites. */
+/*
+ * What survives a cluster, what a survey finds, and which backup or volume a recovery takes.
+ *
+ * The linker replaces the requests to the sites.  JSON literals are written with single quotes.
+ */
 #include <check.h>
 #undef fail /* Check's deprecated macro */
 
-#include "tools/app/group.h"
+#include "tools/app/backup_rules.h"
 #include "tools/app/survival.h"
+#include "tools/app/undelete.h"
 
 static struct site east = {(char *)"east", .local = true}, west = {(char *)"west", .local = true},
 		   south = {(char *)"south", .async = true};
@@ -156,12 +161,148 @@ START_TEST(a_survey_drops_only_a_group_that_is_gone)
 }
 END_TEST
 
+static json_t *parse(const char *literal)
+{
+	char *text = format("%s", literal);
+	json_t *value;
+
+	for (char *quote; (quote = strchr(text, '\'')) != NULL;)
+		*quote = '"';
+	value = scoped(json_loads(text, 0, NULL));
+	ck_assert_msg(value != NULL, "%s", text);
+	return value;
+}
+
+static json_t *letters(const char *text)
+{
+	json_t *set = PACK("{}");
+
+	for (; *text != '\0'; text++)
+		json_object_set(set, format("%c", *text), json_true());
+	return set;
+}
+
+/* Each backup is [time, volumes, claimed volumes, time of the capture], newest first. */
+static int64_t chosen_backup(const char *literal)
+{
+	struct backup_search search = {0};
+	const json_t *backups = parse(literal);
+
+	FOR_ITEMS(b, backups)
+	if (backup_search_add(&search, PACK("{sO sO sO sO}", "time", json_array_get(b, 0),
+					    "volumes", letters(text_of(json_array_get(b, 1))),
+					    "claimed", letters(text_of(json_array_get(b, 2))),
+					    "captured", json_array_get(b, 3))))
+		break;
+	return number_at(search.whole, "time");
+}
+
+START_TEST(a_restore_skips_the_backups_of_a_deletion)
+{
+	SCOPE;
+
+	ck_assert_int_eq(
+		chosen_backup(
+			"[[9004,'','ab',1], [9003,'b','ab',1], [9002,'ab','ab',1], [9001,'ab','ab',1]]"),
+		9002);
+	/* A controller has created the claims again. */
+	ck_assert_int_eq(chosen_backup("[[9003,'xy','ab',1], [9002,'ab','ab',1]]"), 9002);
+	/* The claims were deleted one by one, and the captures followed. */
+	ck_assert_int_eq(
+		chosen_backup(
+			"[[9005,'','',9005], [9004,'c','c',9004], [9003,'bc','bc',9003], [9002,'abc','abc',1]]"),
+		9002);
+	/* One claim was deleted long before the others, or the application still runs. */
+	ck_assert_int_eq(
+		chosen_backup("[[9005,'','',9005], [9004,'b','b',5000], [4000,'ab','ab',1]]"),
+		9004);
+	ck_assert_int_eq(chosen_backup("[[9004,'b','b',9004], [9003,'ab','ab',1]]"), 9004);
+	ck_assert_int_eq(chosen_backup("[[9004,'b','ab',1]]"), 0);
+}
+END_TEST
+
+static const char *groups_left(const char *later_labels, const char *earlier_labels, int earlier_s)
+{
+	json_t *left = backups_not_replaced(parse(format(
+		"[{'group':'A','time':%d,'labels':{'csi/owner':'a'%s}}, {'group':'B','time':300,'labels':{%s}}]",
+		earlier_s, earlier_labels, later_labels)));
+
+	return format("%s%s", text_at(json_array_get(left, 0), "group"),
+		      text_at(json_array_get(left, 1), "group"));
+}
+
+START_TEST(a_group_is_replaced_only_once_it_has_stopped_running)
+{
+	SCOPE;
+	const char *restored = "'csi/owner':'b','app/source':'backup A@x','app/restored':'200'";
+
+	ck_assert_str_eq(groups_left("'csi/owner':'a'", "", 100), "B");
+	ck_assert_str_eq(groups_left("'csi/owner':'b'", "", 100), "AB");
+	ck_assert_str_eq(groups_left(restored, "", 100), "B");
+	ck_assert_str_eq(groups_left(restored, "", 250), "AB");
+	ck_assert_str_eq(groups_left(restored, ",'app/deleted':'150'", 400), "B");
+	ck_assert(backup_is_of_application(
+		parse("{'app/group':'B','app/namespace':'shop','app/instance':'1'}"), "B", "shop"));
+	ck_assert(!backup_is_of_application(
+		parse("{'app/group':'A','app/namespace':'shop','app/instance':'1'}"), "B", "shop"));
+	ck_assert(!backup_is_of_application(parse("{'app/group':'B','app/namespace':'shop'}"), "B",
+					    "shop"));
+}
+END_TEST
+
+#define BOUND(volume, annotations)                                                                                           \
+	"{'PersistentVolumeClaim/c':{'metadata':{'uid':'u'}}, 'PersistentVolume/p':{'metadata':{'annotations':{" annotations \
+	"}},"                                                                                                                \
+	"'spec':{'csi':{'driver':'d','volumeHandle':'g/" volume                                                              \
+	"'},'claimRef':{'namespace':'shop','name':'c','uid':'u'}}}}"
+
+static const char *chosen_volume(const struct undelete_facts *f)
+{
+	return text_at(undelete_choose(f, PACK("[]")), "c.volume");
+}
+
+START_TEST(an_undelete_takes_the_volume_that_a_claim_had_last)
+{
+	SCOPE;
+	struct undelete_facts f = {
+		parse("[{'claim':'c','group':'g','volume':'first','kept':true,'time':'1'},"
+		      "{'claim':'c','group':'g','volume':'last','kept':true,'time':'3'},"
+		      "{'claim':'c','group':'g','volume':'empty','time':''}]"),
+		parse(BOUND("empty", "")),
+		{.kinds = parse(
+			 "{'PersistentVolumeClaim':{'kind':'PersistentVolumeClaim','resource':'persistentvolumeclaims'}}"),
+		 .namespace = "shop",
+		 .driver = "d"}};
+
+	ck_assert_str_eq(chosen_volume(&f), "last");
+	f.capture = parse(
+		"{'group':'g','objects':{'PersistentVolumeClaim/c':{'spec':{'volumeName':'v'}},"
+		"'PersistentVolume/v':{'spec':{'csi':{'volumeHandle':'g/first'}}}}}");
+	ck_assert_str_eq(chosen_volume(&f), "first");
+	f.capture = parse("{'group':'g'}");
+	f.checked = "2";
+	ck_assert_str_eq(chosen_volume(&f), "last");
+	f.checked = "4";
+	ck_assert_str_eq(chosen_volume(&f), "");
+	f.include = "persistentvolumeclaims/c";
+	ck_assert_str_eq(chosen_volume(&f), "last");
+	/* A repetition goes no further back. */
+	f.capture = NULL;
+	f.existing = parse(BOUND("last", "'" UNDELETED "':'done'"));
+	set_at(json_array_get(f.candidates, 1), "kept", json_false());
+	ck_assert_str_eq(chosen_volume(&f), "last");
+}
+END_TEST
+
 int main(void)
 {
 	const TTest *const tests[] = {
 		a_paired_cluster_protects_only_what_a_schedule_has_carried_away,
 		only_a_filled_replica_outside_the_cluster_survives,
 		a_survey_drops_only_a_group_that_is_gone,
+		a_restore_skips_the_backups_of_a_deletion,
+		a_group_is_replaced_only_once_it_has_stopped_running,
+		an_undelete_takes_the_volume_that_a_claim_had_last,
 	};
 	Suite *suite = suite_create("app answers");
 	TCase *answers = tcase_create("answers");
