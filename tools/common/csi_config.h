@@ -38,7 +38,8 @@ struct csi_config {
 	struct pool **pools;
 	/* From the command line. */
 	char *path, *node_id, *zone, *state_dir, *endpoint;
-	bool is_controller, is_node, snapshot_metadata, get_snapshot;
+	char *unguarded_namespaces; /* separated by commas; may be NULL */
+	bool is_controller, is_node, snapshot_metadata, get_snapshot, guard_claims;
 };
 
 /* Read the file into `config`, whose memory is the region's. */

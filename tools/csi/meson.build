@@ -15,8 +15,8 @@ csi_transport_dep = declare_dependency(link_with: csi_pb_lib, sources: csi_pb_he
 csi_c_args = admin_c_args + ['-Wno-write-strings', '-DCSI_VENDOR_VERSION="@0@"'.format(meson.project_version())]
 csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discards-qualifiers')
 csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
-csi_exe = executable('twinshore-csi', csi_framing_sources,
-  files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'crypt_table.c', 'discovery.c', 'encryption.c', 'filesystem.c', 'format.c',
+csi_exe = executable('twinshore-csi', csi_framing_sources, kube_metrics_sources,
+  files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'claim_guard.c', 'crypt_table.c', 'discovery.c', 'encryption.c', 'filesystem.c', 'format.c',
         'groups.c', 'failover.c', 'failover_holds.c', 'failover_pods.c', 'failover_rules.c',
         'grpc_server.c', 'health.c', 'id.c', 'identity.c', 'listing.c', 'luks.c', 'main.c', 'metrics.c', 'mounts.c', 'network_fence.c', 'node.c',
         'ownership.c', 'placement.c', 'pool.c', 'provision.c', 'registry.c', 'replicas.c', 'replication.c',

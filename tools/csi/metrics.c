@@ -9,8 +9,6 @@
 #include "tools/csi/metrics.h"
 
 #include <inttypes.h>
-#include <microhttpd.h>
-#include <netdb.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -19,11 +17,10 @@
 #include "engine/base/assert.h"
 #include "tools/csi/staging.h"
 #include "tools/csi/system.h"
+#include "tools/kube/metrics_listener.h"
 
 #define PREFIX "twinshore_csi_"
 #define METHODS_MAX 96u
-#define CONNECTIONS_MAX 32u
-#define IDLE_SECONDS 10u
 
 static const char *const code_names[] = {
 	"OK",	    "Canceled",	     "Unknown",		 "InvalidArgument",   "DeadlineExceeded",
@@ -166,8 +163,9 @@ static void write_failover(FILE *out)
 	fprintf(out, PREFIX "pod_restarts_total %lu\n", failover.restarts);
 }
 
-static void write_page(const struct csi_config *config, FILE *out)
+static void write_page(const void *arg, FILE *out)
 {
+	const struct csi_config *config = arg;
 	struct call call = {.config = config};
 
 	family(out, "build_info", "gauge", "The version of the driver.");
@@ -180,72 +178,14 @@ static void write_page(const struct csi_config *config, FILE *out)
 	call_end(&call);
 }
 
-static enum MHD_Result answer(void *config, struct MHD_Connection *connection, const char *url,
-			      const char *method, const char *version, const char *upload,
-			      size_t *upload_bytes, void **state)
-{
-	bool found = streq(url, "/metrics") && (streq(method, "GET") || streq(method, "HEAD"));
-	struct MHD_Response *response = NULL;
-	enum MHD_Result result = MHD_NO;
-	char *text = NULL;
-	size_t bytes = 0;
-	FILE *out = open_memstream(&text, &bytes);
-
-	if (out == NULL)
-		return MHD_NO;
-	if (found)
-		write_page(config, out);
-	else
-		fputs("Not found. Use GET /metrics.\n", out);
-	if (fclose(out) == 0)
-		response = MHD_create_response_from_buffer(bytes, text, MHD_RESPMEM_MUST_COPY);
-	free(text);
-	if (response == NULL)
-		return MHD_NO;
-	if (MHD_add_response_header(response, "Content-Type", "text/plain; version=0.0.4") ==
-	    MHD_YES)
-		result = MHD_queue_response(connection, found ? MHD_HTTP_OK : MHD_HTTP_NOT_FOUND,
-					    response);
-	MHD_destroy_response(response);
-	return result;
-}
-
-/* Brackets are allowed around any address, because the chart cannot know the family of a pod's. */
-static struct addrinfo *resolve(struct call *call, const char *address)
-{
-	const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV,
-				       .ai_socktype = SOCK_STREAM};
-	char *host = call_printf(call, "%s", address), *port = strrchr(host, ':');
-	struct addrinfo *found;
-
-	if (port == NULL || strtoul(port + 1, NULL, 10) - 1 >= UINT16_MAX)
-		return NULL;
-	*port = '\0';
-	if (host[0] == '[' && port[-1] == ']') {
-		host++;
-		port[-1] = '\0';
-	}
-	return getaddrinfo(host, port + 1, &hints, &found) == 0 ? found : NULL;
-}
-
 int metrics_serve(struct call *call, const char *address)
 {
-	struct addrinfo *to = resolve(call, address);
-	int fd, on = 1, rc = 0;
+	static struct metrics_page page = {write_page};
+	struct ts_error error;
 
-	if (to == NULL)
-		return call_fail(
-			call, GRPC_INVALID_ARGUMENT,
-			"invalid --metrics '%.80s': expected ADDRESS:PORT, such as 127.0.0.1:9770",
-			address);
-	fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
-	    bind(fd, to->ai_addr, to->ai_addrlen) < 0 || listen(fd, SOMAXCONN) < 0 ||
-	    MHD_start_daemon(MHD_USE_AUTO_INTERNAL_THREAD, 0, NULL, NULL, answer,
-			     (void *)call->config, MHD_OPTION_LISTEN_SOCKET, fd,
-			     MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
-			     MHD_OPTION_CONNECTION_TIMEOUT, IDLE_SECONDS, MHD_OPTION_END) == NULL)
-		rc = system_fail(call, "serve metrics at", address); /* the program then exits */
-	freeaddrinfo(to);
-	return rc;
+	page.arg = call->config;
+	if (metrics_listen(address, &page, &error) == 0)
+		return 0;
+	return call_fail(call, ts_error_is(&error, "usage") ? GRPC_INVALID_ARGUMENT : GRPC_INTERNAL,
+			 "%s", error.message);
 }

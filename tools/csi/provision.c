@@ -9,6 +9,7 @@
 #include <inttypes.h>
 
 #include "tools/csi/capability.h"
+#include "tools/csi/claim_guard.h"
 #include "tools/csi/encryption.h"
 #include "tools/csi/groups.h"
 #include "tools/csi/ownership.h"
@@ -218,6 +219,8 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 	rc = clones ? prepare_clone(call, order, &source, &create)
 		    : range_choose(call, order->range, order->bytes_min, DEFAULT_BYTES,
 				   &create.bytes);
+	if (rc == 0)
+		rc = claim_guard_check(call, survey, class->namespace, class->claim);
 	if (rc != 0)
 		return rc;
 	rc = create_in_group(call, survey, order, clones ? &source : NULL, &create, ret);
