@@ -129,6 +129,19 @@ static void note_ended(json_t *wanted, const struct label *policy)
 }
 
 /* Fill `wanted` with the mirrored labels that the object should have. */
+/* Both clusters drill an application, so the owner's result must not replace a later one of ours. */
+static void keep_later_drill(const json_t *present, json_t *wanted)
+{
+	const char *key = "app/last-drill";
+	json_t *ours = json_loads(member_text(present, key), 0, NULL),
+	       *theirs = json_loads(member_text(wanted, key), 0, NULL);
+
+	if (strcmp(member_text(ours, "time"), member_text(theirs, "time")) > 0)
+		json_object_set(wanted, key, json_object_get(present, key));
+	json_decref(ours);
+	json_decref(theirs);
+}
+
 static int choose_labels(const struct standby *s, json_t *present, const struct label_set *set,
 			 const struct uuid *owner, json_t *wanted, struct ts_error *error)
 {
@@ -163,6 +176,7 @@ static int choose_labels(const struct standby *s, json_t *present, const struct 
 		else if (kind == POLICY_FOREIGN && !backs_up)
 			note_ended(wanted, l);
 	}
+	keep_later_drill(present, wanted);
 	json_decref(defaults);
 	return rc < 0 && ts_error_is(error, "unsupported") ? 0 : rc;
 }
