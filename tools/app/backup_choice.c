@@ -15,7 +15,9 @@ struct walk {
 	json_t *seen;	  /* keeps the descriptions for the searches */
 	json_t *captures; /* {claimed, captured} by summary */
 	struct backup_search
-		found[2];	/* in the current history, and among other groups of the name */
+		found[2]; /* in the current history, and among other groups of the name */
+	json_t *bare;	  /* with --group: the newest without objects, preferably a current one */
+	bool bare_is_current;
 	struct ts_error damage; /* of a backup that might have been chosen */
 };
 
@@ -83,15 +85,24 @@ static int visit(void *arg, const struct backup_contents *contents, json_t *labe
 				: point->standing == BACKUP_DISCARDED ||
 					  (search != w->found && search->whole != NULL))
 		return 0;
-	if (labels == NULL &&
-	    !failed_with("not_found")) /* which means that it has just been pruned */
-		w->damage = failure;
-	for (uint32_t i = 0; i < contents->volume_count; i++)
-		json_object_set(at(backup, "volumes"), contents->volumes[i].name, json_true());
-	if (labels == NULL || !has_key(at(backup, "volumes"), SLOTS_VOLUME) ||
-	    (r->group == NULL && !backup_is_of_application(labels, point->group, r->namespace)))
+	if (labels == NULL) {
+		if (!failed_with("not_found")) /* it may just have been pruned */
+			w->damage = failure;
+		return 0;
+	}
+	if (r->group == NULL && !backup_is_of_application(labels, point->group, r->namespace))
 		return 0;
 	json_array_append(w->seen, backup);
+	for (uint32_t i = 0; i < contents->volume_count; i++)
+		json_object_set(at(backup, "volumes"), contents->volumes[i].name, json_true());
+	if (!has_key(at(backup, "volumes"), SLOTS_VOLUME)) {
+		if (r->group != NULL &&
+		    (w->bare == NULL || (!w->bare_is_current && search == w->found))) {
+			w->bare = backup;
+			w->bare_is_current = search == w->found;
+		}
+		return 0;
+	}
 	if (r->snapshot == NULL && add_capture(w, point, backup) == 0)
 		return backup_search_add(search, backup) && search == w->found;
 	if (r->snapshot == NULL && search->whole == NULL)
@@ -124,6 +135,11 @@ static int search_group(const struct recovery *r, const struct origin *o, const 
 		best = w.found[i].whole != NULL ? w.found[i].whole : w.found[i].partial;
 	for (size_t i = 0; best == NULL && i < ARRAY_COUNT(w.found); i++)
 		best = w.found[i].newest;
+	if (best == NULL && w.bare != NULL) {
+		best = w.bare;
+		ctl_note("backup %s@%s has no captured objects, so only its data can be restored",
+			 group, text_at(best, "name"));
+	}
 	if (best == NULL && is_set(w.damage.code))
 		return fail_hint(
 			w.damage.code,
