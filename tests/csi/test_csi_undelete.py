@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """The volumes of a deleted namespace come back under their CSI handles."""
+from csi_client import NAMESPACE
 from csi_driver import Controller, Pool
 from cases import MIB
 from cluster import BUILD, wait_for
@@ -22,6 +23,17 @@ def test_the_volumes_of_a_deleted_namespace_come_back():
         assert csi.create("three") == f"{group}/three"
         token = csi.publish(volumes[0], "one@test")["token"]
         assert pool.try_io(f"{volumes[0]}+{token}", "read -P 7 0 4k", site=site)
+
+
+def test_only_the_clones_of_a_backup_tool_are_not_kept():
+    with Pool(BUILD, host="127.0.0.1", size="128MiB") as pool, Controller(BUILD, pool.entry()) as csi:
+        pool.ctl("east", "settings", "set", "--keep-deleted", "1h")
+        snapshot = csi.snapshot("nightly", csi.create("data", parameters={NAMESPACE: "shop"}))
+        for name, namespace, source in (("moved", "velero", snapshot), ("restored", "velero", None),
+                                        ("copy", "staging", snapshot)):
+            csi.DeleteVolume(volume_id=csi.create(name, source=source, parameters={NAMESPACE: namespace}))
+        kept = pool.ctl("east", "deleted", "list", "--cluster")["deleted"]
+        assert sorted(e["name"] for e in kept if e["kind"] == "volume") == ["copy", "restored"]
 
 
 def test_kept_data_counts_as_capacity_and_yields_to_a_thick_claim():

@@ -39,6 +39,7 @@ struct csi_config {
 	/* From the command line. */
 	char *path, *node_id, *zone, *state_dir, *endpoint;
 	char *unguarded_namespaces; /* separated by commas; may be NULL */
+	char *temporary_clones;	    /* namespaces, separated by commas; NULL: the default */
 	bool is_controller, is_node, snapshot_metadata, get_snapshot, guard_claims;
 };
 

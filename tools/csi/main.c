@@ -92,6 +92,8 @@ static const struct {
 	 "Refuse claims whose data another cluster has"},
 	{"unguarded", "NAMESPACES", AT(config.unguarded_namespaces),
 	 "Exempt these from --guard-claims"},
+	{"temporary-clones", "NAMESPACES", AT(config.temporary_clones),
+	 "Keep no deleted clones of backup tools here"},
 	{"check", NULL, AT(check), "Validate the configuration and exit"},
 	{"probe", NULL, AT(probe), "Exit with 0 if a driver answers at the endpoint"},
 	{"version", NULL, AT(version), "Print the version"},

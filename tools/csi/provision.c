@@ -20,6 +20,7 @@
 
 #define DEFAULT_BYTES (1ull << 30)
 #define REQUEST_HASH_CHARS 16u
+#define TEMPORARY_CLONES_DEFAULT "velero,openshift-adp"
 
 struct order {
 	const Csi__V1__CapacityRange *range;
@@ -28,6 +29,7 @@ struct order {
 	const char *source_id; /* "" for an empty volume */
 	enum id_kind source_kind;
 	uint64_t bytes_min;
+	const char *block_mode; /* the value of LABEL_BLOCK, or NULL */
 	struct preference preference;
 };
 
@@ -82,6 +84,10 @@ static int parse_order(struct call *call, const Csi__V1__CreateVolumeRequest *re
 		rc = capability_parse(call, request->volume_capabilities[i], &access);
 		if (access.bytes_min > order->bytes_min)
 			order->bytes_min = access.bytes_min;
+		if (access.fs_type[0] == '\0' && (order->block_mode == NULL || access.multi_node))
+			order->block_mode = !access.multi_node ? "ReadWriteOnce"
+					    : access.read_only ? "ReadOnlyMany"
+							       : "ReadWriteMany";
 	}
 	if (rc == 0)
 		rc = range_check(call, order->range);
@@ -125,6 +131,20 @@ static int find_existing(struct call *call, const struct survey *survey, const s
 	return 0;
 }
 
+/*
+ * A backup tool reads a snapshot through a clone in its own namespace, and deletes that after each backup.
+ * What it restores is no clone, or is in the application's namespace.
+ */
+static bool is_temporary(struct call *call, const struct order *order, const struct found *source)
+{
+	const char *listed = call->config->temporary_clones, *namespace = order->class.namespace;
+
+	return order->source_kind == ID_SNAPSHOT && namespace[0] != '\0' &&
+	       !streq(namespace, label_of(source->group, LABEL_NAMESPACE)) &&
+	       strstr(call_printf(call, ",%s,", listed != NULL ? listed : TEMPORARY_CLONES_DEFAULT),
+		      call_printf(call, ",%s,", namespace)) != NULL;
+}
+
 static int prepare_clone(struct call *call, const struct order *order, struct found *source,
 			 Adm__VolumeCreate *create)
 {
@@ -138,6 +158,8 @@ static int prepare_clone(struct call *call, const struct order *order, struct fo
 			call, GRPC_INVALID_ARGUMENT,
 			"cannot clone %s: it is %sencrypted, and the clone's class must agree",
 			order->source_id, volume_is_encrypted(source->object) ? "" : "not ");
+	if (is_temporary(call, order, source))
+		PUT(call, create, labels, LABEL_TEMPORARY, "true");
 	create->source = NEW(call, adm__origin);
 	create->source->group = source->id.group;
 	create->source->volume = source->id.volume;
@@ -212,6 +234,8 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 	PUT(call, &create, labels, LABEL_REQUEST, order->hash);
 	if (class->claim[0] != '\0')
 		PUT(call, &create, labels, LABEL_CLAIM, class->claim);
+	if (order->block_mode != NULL)
+		PUT(call, &create, labels, LABEL_BLOCK, order->block_mode);
 	if (class->encryption.value != 0)
 		PUT(call, &create, labels, LABEL_ENCRYPTION, class->encryption.text);
 	if (class->direct.value != 0)
@@ -266,7 +290,8 @@ static int delete_volume(struct call *call, const void *in, void *out)
 	int rc = catalog_find(call, request->volume_id, ID_VOLUME, &found);
 
 	if (rc == 0 && catalog_may_delete(call, &found))
-		rc = remove_volume(call, &found, false);
+		rc = remove_volume(call, &found,
+				   label_of(found.object, LABEL_TEMPORARY)[0] != '\0');
 	return rc == 0 || rc == GRPC_NOT_FOUND ? groups_prune(call, found.pool, found.group) : rc;
 }
 

@@ -2,14 +2,10 @@
 /*
  * `twinshore-operator volumes`: a PersistentVolume for each volume of this cluster that has none.
  *
- * The driver labels a volume with its claim, and its group with the namespace and a hash of the class's
- * parameters, by which the StorageClass is found again.  A claim that exists supplies the class and the modes.  The
- * manifests are only printed.  They reserve each volume for its claim and retain it, so a mistake deletes nothing.
+ * The manifests are only printed.  They reserve each volume for its claim and retain it, so a mistake deletes nothing.
  */
-#include "tools/common/storage_class.h"
+#include "tools/kube/volume_manifest.h"
 #include "tools/operator/nodes.h"
-
-#define STAGE_SECRET KUBERNETES_PREFIX "node-stage-secret-"
 
 struct listing {
 	struct pass *pass;
@@ -24,66 +20,42 @@ static const char *label_of(const Adm__Object *object, const char *key)
 	return "";
 }
 
-static bool class_fits(json_t *parameters, const Adm__Object *group, const Adm__Object *volume)
+static json_t *manifest_of(const struct listing *l, const Adm__Object *group,
+			   const Adm__Object *volume, const json_t *claim)
 {
-	struct storage_class class;
-	const struct class_reader reader = {&class, &scope_region, &failure};
+	json_t *labels = PACK("{}"), *classes, *manifest;
+	const struct volume_record record = {text_at(l->pass->settings, "csi.driver"),
+					     label_of(group, "csi/namespace"),
+					     group->name,
+					     volume->name,
+					     label_of(group, "csi/class"),
+					     labels,
+					     volume->volume->size,
+					     volume->volume->block_size,
+					     volume->origin != NULL};
 
-	storage_class_begin(&class);
-	FOR_KEYS(key, parameters)
-	if (storage_class_add(&reader, key, member_text(parameters, key), false) < 0)
-		return false;
-	return storage_class_end(&reader) == 0 && equal(class.key, label_of(group, "csi/class")) &&
-	       (class.encryption.value != 0) == is_set(label_of(volume, "csi/encryption")) &&
-	       (class.direct.value != 0) == is_set(label_of(volume, "csi/direct")) &&
-	       (class.block_size.value != 0) == (volume->volume->block_size == 512);
-}
-
-static const json_t *class_of(const struct listing *l, const json_t *claim,
-			      const Adm__Object *group, const Adm__Object *volume)
-{
-	const json_t *found = NULL;
-	size_t count = 0;
-
-	FOR_ITEMS(class, at(l->classes, "items"))
-	if (claim != NULL ? equal(text_at(class, "metadata.name"),
-				  text_at(claim, "spec.storageClassName"))
-			  : equal(text_at(class, "provisioner"),
-				  text_at(l->pass->settings, "csi.driver")) &&
-				    class_fits(at(class, "parameters"), group, volume)) {
-		found = class;
-		count++;
-	}
-	if (count != 1)
-		operator_log("%zu StorageClasses fit volume %s; check its storageClassName", count,
-			     volume->name);
-	return found;
-}
-
-static void apply_class(json_t *spec, const json_t *class, const char *volume)
-{
-	const json_t *parameters = at(class, "parameters");
-	const char *secret = member_text(parameters, STAGE_SECRET "name"),
-		   *namespace = member_text(parameters, STAGE_SECRET "namespace");
-
-	set_text(spec, "storageClassName", text_at(class, "metadata.name"));
-	set_text(spec, "csi.fsType", member_text(parameters, KUBERNETES_PREFIX "fstype"));
-	json_object_set(spec, "mountOptions", at(class, "mountOptions"));
-	if (is_set(secret))
-		set_at(spec, "csi.nodeStageSecretRef",
-		       json_pack("{ss ss}", "name", secret, "namespace", namespace));
-	if (strchr(secret, '$') != NULL || strchr(namespace, '$') != NULL)
+	for (size_t i = 0; i < volume->n_labels; i++)
+		json_object_set_new(labels, volume->labels[i]->key,
+				    json_string(volume->labels[i]->value));
+	classes = volume_classes(&record, at(l->classes, "items"), claim);
+	if (json_array_size(classes) != 1)
+		operator_log("%zu StorageClasses fit volume %s; check its storageClassName",
+			     json_array_size(classes), volume->name);
+	manifest = volume_manifest(&record, plain_name(volume->name, NAME_BYTES_MAX),
+				   json_array_get(classes, 0), claim);
+	if (strchr(text_at(manifest, "spec.csi.nodeStageSecretRef.name"), '$') != NULL ||
+	    strchr(text_at(manifest, "spec.csi.nodeStageSecretRef.namespace"), '$') != NULL)
 		operator_log("replace the templates in the nodeStageSecretRef of volume %s",
-			     volume);
+			     volume->name);
+	return manifest;
 }
 
 static int add_volume(struct listing *l, const Adm__Object *group, const Adm__Object *volume)
 {
 	const char *handle = format("%s/%s", group->name, volume->name),
 		   *name = label_of(volume, "csi/claim");
-	const char *namespace = label_of(group, "csi/namespace"),
-		   *driver = text_at(l->pass->settings, "csi.driver");
-	json_t *claim = NULL, *spec;
+	const char *namespace = label_of(group, "csi/namespace");
+	json_t *claim = NULL;
 
 	if (has_key(l->handles, handle) || volume->volume == NULL)
 		return 0;
@@ -96,29 +68,11 @@ static int add_volume(struct listing *l, const Adm__Object *group, const Adm__Ob
 			      url_escape(namespace), url_escape(name)),
 		       &claim) < 0)
 		return -1;
-	spec = PACK("{s[s] s{ss} s{ss ss} ss s{ss ss}}", "accessModes", "ReadWriteOnce", "capacity",
-		    "storage", format("%llu", (unsigned long long)volume->volume->size), "claimRef",
-		    "namespace", namespace, "name", name, "persistentVolumeReclaimPolicy", "Retain",
-		    "csi", "driver", driver, "volumeHandle", handle);
-	json_object_set(spec, "accessModes", at(claim, "spec.accessModes"));
-	set_text(spec, "volumeMode", or_else(text_at(claim, "spec.volumeMode"), "Filesystem"));
-	apply_class(spec, class_of(l, claim, group, volume), volume->name);
-	if (volume->origin != NULL)
-		set_text(spec, "csi.volumeAttributes.cloned", "true");
-	if (is_set(label_of(volume, "csi/encryption")))
-		set_text(spec, "csi.volumeAttributes.encryption",
-			 label_of(volume, "csi/encryption"));
-	if (is_set(label_of(volume, "csi/direct")))
-		set_text(spec, "csi.volumeAttributes.direct", "true");
 	if (volume->holder != NULL)
 		operator_log(
 			"node %s still holds %s; once it no longer uses it, run 'twinshore holder release %s'",
 			volume->holder->node, handle, handle);
-	return json_array_append(l->items,
-				 PACK("{ss ss s{ss s{ss}} sO}", "apiVersion", "v1", "kind",
-				      "PersistentVolume", "metadata", "name",
-				      plain_name(volume->name, NAME_BYTES_MAX), "annotations",
-				      "pv.kubernetes.io/provisioned-by", driver, "spec", spec));
+	return json_array_append(l->items, manifest_of(l, group, volume, claim));
 }
 
 static const Adm__ObjectsReply *list(const struct pass *p, const Adm__ClusterGroup *g,
