@@ -236,6 +236,7 @@ static void status_json(const struct ctl *ctl, const Adm__ClusterReply *r,
 		problems_json(&j, found->sites[i].count, found->sites[i].items);
 		json_bool(&j, "problems_known", has_answered(ctl, s->name));
 		json_text_or_null(&j, "version", version_of(ctl, s));
+		json_bool(&j, "async", s->async);
 		json_close_object(&j);
 	}
 	json_close_array(&j);
@@ -255,6 +256,30 @@ static void print_restart_fault(const char *site, const char *fault)
 {
 	if (fault[0] != '\0')
 		printf("warning: %s may not be able to start again: %s\n", site, fault);
+}
+
+void cluster_sites_without_zone(const Adm__ClusterReply *r, struct name_list *ret)
+{
+	bool has_zones = false;
+
+	*ret = (struct name_list){0};
+	for (size_t i = 0; i < r->n_sites; i++)
+		has_zones |= r->sites[i]->zone[0] != '\0' && !r->sites[i]->async;
+	/* The zone of a site that has not reported is merely unknown. */
+	for (size_t i = 0; has_zones && i < r->n_sites; i++)
+		if (r->sites[i]->zone[0] == '\0' && !r->sites[i]->async &&
+		    (r->sites[i]->state_code == ADM__SITE_STATE__CODE__UP ||
+		     r->sites[i]->state_code == ADM__SITE_STATE__CODE__NO_SPACE))
+			name_list_add(ret, r->sites[i]->name);
+}
+
+static void print_missing_zones(const Adm__ClusterReply *r)
+{
+	struct name_list names;
+
+	cluster_sites_without_zone(r, &names);
+	if (names.count != 0)
+		printf("warning: " MISSING_ZONE_FORMAT "\n", names.text);
 }
 
 static void print_problem(FILE *out, const Adm__Problem *p)
@@ -408,6 +433,7 @@ int cluster_show_status(const struct ctl *ctl, const char *group)
 			printf("warning: %s has no quorum, so what follows may be out of date\n\n",
 			       r->site);
 		print_sites(ctl, r, &found);
+		print_missing_zones(r);
 		if (r->voter_fault[0] != '\0')
 			printf("warning: %s\n", r->voter_fault);
 		for (size_t i = 0; i < r->n_sites; i++)

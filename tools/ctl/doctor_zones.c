@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `twinshore doctor`: whether the built-in quorum survives the loss of a zone.
+ * `twinshore doctor`: whether each site has a zone, and the built-in quorum survives the loss of one.
  *
  * The sites report their zones, and a voter without one, such as a witness, is taken to fail alone.
  * Only voters that are connected count as survivors.  The check of zones applies only if the sites are
@@ -134,10 +134,16 @@ static uint32_t possible_voters(const Adm__Quorum *q, const Adm__ClusterReply *c
 void doctor_check_zones(struct doctor *d, struct ctl *ctl, const Adm__Quorum *q)
 {
 	const Adm__ClusterReply *cluster;
+	struct name_list unzoned;
 	bool safe = true;
 
-	if (strcmp(q->authority, "members") != 0 ||
+	if ((strcmp(q->authority, "members") != 0 && strcmp(q->authority, "etcd") != 0) ||
 	    cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .no_groups = true), &cluster) != 0)
+		return;
+	cluster_sites_without_zone(cluster, &unzoned);
+	if (unzoned.count != 0)
+		doctor_report(d, DOCTOR_WARNING, "zones", MISSING_ZONE_FORMAT, unzoned.text);
+	if (strcmp(q->authority, "members") != 0)
 		return;
 	if (q->n_members == 3 && absent_voter(q) == NULL && possible_voters(q, cluster) >= 5)
 		doctor_report(d, DOCTOR_OK, "voters",
