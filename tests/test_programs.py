@@ -58,6 +58,8 @@ PROGRAMS = [
     # These use the directory that "release" has made.
     *((f"release-{scene}", "package", f"tests/install/acceptance_test.py BUILD --only {scene}")
       for scene in ("packages", "install", "upgrade")),
+    *((f"machine-{scene}", "package", f"tests/install/machine_test.py BUILD --only {scene}")
+      for scene in ("tutorials", "upgrade")),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),

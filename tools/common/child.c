@@ -74,7 +74,9 @@ NORETURN static void execute(struct launch *l, pid_t parent)
 	dup2(l->output[1], STDOUT_FILENO);
 	if (!l->child->own_stderr)
 		dup2(l->output[1], STDERR_FILENO);
-	if (!l->child->interactive)
+	if (l->child->input_fd != 0)
+		dup2(l->child->input_fd, STDIN_FILENO);
+	else if (!l->child->interactive)
 		dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
 	if (!l->child->guarded)
 		closefrom(STDERR_FILENO + 1);

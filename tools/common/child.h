@@ -25,6 +25,7 @@ struct child {
 	char *output;	     /* gets the end of its output as a string; may be NULL */
 	size_t output_bytes;
 	int exit_status; /* the result; CHILD_NO_STATUS if it did not start or was killed */
+	int input_fd;	 /* its standard input, unless this is 0 */
 };
 
 /* 0 if it exits with status 0.  Otherwise the error is "timeout", "failed" with the end of its output

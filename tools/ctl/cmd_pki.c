@@ -24,6 +24,7 @@
 #include "engine/tls/pki.h"
 #include "engine/tls/revocation.h"
 #include "engine/uring/file.h"
+#include "tools/ctl/cmd_revocation.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/json.h"
@@ -36,7 +37,7 @@ struct pki {
 	struct ctl *ctl;
 	const char *dir;
 	bool force;
-	bool takes_role;
+	bool takes_role, publish;
 	const char *role;
 	struct pki_pair ca;
 };
@@ -396,7 +397,7 @@ static int revoke_told(const struct pki *p, const char *name, const char *path,
 	if (!p->ctl->json) {
 		printf("# %s lists %u certificate(s) of %s, %u of them newly.\n"
 		       "# To apply it at every site, run: twinshore pki publish %s\n"
-		       "# For a site's certificate, the witness needs the file too, named in tls.crl.\n",
+		       "# For a site's certificate, the witness needs the list too; see 'pki publish --help'.\n",
 		       path, r->found, name, r->added, p->dir);
 		return CTL_DONE;
 	}
@@ -446,15 +447,16 @@ static int revoke_name(struct pki *p, const char *name, bool previous, char *crl
 	else if (r.added != 0)
 		rc = pki_write(p, path, r.crl, 0644);
 	free(r.crl);
-	return rc != 0 ? rc : revoke_told(p, name, path, &r);
+	return rc != 0 || p->publish ? rc : revoke_told(p, name, path, &r);
 }
 
 int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 {
 	bool previous = false;
-	const struct opt opts[] = {{"--previous", NULL, &previous, false},
-				   {NULL, NULL, NULL, false}};
 	struct pki p = {.ctl = ctl};
+	const struct opt opts[] = {{"--previous", NULL, &previous, false},
+				   {"--publish", NULL, &p.publish, false},
+				   {NULL, NULL, NULL, false}};
 	const char *args[2];
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args), lock;
 	char *buffers;
@@ -478,5 +480,5 @@ int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 	free(buffers);
 	if (lock >= 0)
 		close(lock);
-	return rc;
+	return rc == 0 && p.publish ? revocations_publish(ctl, p.dir, &(struct publication){0}) : rc;
 }

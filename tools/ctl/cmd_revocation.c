@@ -5,6 +5,8 @@
  * A withdrawal, or a forced list that omits entries, admits certificates again, so both commands say which.
  * A list has only serial numbers.  The certificates in the directory of the CA supply the names.
  */
+#include "tools/ctl/cmd_revocation.h"
+
 #include <glob.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -15,6 +17,7 @@
 #include "tools/client/twinshore_cluster.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/confirm.h"
+#include "tools/ctl/machine_revoke.h"
 #include "tools/ctl/name_list.h"
 #include "tools/ctl/setting_change.h"
 
@@ -105,7 +108,7 @@ static int store(const struct ctl *ctl, const struct setting_draft *d, const Adm
 	}
 	if (names.count != 0)
 		ctl_note("readmitted %zu certificate(s): %s", names.count, names.text);
-	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
+	return rc;
 }
 
 /* The caller frees the result, which is NULL if the file cannot be read. */
@@ -133,26 +136,52 @@ static int confirm_own_revocation(const struct ctl *ctl, const char *crl, bool y
 		       : 0;
 }
 
-int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
+/* The sites get the list even if a witness cannot, because that already ends most access. */
+int revocations_publish(struct ctl *ctl, const char *given, const struct publication *how)
 {
-	struct setting_draft d = {SETTING_CRL};
-	bool yes = false;
-	const struct opt opts[] = {{"--force", NULL, &d.force}, {"--yes", NULL, &yes}, {NULL}};
+	struct name_list revoked = {0};
+	struct setting_draft d = {SETTING_CRL, .force = how->force, .revoked = &revoked};
+	struct ts_error witness = {0};
 	Adm__Settings *before;
 	char path[PATH_MAX], *crl;
-	const char *given;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &given);
+	int rc = setting_list(ctl, SETTING_CRL, false, &before);
 
-	if (rc != 0 || (rc = setting_list(ctl, SETTING_CRL, false, &before)) != 0)
+	if (rc != 0)
 		return rc;
 	path_in(given, "/ca-crl.pem", path);
 	setting_add_file(&d, "crl", path);
 	d.crl = crl = read_text(path);
-	rc = confirm_own_revocation(ctl, crl, yes);
+	rc = confirm_own_revocation(ctl, crl, how->yes);
+	if (rc == 0 && !how->no_ssh &&
+	    revocations_reach_witnesses(ctl, given, how->force, &revoked, &witness) == 0)
+		witness.code[0] = '\0';
+	if (strcmp(witness.code, "usage") == 0)
+		rc = ctl_usage(ctl, "%s", witness.message);
+	else if (witness.code[0] != '\0')
+		ctl_note("%s. %s", witness.message, witness.hint);
 	if (rc == 0)
 		rc = store(ctl, &d, before, given);
 	free(crl);
-	return rc;
+	if (rc == 0 && witness.code[0] != '\0')
+		return ctl_fail(
+			ctl, CTL_FAILED, "incomplete",
+			"Repeat 'pki publish', or give it the list yourself and pass --no-ssh.",
+			"the sites have the list, but the witness lacks it: %s", witness.message);
+	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
+}
+
+int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
+{
+	struct publication how = {0};
+	const char *given, *repeated;
+	const struct opt opts[] = {{"--force", NULL, &how.force},
+				   {"--yes", NULL, &how.yes},
+				   {"--ssh", &repeated},
+				   {"--no-ssh", NULL, &how.no_ssh},
+				   {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &given);
+
+	return rc != 0 ? rc : revocations_publish(ctl, given, &how);
 }
 
 /* The list of that name, or the only one that the CA in this directory or file has signed; or NULL. */
@@ -197,8 +226,10 @@ int cmd_pki_withdraw(struct ctl *ctl, int argc, char **argv)
 			"cannot withdraw a list: %s is not the CA of exactly one published list",
 			given);
 	d.name = list->name + strlen(SETTING_CRL);
-	if (d.force)
-		return store(ctl, &d, before, given);
+	if (d.force) {
+		rc = store(ctl, &d, before, given);
+		return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
+	}
 	add_readmitted(list, NULL, given, &names);
 	return ctl_fail(ctl, CTL_REFUSED, "refused", "Add --force to confirm.",
 			"cannot withdraw %s without consent: that readmits %zu certificate(s): %s",

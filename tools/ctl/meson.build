@@ -6,7 +6,11 @@ ctl_show_dep = declare_dependency(link_with: ctl_show_lib, include_directories: 
 ctl_common_lib = static_library('ts_ctl_common', files('client.c', 'client_config.c', 'cluster_mode.c', 'confirm.c', 'ctl.c', 'options.c', 'overwrite.c', 'setting_change.c', 'settings.c', 'values.c'),
                                 c_args: admin_c_args, dependencies: [ctl_show_dep, client_dep, common_dep, proto_dep])
 ctl_common_dep = declare_dependency(link_with: ctl_common_lib, dependencies: [ctl_show_dep, client_dep, common_dep, proto_dep])
-twinshore_exe = executable('twinshore',
+machine_script = custom_target('machine_script', input: 'machine_remote.sh', output: 'machine_script.c',
+                               command: [find_program('embed_text.py'), 'machine_script', '@INPUT@'], capture: true)
+twinshore_exe = executable('twinshore', machine_script,
+  files('machine_add.c', 'machine_client.c', 'machine_cluster.c', 'machine_config.c', 'machine_renew.c', 'machine_revoke.c', 'machine_session.c',
+        'machine_ssh.c', 'machine_upgrade.c'),
   files('all_groups.c', 'attach_sites.c', 'boot_unit.c', 'cluster_listing.c', 'cmd_allow.c', 'cmd_report.c', 'cmd_revocation.c', 'cmd_settings.c', 'excluded_clients.c', 'init_admin.c', 'report_archive.c',
         'cmd_cluster.c', 'cmd_move.c', 'cmd_store_move.c', 'cmd_clients.c', 'cmd_df.c', 'default_selection.c', 'deleted.c', 'last_copies.c', 'cmd_rename.c', 'cmd_fence.c', 'cmd_object.c', 'objects.c',
         'cmd_doctor.c', 'cmd_init.c', 'doctor_host.c', 'doctor_mtu.c', 'doctor_peers.c', 'doctor_zones.c', 'init_add.c', 'init_client.c', 'init_files.c',

@@ -25,4 +25,16 @@ static inline void name_list_add(struct name_list *list, const char *name)
 	list->count++;
 }
 
+static inline bool name_list_has(const struct name_list *list, const char *name)
+{
+	for (const char *at = list->text; *at != '\0'; at += strspn(at, ", ")) {
+		size_t bytes = strcspn(at, ",");
+
+		if (bytes == strlen(name) && strncmp(at, name, bytes) == 0)
+			return true;
+		at += bytes;
+	}
+	return false;
+}
+
 #endif

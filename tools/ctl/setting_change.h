@@ -12,6 +12,7 @@ struct setting_draft {
 	bool force;
 	const char *
 		crl; /* the text of a list that it publishes, which the receiving site must not be on */
+	const struct name_list *revoked; /* sites that no member admits any more, or NULL */
 	size_t count;
 	struct {
 		const char *name;

@@ -109,7 +109,8 @@ def test_three_machines():
 
 def test_two_zones():
     machines = " ".join(f"10.0.{zone}.{n}" for zone in (0, 1) for n in (1, 2, 3))
-    output = run(f"machines {machines} 10.0.2.1\n" + SETUP
+    release = "mkdir -p release/apt; touch release/install.sh release/apt/twinshore_0.1.0_all.deb\n"  # none is needed
+    output = run(f"machines {machines} 10.0.2.1\n" + SETUP + release
                  + commands((HERE / "../../../docs/start/two-zones.md").read_text()))
     last = output.rsplit("+ twinshore status --cluster", 1)[1]
     up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))

@@ -1,0 +1,219 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The manual's `twinshore machine` commands, as printed, on blank containers with systemd and sshd.
+
+usage: machine_test.py TEST_BUILD [DIR] [--only tutorials|upgrade] [--command PROGRAM] [--verbose]
+
+DIR is by default TEST_BUILD/release, which release_test.py makes.  --command names a twinshore for the workstation to
+use in place of the packaged one.  A container has no nbd driver, so the clients attach to sockets;
+acceptance_test.py covers the mounted filesystem.  The client db1 admits only a user with sudo.
+"""
+import argparse
+import contextlib
+import os
+import shutil
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from acceptance_test import blocks, manual
+from machines import ROOT, SERVERS, Machines, inside, isolate, offline_system, remove_cgroup
+from boot_mount_test import SECONDS, printed, until
+from cluster import unwind_on_sigterm, wait_for
+from machine import Skipped, outcome, sh
+from releases import RELEASES, release_packages
+from scenes import expect, play
+
+PAIR = {"desk": "10.0.9.9", **SERVERS, "db1": "10.0.4.1"}
+MORE = {"east2": "10.0.0.2", "east3": "10.0.0.3", "west2": "10.0.1.2", "west3": "10.0.1.3"}
+UNITS = {"east": "twinshored", "west": "twinshored", "witness": "twinshore-witness"}
+VOLUME = "'nbd+unix:///pg/db?socket=/run/db.sock'"
+WRITER = f"""n=0
+until [ -e /run/stop ]; do
+    n=$((n + 1))
+    qemu-io -f raw -c "write -P $((n % 251)) $((n * 4))k 4k" {VOLUME} > /dev/null
+    echo "read -P $((n % 251)) $((n * 4))k 4k" >> /run/acknowledged
+    sleep 0.2
+done
+touch /run/stopped
+"""
+# Kills the command at each step that no earlier run has announced.
+INTERRUPT = """#!/bin/bash
+: > /run/steps
+while exec 3< <(exec "$@"); do
+    pid=$! killed=
+    while read -r step; do
+        echo "$step"
+        [[ $step == *waiting:* ]] || grep -qxF "$step" /run/steps && continue
+        echo "$step" >> /run/steps
+        [[ $step == *': done'* || $step == 'all sites'* ]] && continue
+        sleep "0.$((RANDOM % 4))"
+        kill -KILL $pid 2> /dev/null && killed=yes && break
+    done <&3
+    wait $pid && exit
+    [[ $killed ]] || exit 1
+done
+"""
+
+
+class Containers(Machines):
+    """The same machines without a guest.  The workstation is `desk`."""
+
+    def __init__(self, system, work, addresses, verbose):  # pylint: disable=super-init-not-called
+        contextlib.ExitStack.__init__(self)
+        self.system, self.work, self.addresses, self.verbose, self.client = system, work, addresses, verbose, None
+        self.running = {}
+        work.mkdir()
+        self.callback(shutil.rmtree, work)
+        sh(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(work / "key")])
+        host_key = (system / "etc/ssh/ssh_host_ed25519_key.pub").read_text()
+        (work / "known_hosts").write_text("".join(f"{name},{host} {host_key}" for name, host in addresses.items()))
+        for name in addresses:
+            self.create(name)
+        shutil.copy(work / "key", work / "desk/root/.ssh/id_ed25519")
+        shutil.copy(work / "known_hosts", work / "desk/root/.ssh")
+
+    def create(self, name):
+        sh(["cp", "-a", str(self.system), str(self.work / name)])
+        self._configure(name)
+
+    def start(self, *names):
+        for name in names:
+            self.running[name] = self._start_container(name)
+            self.callback(self._ssh, name, "-Oexit")
+        for name in names:
+            wait_for(f"{name} boots", SECONDS, lambda name=name: self._ssh(name, "true")[0] == 0)
+
+    def reinstall(self, name):
+        self._ssh(name, "-Oexit")
+        self.running[name].terminate()
+        self.running[name].wait(60)
+        remove_cgroup(f"ts-{name}-{os.getpid()}")
+        wait_for("its link is gone", 60, lambda: f"vb-{name}@" not in sh(["ip", "link"]))
+        shutil.rmtree(self.work / name)
+        self.create(name)
+        self.start(name)
+
+    def desk(self, *commands):
+        return self.run(*commands, on="desk", seconds=4 * SECONDS)
+
+
+class Scenes:
+    def __init__(self, args, work):
+        self.work, self.args = work, args
+        self.release = args.directory or args.build / "release"
+        expect("release_test.py has made a release", (self.release / "apt").exists(), self.release)
+        try:
+            self.old = [p for p in release_packages(RELEASES[-1]) if p.name.startswith(("twinshore_", "twinshore-cl"))]
+        except unittest.SkipTest as e:
+            raise Skipped(e) from e
+        sh(["apt-get", "download", "libraft0", "qemu-utils", "sudo"], cwd=work)
+        self.old += work.glob("libraft0_*.deb")
+        self.system = offline_system(args.build.resolve(), work, [*self.release.glob("apt/*.deb"), *work.glob("*.deb")])
+        (self.system / "etc/apt/apt.conf.d/lean").write_text('APT::Install-Recommends "false";\n')
+        (self.system / "tools").mkdir()
+        for package in *work.glob("qemu-utils_*"), *work.glob("sudo_*"):
+            shutil.copy(package, self.system / "tools" / package.name.replace("%", "_"))
+
+    def machines(self, addresses):
+        m = Containers(self.system, self.work / "machines", addresses, self.args.verbose)
+        shutil.copytree(self.release, m.work / "desk/root/release", ignore=shutil.ignore_patterns("*.tar*", "rpm"))
+        (m.work / "desk/usr/local/bin/interrupt").write_text(INTERRUPT)
+        (m.work / "desk/usr/local/bin/interrupt").chmod(0o755)
+        inside(m.work / "desk", "apt-get -qy install /tools/qemu*")
+        inside(m.work / "db1", """apt-get -qy install /tools/*; useradd -m alice; cp -r /root/.ssh /home/alice
+            chown -R alice /home/alice; echo 'alice ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/alice""")
+        (m.work / "desk/root/.ssh/config").write_text(f"Host {PAIR['db1']}\n    User alice\n")
+        return m
+
+    def install_new_command(self, m):
+        m.desk("sh release/apt/install.sh twinshore")
+        if self.args.command:
+            shutil.copy(self.args.command, m.work / "desk/usr/local/bin/twinshore")
+
+    def tutorials(self):
+        with self.machines({**PAIR, **MORE}) as m:
+            m.start(*PAIR)
+            self.install_new_command(m)
+            for name in SERVERS:
+                m.desk(f"scp -r release/apt {name}:", f"ssh {name} sh apt/install.sh")
+            m.desk(*printed("Set up the cluster"), *printed("Check the setup"))
+
+            add_client, _ = blocks("\n#" + (ROOT / "docs/start/add-client.md").read_text(), "Add a client")
+            m.desk(f"ssh-keygen -R {PAIR['db1']}", "echo 'StrictHostKeyChecking no' >> .ssh/config",
+                   f"! {add_client} 2> said", "grep 'host key is unknown' said",
+                   "mv .ssh/known_hosts.old .ssh/known_hosts")
+            m.desk(f"interrupt {add_client}")
+            m.run("twinshore attach pg/db --socket /run/db.sock", f"qemu-io -f raw -c 'write -P 7 0 1M' {VOLUME}",
+                  on="db1")
+
+            replace, = manual("recover/dead-machine.md", "Replace it")
+            for name in "west", "witness":
+                m.reinstall(name)
+                m.desk("interrupt " + replace.replace("west", name))
+            m.desk("interrupt twinshore machine renew cluster", *printed("Check the setup"))
+            m.desk("twinshore switchover pg --to west")
+            m.run(f"qemu-io -f raw -c 'read -P 7 0 1M' {VOLUME}", on="db1")
+            m.desk("twinshore switchover pg --to east")
+
+            m.start(*MORE)
+            for heading in ("Name the zones", "Add the machines", "Let the cluster place groups", "Lose a machine",
+                            "Retire a machine"):
+                m.desk(*manual("start/two-zones.md", heading))
+            m.run(f"qemu-io -f raw -c 'read -P 7 0 1M' {VOLUME}", on="db1")
+            said = m.desk("twinshore machine renew cluster", "twinshore doctor")
+            expect("removed sites are skipped", "east: skipped" in said and "west3: renew" in said, said)
+
+    def upgrade(self):
+        with self.machines(PAIR) as m:
+            for name in PAIR:
+                (m.work / name / "old").mkdir()
+                for package in self.old:
+                    shutil.copy(package, m.work / name / "old")
+                inside(m.work / name, "apt-get -qy install /old/*.deb")
+            (m.work / "db1/root/writer").write_text(WRITER)
+            m.start(*PAIR)
+            page = sh(["git", "-C", str(ROOT), "show", f"{RELEASES[-1]}:docs/start/metro-pair.md"])
+            init, install, _, create = blocks(page, "Set up the cluster")
+            m.desk(init, install, create, *printed("Check the setup"), "scp -r cluster/client root@db1:")
+            m.run("sh client/install.sh", "twinshore attach pg/db --socket /run/db.sock",
+                  "systemd-run --unit writer sh -e /root/writer", until("test -s /run/acknowledged"), on="db1")
+
+            self.install_new_command(m)
+            command, = manual("operate/upgrade.md", "Rolling upgrade")
+            said = m.desk(f"{command} --dry-run") + m.desk(f"interrupt {command} --ssh client={PAIR['db1']}")
+            expect("the old helper is listed", "the attachment of pg/db still runs the old program" in said, said)
+            for name, unit in UNITS.items():
+                m.run(f"test /proc/$(systemctl show -P MainPID {unit})/exe -ef $(command -v {unit})",
+                      f"test $(systemctl show -P NRestarts {unit}) = 0",
+                      "grep -q twinshore /etc/apt/sources.list.d/*", on=name)
+                expect(f"{name} was restarted", f"{name}: restart" in said, said)
+            m.desk(*printed("Check the setup"))
+            count = m.run("touch /run/stop", until("! systemctl -q is-active writer"), "test -e /run/stopped",
+                          f"qemu-io -f raw {VOLUME} < /run/acknowledged > /run/read", "! grep failed /run/read",
+                          "grep -c 'read 4096/4096' /run/read", on="db1")
+            return f"{count.strip()} writes"
+
+
+def run(args):
+    needed = "debootstrap", "apt-ftparchive", "systemd-nspawn", "ssh", "dh"
+    if os.geteuid() != 0 or not all(map(shutil.which, needed)):
+        raise Skipped("needs root, debootstrap, apt-utils, systemd-container, ssh and debhelper")
+    unwind_on_sigterm()
+    with tempfile.TemporaryDirectory(prefix="ts-machine-", dir="/var/tmp") as work:
+        s = Scenes(args, Path(work))
+        isolate()
+        scenes = [scene for scene in (s.tutorials, s.upgrade) if args.only in (None, scene.__name__)]
+        play([(scene.__name__, scene) for scene in scenes])
+    return len(scenes)
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("build", type=Path)
+    parser.add_argument("directory", type=Path, nargs="?")
+    parser.add_argument("--only", choices=("tutorials", "upgrade"))
+    parser.add_argument("--command", type=Path)
+    parser.add_argument("--verbose", action="store_true")
+    sys.exit(outcome(run, parser.parse_args()))

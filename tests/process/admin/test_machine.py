@@ -1,0 +1,359 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`twinshore machine` and the part of `pki publish` that uses SSH, on the simulated machines of the tutorials.
+
+The daemons are real.  A release directory has a script that copies the programs into a machine's own directory.
+tests/install/machine_test.py covers real packages, sshd, sudo and systemd.
+"""
+import contextlib
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from cluster import BUILD, wait_for
+from releases import RELEASES, release_build
+from scenes import expect
+from test_tutorial import HERE, PRIVATE_MOUNTS, UNSHARE, namespaces  # noqa: F401
+
+PROGRAMS = ("engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore")
+EAST, WEST, WITNESS, SPARE, OTHER = ADDRESSES = "10.0.0.1", "10.0.1.1", "10.0.2.1", "10.0.0.2", "10.0.3.1"
+CONFIG = "/etc/twinshore/twinshored.yaml"
+INSTALLER = 'for f in "$(dirname "$0")"/apt/bin/*; do install -C -t "$HOME/../bin" "$f"; done\n'
+VOLUME = "'nbd+unix:///pg/db?socket=/run/db.sock'"
+
+
+class Bed:
+    def __init__(self, work, holder):
+        self.work, self.holder = work, holder
+
+    def try_to(self, script):
+        return subprocess.run(["nsenter", "--target", self.holder, "--net", "--mount", "--pid", "env", "-C", self.work,
+                               "bash", "-ec", script], env=environment(self.work), stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=280, check=False)
+
+    def run(self, script, code=0):
+        p = self.try_to(script)
+        logs = "".join(f"\n{log}:\n{log.read_text()[-1000:]}" for log in self.work.glob("*/home/log"))
+        expect(f"{script} exits with {code}", p.returncode == code, f"{p.returncode}: {p.stdout[-3000:]}{logs}")
+        return p.stdout
+
+    def on(self, address, script):
+        return self.run(f"ssh {address} {shlex.quote(script)}")
+
+    def ask(self, words):
+        return json.loads(self.run(f"twinshore --json {words} 2> /dev/null"))
+
+    def sites(self):
+        return {site["name"]: site for site in self.ask("status --cluster")["sites"]}
+
+    def refuses(self, cause, words, code=1):
+        said = self.run(f"twinshore {words}", code)
+        expect(f"{words} is refused: {cause}", cause in said, said)
+
+    def interrupted(self, words, least):
+        """Kills the command, and in a full run also its script on a machine, before and after each change."""
+        record = self.work / "interruptions"
+        record.write_text("")
+        while True:
+            before = record.read_text()
+            p = self.try_to(f"export INTERRUPTING=$PWD/interrupting; PATH=$INTERRUPTING:$PATH; twinshore {words}")
+            if record.read_text() == before or p.returncode == 0:
+                break
+        expect(f"{words} succeeds in the end", p.returncode == 0, before + p.stdout)
+        expect("it was interrupted", len(before.splitlines()) >= least, before)
+        return p.stdout
+
+    def start(self, options="--cluster --cluster-allow", program="twinshore"):
+        self.run(f"""{program} init cluster {options} --site east={EAST} --site west={WEST} --witness {WITNESS} \\
+            --store-size 64MiB; sh cluster/install.sh {'admin' if '--cluster ' in options + ' ' else ''} client""")
+        self.on(EAST, """twinshore wait --for sites-up --timeout 1m && twinshore group create pg --sync west &&
+            twinshore volume create pg/db --size 8MiB && twinshore wait pg --for in-sync --timeout 1m""")
+        if "--cluster-allow" in options:
+            self.run("twinshore allow add client")
+        self.run("twinshore attach pg/db --socket /run/db.sock &> attach.log")
+        self.run(f"qemu-io -f raw -c 'write -P 7 0 1M' {VOLUME}")
+
+    def expect_data(self):
+        self.run(f"qemu-io -f raw -c 'read -P 7 0 1M' {VOLUME}")
+
+    def wipe(self, address, service="twinshored"):
+        self.on(address, f"systemctl stop {service}; rm -rf /etc/twinshore/* /var/lib/twinshore* $HOME/../bin/*")
+
+    def state(self):
+        """All that a refused or dry run must leave alone."""
+        files = "find /etc/twinshore /var/lib $HOME/../bin -regex '.*\\(pem\\|key\\|yaml\\|/store\\|/bin/.*\\)'"
+        return ([self.on(a, f"ls -li $({files}) /dev/null") for a in ADDRESSES], sorted(self.sites()),
+                {path: path.read_bytes() for path in self.work.glob("cluster/ca/*.pem")})
+
+
+def environment(work):
+    kept = {key: value for key, value in os.environ.items() if not re.match("TWINSHORE_|XDG_CONFIG_HOME", key)}
+    return {**kept, "PATH": f"{work}/bin:{os.environ['PATH']}", "MACHINES": str(work), "HOME": f"{work}/home"}
+
+
+@contextlib.contextmanager
+def machines(build):
+    """The first three machines have the programs of `build`, and the others none."""
+    with tempfile.TemporaryDirectory(prefix="ts-machine-") as name:
+        work = Path(name)
+        shutil.copytree(HERE / "tutorial", work / "bin")
+        for folder in "system", "interrupting", "release/apt/bin", *(f"{address}/bin" for address in ADDRESSES):
+            (work / folder).mkdir(parents=True)
+        (work / "system/systemctl").symlink_to("../bin/systemctl")
+        for program in "ssh", "sh", *(("mv", "systemctl") if os.environ.get("TS_FULL") == "1" else ()):
+            (work / "interrupting" / program).symlink_to("../bin/interrupt")
+        for program in PROGRAMS:
+            for folder in "bin", "release/apt/bin":
+                (work / folder / Path(program).name).symlink_to(Path(BUILD, program).resolve())
+            for address in EAST, WEST, WITNESS:
+                (work / address / "bin" / Path(program).name).symlink_to(Path(build, program).resolve())
+        version = subprocess.check_output([work / "bin/twinshore", "--version"], text=True).split()[1]
+        (work / f"release/apt/twinshore_{version}_all.deb").touch()
+        (work / "release/install.sh").write_text(INSTALLER)
+        script = f"{PRIVATE_MOUNTS}\nmachines {' '.join(ADDRESSES)}\necho ready\nread -r"
+        with subprocess.Popen([*UNSHARE, "bash", "-ec", script], cwd=work, env=environment(work), text=True,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+            expect("the machines start", holder.stdout.readline() == "ready\n")
+            yield Bed(work, Path(f"/proc/{holder.pid}/task/{holder.pid}/children").read_text().strip())
+
+
+@pytest.fixture(name="bed")
+def bed_fixture():
+    with machines(BUILD) as bed:
+        yield bed
+
+
+def test_a_site_is_added_with_the_present_settings(bed):
+    bed.start("--cluster --zone east=a --zone west=b")
+    for address in EAST, WEST:
+        bed.on(address, f"""mkdir /etc/twinshore/hooks; sed -i 's/^    - client$/    - later/' {CONFIG}
+            printf 'overcommit: 300%%\\nhooks: {{directory: /etc/twinshore/hooks}}\\n' >> {CONFIG}
+            systemctl reload twinshored && twinshore store grow --size 96MiB""")
+    add = f"machine add cluster --site north={SPARE} --release release"
+    before = bed.state()
+    said = bed.run(f"twinshore {add} --dry-run")
+    expect("a dry run names the steps", "north: install the packages" in said and "north: admit it" in said, said)
+    expect("it changes nothing", bed.state() == before)
+
+    said = bed.interrupted(add, 8)
+    expect("the missing zone and the hooks are named", "north has no zone" in said and "hooks" in said, said)
+    config = bed.on(SPARE, f"cat {CONFIG}")
+    expect("it has today's settings", "300%" in config and "- later" in config and "- client" not in config, config)
+    expect("it has no hooks", "hooks" not in config, config)
+    expect("it has today's store size", bed.ask("status --on north")["store"]["size"] == 96 << 20)
+    for command in "doctor", "status --cluster":
+        expect(f"{command} warns", "no zone is set at north" in bed.run(f"twinshore {command}"))
+    expect("a repetition succeeds", "a member already" in bed.run(f"twinshore {add}"))
+    bed.on(SPARE, f"echo 'zone: c' >> {CONFIG}; systemctl reload twinshored")
+    wait_for("the warning ends", 60, lambda: "no zone" not in bed.run("twinshore doctor"))
+    log, key = (bed.work / "ssh.log").read_text(), (bed.work / "cluster/ca/north.key").read_text().splitlines()[1]
+    expect("no key is on a command line, and host keys are checked", key not in log and "KeyChecking=yes" in log)
+    bed.on(SPARE, "test ! -e /etc/twinshore/ca.key && test $(stat -c %a /etc/twinshore/north.key) = 640")
+
+
+def test_a_machine_is_checked_before_anything_changes(bed):
+    bed.start()
+    add = f"machine add cluster --release release --site north={SPARE}"
+    bed.on(SPARE, "mkdir /var/lib/old; echo data > /var/lib/old/store")
+    bed.run(f"""ssh {SPARE} 'exec python3 -m http.server 10829' &> /dev/null &
+        until ssh {SPARE} grep -q :2A4D /proc/net/tcp /proc/net/tcp6; do sleep 0.1; done""")
+    before = bed.state()
+    bed.refuses("not installed", f"machine add cluster --site north={SPARE}")
+    bed.refuses("never erased", f"{add} --store /var/lib/old/store")
+    bed.refuses("not a block device", f"{add} --store /dev/missing")
+    bed.refuses("MiB free", f"{add} --store-size 900TiB")
+    bed.refuses("port 10829 is in use", f"{add}:7800")
+    bed.refuses("does not have the address", f"{add} --ssh north={OTHER}")
+    bed.refuses("cannot log in to far", f"{add} --site far=10.0.8.8")
+    bed.refuses("the address of east", f"machine add cluster --site north={EAST}")
+    bed.refuses("twinshored.yaml exists", f"machine add cluster --site north={EAST}:7800")
+    bed.refuses("a member already", f"machine add cluster --site west={SPARE}")
+    bed.refuses("another role", f"machine add cluster --site admin={SPARE}")
+    bed.refuses("another role", "machine add cluster --client east")
+    bed.refuses("invalid --ssh", f"{add} --ssh north=-x", 2)
+    bed.refuses("invalid name", "machine add cluster --client ../x", 2)
+    bed.refuses("no packages", f"{add} --release home", 4)
+    bed.refuses("it is connected", "machine replace cluster west")
+    bed.refuses("it is connected", "machine replace cluster witness")
+    bed.refuses("it is connected", "machine replace cluster client")
+    bed.refuses("not a site", "machine replace cluster nobody", 4)
+    for program, output, cause in ("date", "1000", "its clock differs"), ("twinshored", "twinshored 0.1.0", "0.1.0"):
+        fake = bed.work / SPARE / "bin" / program
+        fake.write_text(f"#!/bin/sh\necho {output}\n")
+        fake.chmod(0o755)
+        bed.refuses(cause, f"machine add cluster --site north={SPARE}")
+        fake.unlink()
+    expect("nothing has changed", bed.state() == before)
+
+
+def test_a_site_that_does_not_connect_is_removed_again(bed):
+    bed.start()
+    add = f"""machine add cluster --release release --site north={SPARE} --async --store "/var/lib/it's here/store" """
+    bed.on(SPARE, "ip link set eth0 down")
+    bed.refuses("it has not connected", f"{add} --timeout 2s")
+    expect("it is no member", sorted(bed.sites()) == ["east", "west"])
+    bed.on(SPARE, "! systemctl is-active twinshored && ip link set eth0 up")
+    bed.run(f"twinshore {add}; twinshore group set pg --async north")
+    bed.wipe(SPARE)
+    wait_for("it is down", 60, lambda: bed.sites()["north"]["state"] == "down")
+    bed.run("twinshore machine replace cluster north --release release")
+    expect("it is distant, also after a replacement", bed.sites()["north"]["state"] == "async")
+
+
+def test_a_dead_site_is_replaced_and_its_certificate_revoked(bed):
+    bed.start()
+    for address, zone in (WEST, "a"), (EAST, "b"):
+        bed.on(address, f"echo 'zone: {zone}' >> {CONFIG}; systemctl reload twinshored")
+    wait_for("the zone is known", 60, lambda: bed.sites()["west"]["zone"] == "a")
+    bed.run("twinshore switchover pg --to west")
+    bed.wipe(WEST)
+    bed.expect_data()
+    bed.interrupted("machine replace cluster west --release release", 14)
+    bed.run("twinshore wait pg --for in-sync --timeout 1m")
+    expect("it has its zone", "zone: a" in bed.on(WEST, f"cat {CONFIG}"))
+    for address in WITNESS, WEST:
+        bed.on(address, "grep -q 'BEGIN X509 CRL' /etc/twinshore/ca*.pem")
+    bed.on(EAST, "systemctl stop twinshored")
+    bed.expect_data()
+
+    # The first day's directory has the old certificate.
+    bed.run("twinshore wait pg --for degraded --timeout 1m")
+    bed.on(EAST, "systemctl start twinshored")
+    bed.run("twinshore wait pg --for in-sync --timeout 1m")
+    bed.on(WEST, "systemctl stop twinshored; cp $MACHINES/cluster/west/west.* /etc/twinshore; "
+           f"sed -i /crl:/d {CONFIG}; systemctl start twinshored")
+    for address in EAST, WITNESS:
+        wait_for(f"{address} refuses it", 60, lambda a=address: "revoked" in (bed.work / a / "home/log").read_text())
+
+
+def test_the_only_current_copy_is_not_replaced(bed):
+    bed.start()
+    bed.on(WEST, "systemctl stop twinshored")
+    bed.run(f"qemu-io -f raw -c 'write 1M 4k' {VOLUME}")
+    bed.on(EAST, "systemctl stop twinshored")
+    bed.on(WEST, "systemctl start twinshored")
+    wait_for("there is a quorum", 60, lambda: bed.ask("status --cluster")["confirmed"])
+    before = bed.state()
+    bed.refuses("current copy of group pg", "machine replace cluster east", 3)
+    expect("nothing has changed", bed.state() == before)
+
+
+@pytest.mark.full
+def test_members_move_to_new_addresses_without_remote_administration(bed):
+    bed.start("")
+    bed.wipe(WITNESS, "twinshore-witness")
+    bed.interrupted(f"machine replace cluster witness={OTHER} --release release", 8)
+    bed.wipe(WEST)
+    bed.run(f"twinshore machine replace cluster west={SPARE} --release release")
+    bed.on(EAST, "twinshore wait pg --for in-sync --timeout 1m && twinshore doctor")
+    wait_for("the client learns the address", 90, lambda: SPARE in str(bed.ask("attached")))
+    bed.on(EAST, "systemctl stop twinshored")
+    bed.expect_data()
+
+
+def test_a_witness_and_clients_are_added(bed):
+    bed.start("--cluster")
+    bed.wipe(WITNESS, "twinshore-witness")
+    bed.run("twinshore quorum remove witness")
+    bed.interrupted(f"machine add cluster --witness arbiter={OTHER} --release release", 8)
+    bed.interrupted(f"machine add cluster --client db1={SPARE} --release release", 8)
+    bed.refuses(f"the client at {SPARE}", f"machine add cluster --client db1={OTHER}")
+    bed.refuses("another client", f"machine add cluster --client db2={SPARE}")
+    bed.on(EAST, "systemctl stop twinshored")
+    bed.on(SPARE, "twinshore attach pg/db --socket /run/db.sock > log 2>&1")
+    bed.on(SPARE, f"qemu-io -f raw -c 'read -P 7 0 1M' {VOLUME}")
+
+
+def test_without_ssh_a_directory_is_written(bed):
+    bed.start()
+    bed.run(f"ssh {EAST} cat {CONFIG} > east.yaml; for a in {SPARE} {OTHER}; do cp release/apt/bin/* $a/bin; done")
+    commands = {"north": (SPARE, f"add cluster --site north={SPARE} --like east.yaml"),
+                "db1": (OTHER, "add cluster --client db1"), "west": (WEST, "renew cluster west")}
+    for name, (address, words) in commands.items():
+        bed.run(f"rm ssh.log; twinshore machine {words} --output out; test ! -e ssh.log")
+        bed.on(address, f"sh $MACHINES/out/{name}/install.sh")
+    expect("the site is no member yet", "north" not in bed.sites())
+    bed.run(f"twinshore machine {commands['north'][1]} --output out")
+    bed.run(f"ssh {WEST} cat /etc/twinshore/west.pem | cmp - cluster/ca/west.pem")
+    expect("the second run admits it", bed.sites()["north"]["state"] == "up")
+    bed.on(OTHER, "twinshore attach pg/db --socket /run/db.sock > log 2>&1")
+
+
+def test_certificates_are_renewed(bed):
+    def installed():
+        return [bed.on(address, "cat /etc/twinshore/[ew]*.pem") for address in (EAST, WEST, WITNESS)] + \
+            [bed.run(f"cat {folder}/client-cert.pem") for folder in ("/etc/twinshore/client", "~/.config/twinshore")]
+    bed.start()
+    bed.run(f"""twinshore pki site cluster/ca removed {SPARE}; twinshore pki client cluster/ca unused
+        twinshore pki client cluster/ca stolen; twinshore pki revoke cluster/ca stolen --publish""")
+    first, skipped = installed(), bed.run("cat cluster/ca/{removed,stolen,unused}.pem")
+    expect("nothing is due", bed.ask("machine renew cluster --due")["steps"] == [] and installed() == first)
+    bed.run(f"""openssl x509 -x509toreq -in cluster/ca/west.pem -key cluster/west/west.key -copy_extensions copy |
+        openssl x509 -req -CA cluster/ca/ca.pem -CAkey cluster/ca/ca.key -days 20 -copy_extensions copy > short.pem
+        ssh {WEST} 'cat > /etc/twinshore/west.pem' < short.pem""")
+    bed.interrupted("machine renew cluster --due", 4)
+    expect("only west was due", [a == b for a, b in zip(first, installed())] == [True, False, True, True, True])
+    bed.run(f"ssh {WEST} cat /etc/twinshore/west.pem | cmp - cluster/ca/west.pem")
+
+    second = installed()
+    said = bed.interrupted("machine renew cluster", 20)
+    expect("all are new", not set(second) & set(installed()))
+    expect("the others are skipped", bed.run("cat cluster/ca/{removed,stolen,unused}.pem") == skipped and
+           all(name in said for name in ("removed", "stolen", "unused")), said)
+    bed.refuses("revoked", "machine renew cluster stolen")
+    bed.refuses("does not have that certificate", f"machine renew cluster west --ssh west={EAST}")
+    for name in "east", "west", "witness", "client", "admin":
+        bed.run(f"twinshore pki revoke cluster/ca {name} --previous")
+    wait_for("the daemons use the new ones", 60, lambda: bed.try_to("twinshore pki publish cluster/ca").returncode == 0)
+    bed.run("twinshore wait pg --for in-sync --timeout 1m")
+    bed.expect_data()
+
+
+def test_a_revoked_primary_loses_the_witness_too(bed):
+    bed.start()
+    bed.run(f"twinshore pki revoke cluster/ca east; mv {WITNESS}/pid pid; twinshore pki publish cluster/ca --ssh x", 2)
+    bed.run(f"mv pid {WITNESS}/pid; twinshore pki revoke cluster/ca east --publish")
+    bed.run("twinshore wait pg --for primary --on west --timeout 1m")
+    bed.run(f"twinshore pki client cluster/ca x; twinshore pki revoke cluster/ca x --publish; mv {WITNESS}/pid pid")
+    bed.refuses("cannot log in to witness", "pki publish cluster/ca")
+    bed.run(f"mv pid {WITNESS}/pid")
+    expect("the list replaces its predecessor", bed.on(WITNESS, "cat /etc/twinshore/ca.pem").count("X509 CRL") == 2)
+    bed.expect_data()
+
+
+@pytest.mark.parametrize("options", ["--cluster", pytest.param("", marks=pytest.mark.full)])
+def test_the_last_release_is_upgraded_under_a_writer(options):
+    old = release_build(RELEASES[-1])
+    with machines(old) as bed:
+        bed.start(options, f"{old}/tools/ctl/twinshore")
+        bed.run(f"twinshore machine add cluster --client db1={SPARE} --release release")
+        bed.on(SPARE, f"""ln -sf {old}/tools/ctl/twinshore $HOME/../bin
+            twinshore attach pg/db --socket /run/db.sock > log 2>&1
+            (n=1; until test -e stop; do n=$((n % 200 + 1)); qemu-io -f raw -c "write -P $n 2M 64k" \\
+                -c "read -P $n 2M 64k" {VOLUME} || touch failed; sleep 0.3; done; touch stopped) > writer.log 2>&1 &""")
+        # The workstation has no packages.
+        upgrade = "machine upgrade cluster --release release --ssh client=nowhere"
+        bed.on(EAST, "twinshore group set pg --min-isr 2")
+        bed.refuses("it would interrupt group pg", f"{upgrade} --timeout 10s")
+        status = json.loads(bed.on(EAST, "twinshore status --cluster --json"))
+        expect("no site stays in maintenance", {site["mode"] for site in status["sites"]} == {"normal"}, status)
+        bed.on(EAST, "twinshore group set pg --min-isr 1")
+
+        said = bed.interrupted(upgrade, 16)
+        expect("the old helper is listed", "db1: the attachment of pg/db still runs the old program" in said, said)
+        expect("so is the client that was not reached", "the client client at" in said, said)
+        for address, service in (EAST, "twinshored"), (WEST, "twinshored"), (WITNESS, "twinshore-witness"):
+            bed.on(address, f"cmp /proc/$(systemctl show {service})/exe $MACHINES/bin/{service}")
+        status = json.loads(bed.on(EAST, "twinshore status --cluster --json"))
+        expect("the modes and roles are as before", {site["mode"] for site in status["sites"]} == {"normal"} and
+               (status["groups"][0]["primary"], status["groups"][0]["in_sync"]) == ("east", 2), status)
+        bed.on(SPARE, "touch stop; until test -e stopped; do sleep 0.1; done")
+        bed.on(SPARE, "! test -e failed && grep -q wrote writer.log")
+        expect("nothing is left to restart", "restart" not in bed.run("twinshore machine upgrade cluster"))
+        bed.expect_data()

@@ -1,0 +1,380 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# The part of `twinshore machine` that runs on a machine.  The command appends its variables and the call of one
+# function.  Each function can be repeated after an interruption at any line, and none erases a store.  Besides
+# the shell they need only systemd, coreutils, util-linux, grep and sed.
+# shellcheck disable=SC1003,SC2015,SC2154,SC2317
+set -eu
+umask 022
+PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin
+export LC_ALL=C
+etc=/etc/twinshore
+error_mark='@error ' hint_mark='@hint '
+
+# fail CAUSE [HINT]
+fail() {
+	printf '%s%s\n' "$error_mark" "$(printf %s "$1" | tr '\n' ' ')" >&2
+	[ -z "${2:-}" ] || printf '%s%s\n' "$hint_mark" "$2" >&2
+	exit 1
+}
+
+# must COMMAND...: fails with the end of the command's output.
+must() {
+	said=$("$@" 2>&1 </dev/null) || fail "$(printf '%s\n' "${said:-$1 failed}" | tail -n 4)" "Correct that, and repeat this command."
+}
+
+# fact KEY: passes standard input to the command.
+fact() {
+	sed "s/^/@$1 /"
+	echo
+}
+
+receive_files() {
+	work=$(mktemp -d)
+	trap 'rm -rf "$work"' EXIT
+	trap 'exit 1' HUP INT PIPE TERM
+	cd "$work"
+	while read -r bytes file; do
+		[ "$bytes" != end ] || return 0
+		mkdir -p "$(dirname "$file")"
+		head -c "$bytes" >"$file"
+	done
+	fail "the connection was lost"
+}
+
+use_own_directory() {
+	error_mark='cannot install: ' hint_mark='  '
+	cd "$(dirname "$0")"
+}
+
+have() {
+	command -v "$1" >/dev/null
+}
+
+same_file() {
+	[ -e "$1" ] && [ -e "$2" ] && [ "$(cat "$1")" = "$(cat "$2")" ]
+}
+
+# stage FILE DESTINATION MODE: a replaced file keeps its owner and mode.
+stage() {
+	mkdir -p "$(dirname "$2")"
+	install -m 600 "$1" "$2.new"
+	if [ -e "$2" ]; then
+		chown --reference="$2" "$2.new"
+		chmod --reference="$2" "$2.new"
+	else
+		[ "$3" != 640 ] || chgrp "$(service_user)" "$2.new"
+		chmod "$3" "$2.new"
+	fi
+	sync "$2.new"
+}
+
+put() {
+	stage "$@"
+	mv "$2.new" "$2"
+}
+
+set_aside() {
+	[ ! -e "$1" ] || mv --backup=numbered -T "$1" "$1.replaced"
+}
+
+service_user() {
+	if id twinshore >/dev/null 2>&1; then echo twinshore; else echo root; fi
+}
+
+config_file() {
+	case $service in
+	twinshored) echo $etc/twinshored.yaml ;;
+	twinshore-witness) echo $etc/witness.yaml ;;
+	*)
+		own=${XDG_CONFIG_HOME:-$HOME/.config}/twinshore/client.yaml
+		if [ -n "${admin:-}" ] && [ -e "$own" ]; then echo "$own"; else echo $etc/client.yaml; fi
+		;;
+	esac
+}
+
+version_of() {
+	"$1" --version 2>/dev/null | sed -n '1s/^[^ ]* \([0-9][^ ]*\).*/\1/p'
+}
+
+probe() {
+	date +%s | fact time
+	version_of "${service:-twinshore}" | fact version
+	config_file | fact file
+	[ ! -e "$(config_file)" ] || fact config <"$(config_file)"
+	[ "$service" != twinshored ] || twinshored --check 2>/dev/null | sed -n 's/^ *prefix:/prefix:/p' | fact prefix
+}
+
+from_home() {
+	case $1 in \~/*) echo "$HOME/${1#??}" ;; *) echo "$1" ;; esac
+}
+
+read_certificates() {
+	[ ! -e "$(from_home "$ca")" ] || fact ca <"$(from_home "$ca")"
+	[ ! -e "$(from_home "$cert")" ] || fact cert <"$(from_home "$cert")"
+}
+
+run_command() {
+	eval "set -- $words"
+	twinshore --json --client-config /dev/null --admin "${socket:-/run/twinshore/admin.sock}" "$@" 2>/dev/null | fact json
+}
+
+install_release() {
+	installer=release/install.sh
+	[ -e $installer ] || installer=release/apt/install.sh
+	# shellcheck disable=SC2086
+	must sh $installer $package
+	printf '%s\n' "$said" | sed -n '/^firewalld is running/,$p' | tr '\n' ' ' | fact advice
+	found=$(version_of "${service:-twinshore}")
+	[ "$found" = "$version" ] || fail "${service:-twinshore} has version ${found:-none} instead of $version" \
+		"Remove any installation from source, which hides the packages."
+}
+
+check_address() {
+	case $host in
+	*:*) grep -qs "^$host_hex " /proc/net/if_inet6 ;;
+	127.*) ;;
+	*[!0-9.]*) getent ahosts "$host" >/dev/null || fail "the name $host does not resolve there" ;;
+	*) grep -A 2 -x -- " *|-- $host" /proc/net/fib_trie | sed -n '2,${/|--/q;p}' | grep -q '/32 host LOCAL' ;;
+	esac || fail "the machine does not have the address $host" "Correct the address, or the login that --ssh names."
+}
+
+check_ports() {
+	for port in $ports; do
+		if grep -Eqs "^ *[0-9]+: [0-9A-F]+:$(printf %04X "$port") [0-9A-F:]+ 0A " /proc/net/tcp /proc/net/tcp6; then
+			fail "port $port is in use" "Stop the program that uses it, or add another port to the address."
+		fi
+	done
+}
+
+is_store() {
+	twinshore store inspect "$1" superblock >/dev/null 2>&1 </dev/null
+}
+
+# A successor may keep the store of its predecessor, and then needs only the differences.
+check_stores() {
+	needed=0
+	while read -r bytes store; do
+		[ -n "$store" ] || continue
+		[ "$bytes" != 0 ] || [ -b "$store" ] || fail "$store is not a block device" "Name another with --store."
+		if is_store "$store"; then
+			[ -n "$replacing$resuming" ] ||
+				fail "$store is a store already, which is never erased" "Delete it yourself, or name another with --store."
+		elif [ "$bytes" = 0 ]; then
+			! blkid -p "$store" >/dev/null 2>&1 ||
+				fail "$store has a filesystem or partitions" "Erase it yourself, or name another with --store."
+		elif [ -s "$store" ]; then
+			! have twinshore && [ -n "$replacing" ] ||
+				fail "$store exists, and is never erased" "Delete it yourself, or name another with --store."
+		else
+			dir=$store
+			until [ -d "$dir" ]; do dir=$(dirname "$dir"); done
+			[ "$(stat -c %d "$dir")" = "${device:-}" ] || needed=0
+			device=$(stat -c %d "$dir")
+			needed=$((needed + bytes))
+			free=$(($(stat -f -c '%a * %S' "$dir") + $(stat -c '%b * %B' "$store.unformatted" 2>/dev/null || echo 0)))
+			[ "$free" -ge $needed ] ||
+				fail "$dir has $((free >> 20)) MiB free, and the store needs $((needed >> 20)) MiB" \
+					"Pass a smaller --store-size, or another --store."
+		fi
+	done <<-END
+		$stores
+	END
+}
+
+# The new certificate marks the machine as ours: what is there besides it, an interrupted run has left.
+check_server() {
+	resuming=''
+	! same_file cert.pem "$etc/$name.pem" || resuming=yes
+	have systemctl || fail "the machine has no systemd"
+	if [ -e $etc/ca.pem ] && ! grep -qF "$(sed -n 2p own-ca.pem)" $etc/ca.pem; then
+		fail "$etc/ca.pem belongs to another cluster" "Uninstall that cluster's files first."
+	fi
+	if [ -e "$(config_file)" ] && [ -z "$resuming" ]; then
+		[ -n "$replacing" ] && grep -Eq "(site|name)[\"']?: *[\"']?${name}[\"']? *([,}#]|\$)" "$(config_file)" ||
+			fail "$(config_file) exists" "If the machine has left its cluster, delete that file and the store."
+	fi
+	check_address
+	# The member's own daemon holds the ports and the stores.
+	! systemctl is-active --quiet "$service" || [ -z "$replacing$resuming" ] || return 0
+	check_ports
+	check_stores
+}
+
+create_stores() {
+	user=$(service_user) writable=''
+	while read -r bytes store; do
+		[ -n "$store" ] || continue
+		if [ "$bytes" = 0 ]; then
+			is_store "$store" || must twinshore store format "$store"
+			continue
+		fi
+		dir=$(dirname "$store")
+		[ -d "$dir" ] || install -d -m 700 -o "$user" -g "$user" "$dir"
+		runuser -u "$user" -- test -w "$dir" </dev/null ||
+			fail "$dir is not writable by the user $user" "Change its owner, and repeat this command."
+		if [ ! -s "$store" ]; then
+			rm -f "$store.unformatted"
+			must twinshore store format "$store.unformatted" --size "$bytes"
+			mv "$store.unformatted" "$store"
+		fi
+		chown "$user:" "$store"
+		case $store in /var/lib/twinshore/*) ;; *) writable="$writable \"$dir\"" ;; esac
+	done <<-END
+		$stores
+	END
+	[ -n "$writable" ] || return 0
+	printf '[Service]\nReadWritePaths=%s\n' "${writable# }" >store.conf
+	put store.conf "/etc/systemd/system/$service.service.d/store.conf" 644
+	must systemctl daemon-reload
+}
+
+# The roster that a site has saved, and its part of the quorum, belong to one membership.
+forget_membership() {
+	[ -z "$state" ] || [ -z "$(ls -A "$state" 2>/dev/null)" ] || {
+		old=$(mktemp -d "$state.replaced.XXXXXX")
+		for file in "$state"/*; do
+			case $stores in *" $file"*) ;; *) [ ! -e "$file" ] || mv "$file" "$old" ;; esac
+		done
+	}
+	set_aside "/var/lib/twinshore/$name.sites"
+	while read -r _ store; do
+		[ -z "$store" ] || set_aside "$store.sites"
+	done <<-END
+		$stores
+	END
+}
+
+install_server() {
+	have "$service" || fail "$service is not installed" "Install the package twinshore first."
+	check_server
+	if [ -z "$resuming" ] || ! same_file config.yaml "$(config_file)"; then
+		! systemctl is-active --quiet "$service" || must systemctl stop "$service"
+		check_stores
+	fi
+	if [ -z "$resuming" ]; then
+		forget_membership
+		set_aside "$(config_file)"
+		put key.pem "$etc/$name.key" 640
+		put cert.pem "$etc/$name.pem" 644
+	fi
+	put ca.pem $etc/ca.pem 644
+	[ ! -e ca-crl.pem ] || put ca-crl.pem $etc/ca-crl.pem 644
+	put config.yaml "$(config_file)" 644
+	must "$service" --check
+	systemctl is-active --quiet "$service" || create_stores
+	must systemctl enable "$service"
+	must systemctl start --no-block "$service"
+}
+
+show_log() {
+	journalctl --quiet --no-pager --output cat --lines 2 --unit "$service" 2>/dev/null | tr '\n' ' ' | fact log
+}
+
+withdraw_server() {
+	show_log
+	must systemctl disable --now "$service"
+	forget_membership
+}
+
+check_client() {
+	dir=$etc/client
+	if [ -e $dir/ca-cert.pem ] && ! grep -qF "$(sed -n 2p own-ca.pem)" $dir/ca-cert.pem; then
+		fail "$dir belongs to another cluster" "Use --output, and pass that directory to 'attach --tls-certs'."
+	fi
+}
+
+install_client() {
+	check_client
+	[ -e $dir/ca-cert.pem ] || put own-ca.pem $dir/ca-cert.pem 600
+	[ ! -e ca-crl.pem ] || put ca-crl.pem $dir/ca-crl.pem 600
+	key=$dir/client-key.pem cert=$dir/client-cert.pem
+	[ ! -e key.pem ] || replace_pair
+	{
+		[ ! -e $etc/client.yaml ] || sed '/^[^ \t#-]/h; x; /^nbd_/{x; d}; x; $a\' $etc/client.yaml
+		printf 'nbd_certs: client\nnbd_sites: [%s]\n' "$sites"
+	} >client.yaml
+	put client.yaml $etc/client.yaml 644
+}
+
+replace_pair() {
+	mode=600
+	[ -z "$service" ] || mode=640
+	stage key.pem "$key" $mode
+	stage cert.pem "$cert" $mode
+	mv "$key.new" "$key"
+	mv "$cert.new" "$cert"
+}
+
+install_certificate() {
+	key=$(from_home "$key") cert=$(from_home "$cert")
+	[ -e "$key" ] && [ -e "$cert" ] || fail "$key or $cert does not exist" "Copy the two files over the old ones yourself."
+	key=$(realpath "$key") cert=$(realpath "$cert")
+	replace_pair
+	[ -z "$service" ] || must "$service" --check
+}
+
+# reconfigure FILE DESTINATION: the old content returns if the daemon would not start with the new one.
+reconfigure() {
+	[ ! -e "$2" ] || cp "$2" before
+	put "$1" "$2" 644
+	if ! said=$("$service" --check 2>&1); then
+		[ ! -e before ] || put before "$2" 644
+		fail "$said"
+	fi
+	! systemctl is-active --quiet "$service" || must systemctl reload "$service"
+}
+
+install_revocations() {
+	if [ -n "$service" ]; then reconfigure list "$path"; else put list "$path" 600; fi
+}
+
+add_revocations() {
+	path=$("$service" --check | sed -n "s/^  \(ca\|crl\): '\(.*\)'\$/\2/p" | tail -n 1)
+	[ -n "$path" ] || fail "$service has no valid configuration with TLS"
+	cat "$path" ca-crl.pem >list
+	install_revocations
+}
+
+# Only the layout that twinshore writes is edited.
+allow_client() {
+	sed "/^  allow: *\(#.*\)\{0,1\}\$/{n; s/^    - /    - '$client'\n&/}" "$(config_file)" >edited
+	! same_file edited "$(config_file)" ||
+		fail "its nbd.allow is not a list with one item per line" "Add $client to that list, reload, and repeat this command."
+	reconfigure edited "$(config_file)"
+}
+
+move_peer() {
+	sed -E "/name: *[\"']?${peer}[\"']? *[,}]/s/([{,] *address: *)[^,}]*/\1'$address'/" "$(config_file)" >edited
+	! same_file edited "$(config_file)" ||
+		fail "its entry for $peer is not on one line" "Change the address to $address in 'sites', reload, and repeat this command."
+	reconfigure edited "$(config_file)"
+}
+
+reload_service() {
+	must systemctl reload "$service"
+}
+
+# A process runs an old version if an installation has replaced its program.
+is_outdated() {
+	[ "$(stat -L -c %d:%i "/proc/$1/exe")" != "$(stat -L -c %d:%i "$(command -v "$2")")" ]
+}
+
+check_upgrade() {
+	must "$service" --check
+	pid=$(systemctl show --property MainPID --value "$service")
+	[ "$pid" != 0 ] || echo yes | fact stopped
+	[ "$pid" != 0 ] && ! is_outdated "$pid" "$service" || echo yes | fact outdated
+}
+
+restart_service() {
+	must systemctl restart "$service"
+}
+
+list_attachments() {
+	attached=$(twinshore attached --json)
+	printf '%s\n' "$attached" | fact json
+	for pid in $(printf '%s\n' "$attached" | grep -o '"pid": *[1-9][0-9]*' | tr -dc '0-9\n'); do
+		[ ! -e "/proc/$pid/exe" ] || ! is_outdated "$pid" twinshore || version_of "/proc/$pid/exe" | fact "$pid"
+	done
+}
