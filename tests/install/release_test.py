@@ -66,8 +66,11 @@ class Release:
             sh(["gpg", "--batch", "--verify", "SHA256SUMS.asc", "SHA256SUMS"], cwd=self.directory, env=self.gpg)
 
     def the_sources_of_other_projects_are_included(self):
-        names = {path.name.split("_")[0] for path in self.directory.glob("sources/*.dsc")}
-        expect("there are libraft and ten bundled libraries", {"raft", "libaio"} <= names and len(names) == 11, names)
+        names = [path.parent.name for path in self.directory.glob("sources/*/*.dsc")]
+        expect("some are there", names)
+        for listed in self.directory.glob("sources/MISSING"):
+            names += [line.partition("=")[0] for line in listed.read_text().split()]
+        expect("libraft and ten bundled libraries are there or reported", "raft" in names and len(names) == 11, names)
 
     def a_release_is_not_overwritten(self):
         result = subprocess.run([ROOT / "tools/release", self.directory], capture_output=True, text=True, check=False)

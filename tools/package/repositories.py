@@ -4,6 +4,7 @@
 The RPMs contain the files of the Debian packages, moved to the directories of RHEL, so both have the same programs.
 Only portable packages have RPMs, and those are recognized by twinshore-libs.
 """
+import contextlib
 import os
 import re
 import shutil
@@ -126,18 +127,34 @@ def write_repositories(out: Path, suite: str, key: str | None) -> None:
         index_rpms(rpm, key)
 
 
-def fetch_sources(out: Path, suite: str, mirror: str, security: str) -> None:
-    """Download into out/sources what the packages name in Built-Using, as the licenses of some require."""
+def fetch_sources(out: Path, suite: str, mirror: str, security: str) -> list[str]:
+    """Download into out/sources what the packages name in Built-Using, which the licenses of some require.
+
+    A mirror may carry only binaries, so what it lacks is returned, and listed in the file MISSING.
+    """
     wanted = {f"{name}={version}" for package in (out / "apt").glob("*.deb")
               for name, version in re.findall(r"(\S+) \(= (\S+)\)", field(package, "Built-Using"))}
     archives = (mirror, suite), (mirror, f"{suite}-updates"), (mirror, f"{suite}-backports"), \
         (security, f"{suite}-security")
-    (out / "sources").mkdir()
+    sources, missing = out / "sources", []
+    sources.mkdir()
     with tempfile.TemporaryDirectory(prefix="twinshore-apt-") as work:
         os.makedirs(f"{work}/lists/partial")
         Path(work, "sources.list").write_text(
             "".join(f"deb-src [signed-by={KEYRING}] {url} {name} main\n" for url, name in archives))
         apt = ("apt-get", "-qq", f"-oDir::Etc::sourcelist={work}/sources.list", "-oDir::Etc::sourceparts=-",
-               f"-oDir::State::lists={work}/lists", f"-oDir::Cache={work}")
-        run(*apt, "update")
-        run(*apt, "source", "--download-only", "--only-source", *sorted(wanted), cwd=out / "sources", capture=True)
+               f"-oDir::State::lists={work}/lists", f"-oDir::Cache={work}",
+               f"-oDir::Cache::srcpkgcache={work}/sources.bin", f"-oDir::Cache::pkgcache={work}/packages.bin")
+        with contextlib.suppress(Failure):
+            run(*apt, "update")
+        for source in sorted(wanted):
+            directory = sources / source.partition("=")[0]
+            directory.mkdir()
+            try:
+                run(*apt, "source", "--download-only", "--only-source", source, cwd=directory, capture=True)
+            except Failure:
+                shutil.rmtree(directory)
+                missing.append(source)
+    if missing:
+        (sources / "MISSING").write_text("".join(f"{source}\n" for source in missing))
+    return missing
