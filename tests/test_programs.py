@@ -58,6 +58,8 @@ PROGRAMS = [
     # These use the directory that "release" has made.
     *((f"release-{scene}", "package", f"tests/install/acceptance_test.py BUILD --only {scene}")
       for scene in ("packages", "install", "upgrade")),
+    ("release-trixie", "package", "tests/install/acceptance_test.py BUILD --only install --suite trixie"),
+    ("release-portable", "package", "tests/install/portable_test.py BUILD"),
     *((f"machine-{scene}", "package", f"tests/install/machine_test.py BUILD --only {scene}")
       for scene in ("tutorials", "upgrade")),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),

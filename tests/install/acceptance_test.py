@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """With a release directory, the manual's commands set up three blank machines, and upgrade those of the last release.
 
-usage: acceptance_test.py TEST_BUILD [DIR] [--only install|upgrade|packages] [--verbose]
+usage: acceptance_test.py TEST_BUILD [DIR] [--only install|upgrade|packages] [--suite trixie] [--verbose]
 
 DIR is by default TEST_BUILD/release, which release_test.py makes. The commands are read from the manual and run as
 printed, on the witness. machines.py describes the machines, and what stands in for their Debian mirror.
+With --suite trixie, they have Debian 13, where the last release does not install; add --only install.
 """
 import argparse
 import functools
@@ -82,7 +83,8 @@ class Acceptance:
         libraft, = work.glob("libraft0_*.deb")
         self.old.append(libraft)
         kernel(self.build)
-        self.system = offline_system(self.build, work, [*self.apt.glob("*.deb"), libraft])
+        for_old = [libraft] if args.suite == "bookworm" else []
+        self.system = offline_system(self.build, work, [*self.apt.glob("*.deb"), *for_old], args.suite)
 
     def machines(self, client):
         machines = Machines(self.build, self.system, self.work / "machines", client, self.verbose)
@@ -228,5 +230,6 @@ if __name__ == "__main__":
     parser.add_argument("build", type=Path)
     parser.add_argument("directory", type=Path, nargs="?")
     parser.add_argument("--only", choices=("install", "upgrade", "packages"))
+    parser.add_argument("--suite", choices=("bookworm", "trixie"), default="bookworm")
     parser.add_argument("--verbose", action="store_true")
     sys.exit(outcome(run, parser.parse_args()))
