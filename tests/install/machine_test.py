@@ -182,7 +182,8 @@ class Scenes:
 
             self.install_new_command(m)
             command, = manual("operate/upgrade.md", "Rolling upgrade")
-            said = m.desk(f"{command} --dry-run") + m.desk(f"interrupt {command} --ssh client={PAIR['db1']}")
+            m.desk(f"{command} --dry-run")
+            said = m.desk(f"interrupt {command} --ssh client={PAIR['db1']}")
             expect("the old helper is listed", "the attachment of pg/db still runs the old program" in said, said)
             for name, unit in UNITS.items():
                 m.run(f"test /proc/$(systemctl show -P MainPID {unit})/exe -ef $(command -v {unit})",

@@ -4,9 +4,11 @@
  *
  * A certificate is due by what its machine has installed, not by what the CA has issued last, or if its
  * record says that a renewal was interrupted.  The daemons and `attach` load the new files by themselves.
+  * A run for all names lists those that are done in the file .renewal, so that a repetition skips them.
  * A machine that fails does not hold up the others, because their certificates expire too.
  */
-#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "tools/ctl/commands.h"
 #include "tools/ctl/machine.h"
@@ -36,16 +38,47 @@ static void assume_paths(struct session *s, struct machine *m)
 						: TEXT(s, "/etc/twinshore/%s.key", m->name);
 }
 
-static int renew(struct session *s, struct machine *m, bool only_due)
+struct renewal {
+	const char *const *names; /* none: all */
+	bool only_due;
+	const char *progress; /* the path of .renewal, or NULL if this run keeps none */
+};
+
+/* What was renewed more than a day ago belongs to a run that was given up. */
+static const char *names_done(struct session *s, const struct renewal *r)
+{
+	struct stat st;
+
+	if (r->progress == NULL || stat(r->progress, &st) < 0 || wall_s() - st.st_mtime > DAY_S)
+		return "\n";
+	return session_read(s, r->progress);
+}
+
+static int note_done(struct session *s, const struct renewal *r, struct machine *m)
+{
+	const char *names = TEXT(s, "%s%s\n", names_done(s, r), m->name);
+
+	if (machine_remember(s, m, WORDS("renewing", "")) < 0)
+		return -1;
+	return r->progress != NULL
+		       ? file_publish(r->progress, names, strlen(names), false, &s->error)
+		       : 0;
+}
+
+static int renew(struct session *s, struct machine *m, const struct renewal *r)
 {
 	const char *issued;
 	bool interrupted = member_text(m->record, "renewing")[0] != '\0';
 
+	if (strstr(names_done(s, r), TEXT(s, "\n%s\n", m->name)) != NULL) {
+		session_step(s, m, "an interrupted run has renewed its certificate");
+		return 0;
+	}
 	if (s->output != NULL)
 		assume_paths(s, m);
 	else if (machine_identify(s, m) < 0)
 		return -1;
-	if (only_due && !interrupted && days_left(m, m->cert) > DUE_DAYS)
+	if (r->only_due && !interrupted && days_left(m, m->cert) > DUE_DAYS)
 		return 0;
 	if (!session_step(s, m, "renew its certificate, which has %lld days left",
 			  (long long)days_left(m, m->cert)))
@@ -60,7 +93,7 @@ static int renew(struct session *s, struct machine *m, bool only_due)
 						 WORDS("cert", m->cert_path, "key", m->key_path),
 						 WORDS("cert.pem", issued, "key.pem",
 						       ca_read(s, m->name, ".key"))}) < 0 ||
-	    machine_remember(s, m, WORDS("renewing", "")) < 0)
+	    note_done(s, r, m) < 0)
 		return -1;
 	if (days_left(m, issued) <= DUE_DAYS)
 		return FAIL_HINT(
@@ -92,9 +125,10 @@ static bool is_selected(const struct machine *m, const char *const *names)
 	return names[0] == NULL;
 }
 
-static int renew_selected(struct session *s, const char *const *names, bool only_due,
-			  const struct machine *done)
+static int renew_selected(struct session *s, const struct renewal *r, const struct machine *done)
 {
+	const char *const *names = r->names;
+	bool only_due = r->only_due;
 	struct ts_error first = {0};
 	struct name_list failed = {0};
 
@@ -112,7 +146,7 @@ static int renew_selected(struct session *s, const char *const *names, bool only
 		}
 		if (cause != NULL)
 			error_set(&s->error, "invalid", "", "cannot renew %s: %s", m->name, cause);
-		else if (renew(s, m, only_due) == 0)
+		else if (renew(s, m, r) == 0)
 			continue;
 		urgent = days_left(m, ca_read(s, m->name, ".pem")) <= DUE_DAYS ||
 			 member_text(m->record, "renewing")[0] != '\0';
@@ -128,6 +162,8 @@ static int renew_selected(struct session *s, const char *const *names, bool only
 			session_warn(s, "%s%s%s", s->error.message,
 				     s->error.hint[0] != '\0' ? ". " : "", s->error.hint);
 	}
+	if (r->progress != NULL && !s->dry_run)
+		(void)unlink(r->progress);
 	if (failed.count == 0)
 		return 0;
 	return FAIL_HINT(&s->error, "incomplete", first.hint, "%s; not renewed: %s", first.message,
@@ -136,10 +172,13 @@ static int renew_selected(struct session *s, const char *const *names, bool only
 
 static int renew_all(struct session *s, const char *const *names, bool only_due)
 {
+	struct renewal r = {names, only_due};
 	struct machine *own = NULL;
 
 	if (session_open(s) < 0)
 		return -1;
+	if (names[0] == NULL && !only_due && s->output == NULL)
+		r.progress = TEXT(s, "%s/.renewal", s->ca_dir);
 	for (const char *const *name = names; *name != NULL; name++) {
 		if (!name_is_valid(*name))
 			return FAIL(&s->error, "usage", "invalid name '%.80s'", *name);
@@ -152,8 +191,8 @@ static int renew_all(struct session *s, const char *const *names, bool only_due)
 		    same_text(machine_destination(s, m), MACHINE_LOCAL) && is_selected(m, names) &&
 		    obstacle(s, m) == NULL)
 			own = m;
-	if ((own != NULL && renew(s, own, only_due) < 0) || cluster_open(s, "") < 0 ||
-	    renew_selected(s, names, only_due, own) < 0)
+	if ((own != NULL && renew(s, own, &r) < 0) || cluster_open(s, "") < 0 ||
+	    renew_selected(s, &r, own) < 0)
 		return -1;
 	if (!s->ctl->json && json_array_size(json_object_get(s->result, "steps")) == 0)
 		printf("no certificate expires within %d days\n", DUE_DAYS);

@@ -302,7 +302,8 @@ def test_certificates_are_renewed(bed):
     bed.run(f"ssh {WEST} cat /etc/twinshore/west.pem | cmp - cluster/ca/west.pem")
 
     second = installed()
-    said = bed.interrupted("machine renew cluster", 20)
+    said = bed.interrupted("machine renew cluster", 16)
+    expect("the last run continues", "east: an interrupted run has renewed" in said, said)
     expect("all are new", not set(second) & set(installed()))
     expect("the others are skipped", bed.run("cat cluster/ca/{removed,stolen,unused}.pem") == skipped and
            all(name in said for name in ("removed", "stolen", "unused")), said)
@@ -357,3 +358,30 @@ def test_the_last_release_is_upgraded_under_a_writer(options):
         bed.on(SPARE, "! test -e failed && grep -q wrote writer.log")
         expect("nothing is left to restart", "restart" not in bed.run("twinshore machine upgrade cluster"))
         bed.expect_data()
+
+
+@pytest.mark.full
+def test_a_pair_without_a_quorum_is_renewed_and_gets_a_client(bed):
+    bed.run(f"""twinshore init cluster --cluster --cluster-allow --site east={EAST} --async south={WEST} \\
+        --store-size 64MiB; sh cluster/install.sh admin
+        twinshore group create pg --async south --on east; twinshore volume create pg/db --size 8MiB
+        twinshore machine add cluster --client db1={SPARE} --release release; twinshore machine renew cluster""")
+    bed.on(SPARE, "twinshore attach pg/db --socket /run/db.sock > log 2>&1")
+    bed.refuses("no quorum", f"machine add cluster --site north={OTHER} --release release")
+    bed.refuses("it would interrupt group pg", "machine upgrade cluster --release release --timeout 10s")
+    bed.on(EAST, "systemctl restart twinshored")
+    expect("both sites are upgraded", "restart" not in bed.run("twinshore machine upgrade cluster"))
+
+
+@pytest.mark.full
+def test_a_distant_founder_is_replaced_and_keeps_its_store(bed):
+    bed.run(f"cp release/apt/bin/* {OTHER}/bin")
+    bed.start(f"--cluster --async south={OTHER}")
+    bed.run("twinshore group set pg --async south; twinshore snapshot create pg@s")
+    bed.on(OTHER, "twinshore wait pg --for snapshot=s --timeout 1m")
+    store = bed.ask("status --on south")["store"]["uuid"]
+    bed.on(OTHER, "systemctl stop twinshored; rm /etc/twinshore/*")
+    wait_for("it is down", 60, lambda: bed.sites()["south"]["state"] == "down")
+    bed.run("twinshore machine replace cluster south; twinshore snapshot create pg@t")
+    bed.on(OTHER, "twinshore wait pg --for snapshot=t --timeout 1m")
+    expect("it has its store", bed.ask("status --on south")["store"]["uuid"] == store)
