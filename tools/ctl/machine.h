@@ -58,6 +58,7 @@ struct session {
 	const char *directory; /* as typed */
 	const char *ca_dir, *ca_cert;
 	const char *release, *release_version; /* NULL without --release */
+	const char *release_mark;	       /* tells builds of one version apart */
 	const char *output;		       /* the directory of --output, or NULL */
 	bool dry_run, force;
 	bool unlocked;	       /* it must not wait for another command, so it keeps no records */

@@ -11,6 +11,7 @@
 #include <glob.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "engine/tls/revocation.h"
@@ -49,11 +50,14 @@ static int read_release(struct session *s)
 {
 	const char *pattern = TEXT(s, "%s/{apt,rpm}/twinshore[-_][0-9]*.{deb,rpm}", s->release);
 	glob_t found = {0};
+	struct stat st;
 
-	if (glob(pattern, GLOB_BRACE, NULL, &found) == 0) {
+	if (glob(pattern, GLOB_BRACE, NULL, &found) == 0 && stat(found.gl_pathv[0], &st) == 0) {
 		const char *version = strrchr(found.gl_pathv[0], '/') + strlen("/twinshore_");
 
 		s->release_version = TEXT(s, "%.*s", (int)strcspn(version, "_-"), version);
+		s->release_mark =
+			TEXT(s, "%lld %lld", (long long)st.st_size, (long long)st.st_mtime);
 	}
 	globfree(&found);
 	if (s->release_version != NULL &&

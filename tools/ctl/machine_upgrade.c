@@ -295,6 +295,17 @@ static int select_machines(struct session *s)
 	return 0;
 }
 
+/* Until the upgrade is complete, the record names the release that the machine has received. */
+static int install(struct session *s, struct machine *m)
+{
+	if (same_text(member_text(m->record, "release"), s->release_mark) &&
+	    same_text(m->version, s->release_version))
+		return 0;
+	return machine_install_release(s, m, "") < 0
+		       ? -1
+		       : machine_remember(s, m, WORDS("release", s->release_mark));
+}
+
 static int upgrade(struct session *s)
 {
 	const struct machine *interrupted = NULL;
@@ -312,7 +323,7 @@ static int upgrade(struct session *s)
 	if (select_machines(s) < 0)
 		return -1;
 	for (struct machine *m = s->machines; m != NULL && s->release != NULL; m = m->next)
-		if (m->is_upgraded && !m->shares_machine && machine_install_release(s, m, "") < 0)
+		if (m->is_upgraded && !m->shares_machine && install(s, m) < 0)
 			return -1;
 	for (struct machine *m = s->machines; m != NULL; m = m->next)
 		if (m->is_member &&
@@ -326,6 +337,9 @@ static int upgrade(struct session *s)
 	if (s->dry_run)
 		return 0;
 	report_attachments(s);
+	for (struct machine *m = s->machines; m != NULL; m = m->next)
+		if (machine_remember(s, m, WORDS("release", "")) < 0)
+			return -1;
 	if (!s->ctl->json)
 		puts("all sites and witnesses run the installed version");
 	return 0;
