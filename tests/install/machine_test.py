@@ -192,8 +192,8 @@ class Scenes:
                 expect(f"{name} was restarted", f"{name}: restart" in said, said)
             m.desk(*printed("Check the setup"))
             count = m.run("touch /run/stop", until("! systemctl -q is-active writer"), "test -e /run/stopped",
-                          f"qemu-io -f raw {VOLUME} < /run/acknowledged > /run/read", "! grep failed /run/read",
-                          "grep -c 'read 4096/4096' /run/read", on="db1")
+                          f"qemu-io -f raw {VOLUME} < /run/acknowledged > /run/read",
+                          'test -z "$(grep failed /run/read)"', "grep -c 'read 4096/4096' /run/read", on="db1")
             return f"{count.strip()} writes"
 
 
