@@ -346,7 +346,7 @@ def test_the_last_release_is_upgraded_under_a_writer(options):
         expect("no site stays in maintenance", {site["mode"] for site in status["sites"]} == {"normal"}, status)
         bed.on(EAST, "twinshore group set pg --min-isr 1")
 
-        said = bed.interrupted(upgrade, 16)
+        said = bed.interrupted(upgrade, 14)
         expect("the old helper is listed", "db1: the attachment of pg/db still runs the old program" in said, said)
         expect("so is the client that was not reached", "the client client at" in said, said)
         for address, service in (EAST, "twinshored"), (WEST, "twinshored"), (WITNESS, "twinshore-witness"):
