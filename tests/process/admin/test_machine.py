@@ -344,7 +344,8 @@ def test_the_last_release_is_upgraded_under_a_writer(options):
         bed.refuses("it would interrupt group pg", f"{upgrade} --timeout 10s")
         status = json.loads(bed.on(EAST, "twinshore status --cluster --json"))
         expect("no site stays in maintenance", {site["mode"] for site in status["sites"]} == {"normal"}, status)
-        bed.on(EAST, "twinshore group set pg --min-isr 1")
+        primary = status["groups"][0]["primary"]
+        bed.on(EAST if primary == "east" else WEST, "twinshore group set pg --min-isr 1")
 
         said = bed.interrupted(upgrade, 14)
         expect("the old helper is listed", "db1: the attachment of pg/db still runs the old program" in said, said)
@@ -353,7 +354,7 @@ def test_the_last_release_is_upgraded_under_a_writer(options):
             bed.on(address, f"cmp /proc/$(systemctl show {service})/exe $MACHINES/bin/{service}")
         status = json.loads(bed.on(EAST, "twinshore status --cluster --json"))
         expect("the modes and roles are as before", {site["mode"] for site in status["sites"]} == {"normal"} and
-               (status["groups"][0]["primary"], status["groups"][0]["in_sync"]) == ("east", 2), status)
+               (status["groups"][0]["primary"], status["groups"][0]["in_sync"]) == (primary, 2), status)
         bed.on(SPARE, "touch stop; until test -e stopped; do sleep 0.1; done")
         bed.on(SPARE, "! test -e failed && grep -q wrote writer.log")
         expect("nothing is left to restart", "restart" not in bed.run("twinshore machine upgrade cluster"))
