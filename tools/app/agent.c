@@ -15,18 +15,21 @@
 #include "tools/app/command.h"
 #include "tools/app/heartbeat.h"
 #include "tools/app/hooks.h"
+#include "tools/app/publish.h"
 #include "tools/app/watch.h"
 #include "tools/common/jobs.h"
 
 #define TICK_MS 1000u
+#define PUBLISH_MS 15000
 #define INTERVAL_DEFAULT_S 60
 #define INTERVAL_MAX_S 120 /* well below the age at which status reports "stale" */
 
-enum { QUEUE_ROUTINE, QUEUE_URGENT };
+enum { QUEUE_ROUTINE, QUEUE_URGENT, QUEUE_PUBLISH };
 
 static const struct job_queue_rules queues[] = {
 	[QUEUE_ROUTINE] = {4, 4, 120, .backoff_s_min = 10, .rest_s = 10},
 	[QUEUE_URGENT] = {16, 16, 120, .backoff_s_min = 10, .rest_s = 10},
+	[QUEUE_PUBLISH] = {1, 1, 120, .backoff_s_min = 10, .rest_s = 30},
 };
 
 struct agent {
@@ -37,6 +40,10 @@ struct agent {
 	json_t *silences; /* by group, for heartbeat_silence_ms */
 	json_t *changes;  /* by namespace: when an event last arrived */
 	unsigned round;	  /* counts the intervals */
+	int64_t round_s;  /* when this one began */
+	bool protections;
+	const char *metrics; /* the address, or NULL */
+	int64_t metrics_ms;  /* when they are next read */
 	char complaint[sizeof(failure.message)];
 };
 
@@ -80,14 +87,20 @@ static void report_job(const struct context *unused, const char *namespace, cons
 /* On SIGTERM, a job that is between its hooks finishes them first. */
 static const struct job_host job_host = {queues, SIGTERM, execute_job, report_job};
 
+static unsigned queue_of(const char *kind)
+{
+	if (equal(kind, "publish"))
+		return QUEUE_PUBLISH;
+	return is_among(kind, "failover hooks") ? QUEUE_URGENT : QUEUE_ROUTINE;
+}
+
 static void want(struct agent *a, const char *kind, const char *namespace, const char *group,
 		 const char *cause)
 {
 	jobs_offer(
 		&a->jobs,
-		&(struct job){is_among(kind, "failover hooks") ? QUEUE_URGENT : QUEUE_ROUTINE, kind,
-			      namespace, group, .version = crc64(0, cause, strlen(cause)),
-			      .job_data = a->invocation,
+		&(struct job){queue_of(kind), kind, namespace, group,
+			      .version = crc64(0, cause, strlen(cause)), .job_data = a->invocation,
 			      .document = PACK("{ss ss ss ss}", "kind", kind, "namespace",
 					       namespace, "group", group, "cause", cause),
 			      .lane = crc64(crc64(0, kind, strlen(kind)), group, strlen(group))});
@@ -146,6 +159,20 @@ static void tend_foreign(struct agent *a, struct app_group *g, const char *name,
 		     format("%u %s", a->round, text_at(group_record(g, APP_CAPTURE), "id")));
 }
 
+/* This precedes the survey, because the objects must also show that no site answers. */
+static void publish(struct agent *a)
+{
+	if (a->protections)
+		want(a, "publish", "Protection objects", "",
+		     format("%lld %lld", (long long)a->round_s,
+			    (long long)(now_ms() / PUBLISH_MS)));
+	if (a->metrics == NULL || now_ms() < a->metrics_ms)
+		return;
+	a->metrics_ms = now_ms() + PUBLISH_MS;
+	if (publish_metrics(a->cluster->kube) < 0)
+		complain(a);
+}
+
 static int tick(struct agent *a, struct watch *w)
 {
 	SCOPE;
@@ -161,6 +188,7 @@ static int tick(struct agent *a, struct watch *w)
 				  : kube_request(a->cluster->kube, "GET", "/version", NULL) == NULL)
 		return -1;
 	w->namespaces_changed = false;
+	publish(a);
 	if (groups_survey(a->cluster, NULL, &g) < 0)
 		return -1;
 	for (; g != NULL; g = g->next) {
@@ -201,6 +229,7 @@ static void run_round(struct agent *a, int64_t interval_s)
 		return;
 	}
 	a->round++;
+	a->round_s = wall_s();
 	json_object_clear(a->changes);
 	while (!terminated && !w->outdated && now_ms() < end_ms) {
 		if (tick(a, w) < 0)
@@ -213,8 +242,11 @@ static void run_round(struct agent *a, int64_t interval_s)
 int run_agent(struct invocation *v)
 {
 	const char *interval = NULL, *job = getenv(JOB_VARIABLE);
-	const struct opt opts[] = {{"--interval", &interval}, {NULL}};
 	struct agent a = {v, .silences = PACK("{}"), .changes = PACK("{}")};
+	const struct opt opts[] = {{"--interval", &interval},
+				   {"--protections", NULL, &a.protections},
+				   {"--metrics", &a.metrics},
+				   {NULL}};
 	int64_t interval_s = INTERVAL_DEFAULT_S;
 
 	if (command_parse(v, opts, 0, 0) < 0 ||
@@ -222,8 +254,12 @@ int run_agent(struct invocation *v)
 		return -1;
 	if (interval_s > INTERVAL_MAX_S)
 		return fail("usage", "invalid --interval '%s': the limit is 2m", interval);
+	if (a.metrics != NULL && !a.protections)
+		return fail("usage", "--metrics requires --protections");
 	if (job != NULL)
 		return run_agent_job(v, scoped(json_loads(job, 0, NULL)));
+	if (a.metrics != NULL && publish_metrics_listen(a.metrics) < 0)
+		return -1;
 	if (command_connect(v) < 0 || jobs_open(&a.jobs, &job_host, NULL, &failure) < 0)
 		return -1;
 	a.cluster = v->cluster;

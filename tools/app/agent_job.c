@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The agent's jobs.  Each runs in its own process and checks again what made it due. */
 #include "tools/app/command.h"
+#include "tools/app/publish.h"
 #include "tools/app/snapshot.h"
 
 #define FOLLOW_WAIT_MS 60000u /* it is retried, and must not occupy a slot for long */
@@ -102,6 +103,11 @@ int run_agent_job(struct invocation *v, const json_t *job)
 
 	v->ctl.error_subject = r->namespace = text_at(job, "namespace");
 	v->ctl.progress = equal(kind, "failover");
+	if (equal(kind, "publish"))
+		return command_connect(v) == 0
+			       ? publish_protections(v->cluster,
+						     strtoll(text_at(job, "cause"), NULL, 10))
+			       : -1;
 	namespace = command_connect(v) == 0 ? cluster_namespace(v->cluster, r->namespace) : NULL;
 	if (namespace != NULL && !is_set(text_at(job, "group")))
 		return begin(v->cluster, namespace);

@@ -21,7 +21,10 @@ static int print_result(const struct invocation *v)
 	FOR_KEYS(action, at(report, "changes"))
 		FOR_ITEMS(key, json_object_get(at(report, "changes"), action))
 			printf("  %s %s\n", action, text_of(key));
-	if (has_key(report, "unchanged"))
+	if (has_key(report, "superseded"))
+		printf("request %s has already run for %s, and is not repeated\n",
+		       v->request.once.id, namespace);
+	else if (has_key(report, "unchanged"))
 		printf("%s already runs in cluster %s\n", namespace, v->cluster->name);
 	else if (v->request.dry_run)
 		puts("dry run: nothing was changed");
@@ -63,6 +66,18 @@ int run_failover(struct invocation *v)
 	return recovery_failover(&v->request) < 0 ? -1 : print_result(v);
 }
 
+int run_release(struct invocation *v)
+{
+	if (command_parse(v, NULL, 1, 1) < 0 || connect_with_keys(v) < 0 ||
+	    recovery_release(&v->request) < 0)
+		return -1;
+	if (v->ctl.json || v->request.dry_run || has_key(v->request.report, "superseded"))
+		return print_result(v);
+	printf("%s is stopped and released; start it with 'twinshore app failover %s' in either cluster\n",
+	       v->request.namespace, v->request.namespace);
+	return 0;
+}
+
 int run_relocate(struct invocation *v)
 {
 	struct cluster_options source = {0};
@@ -100,14 +115,19 @@ int run_drill(struct invocation *v)
 {
 	struct recovery *r = &v->request;
 	bool keep = false, cleanup = false;
-	const char *check = NULL;
+	const char *check = NULL, *job = NULL;
 	const struct opt opts[] = {{"--check", &check},
+				   {"--check-job", &job},
 				   {"--keep", NULL, &keep},
 				   {"--cleanup", NULL, &cleanup},
 				   {NULL}};
 
 	if (command_parse(v, opts, 1, 1) < 0)
 		return -1;
+	r->check_job = job != NULL ? scoped(json_loads(job, 0, NULL)) : NULL;
+	if (job != NULL && !json_is_object(at(r->check_job, "spec.template")))
+		return fail("usage",
+			    "invalid --check-job: expected a Job in JSON, with a spec.template");
 	r->plan.mapping.namespace =
 		or_else(r->plan.mapping.namespace, format("%.57s-drill", r->namespace));
 	if (equal(r->plan.mapping.namespace, r->namespace))

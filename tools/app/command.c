@@ -82,7 +82,7 @@ static int check_request(struct invocation *v)
 int command_parse(struct invocation *v, const struct opt *own, uint32_t args_min, uint32_t args_max)
 {
 	struct recovery *r = &v->request;
-	const char *listed = NULL;
+	const char *listed = NULL, *once = NULL, *until = NULL;
 	const struct opt shared[] = {
 		{"--kubeconfig", &v->options.kubeconfig},
 		{"--context", &v->options.context},
@@ -91,6 +91,8 @@ int command_parse(struct invocation *v, const struct opt *own, uint32_t args_min
 		{"--key-file", &v->options.key_file},
 		{"--site", &v->options.site},
 		{"--group", &r->group},
+		{"--once", &once},
+		{"--until", &until},
 		{"--dry-run", NULL, &r->dry_run},
 		{"--no-wait", NULL, &r->no_wait},
 		{"--allow-partial", NULL, &r->allow_partial},
@@ -119,7 +121,9 @@ int command_parse(struct invocation *v, const struct opt *own, uint32_t args_min
 		opts[count++] = *own++;
 	v->exit_code =
 		ctl_parse(&v->ctl, v->argc, v->argv, opts, args_min, args_max, &r->namespace);
-	return v->exit_code == 0 ? check_request(v) : -1;
+	if (v->exit_code != 0 || once_parse(once, until, wall_s(), &r->once) < 0)
+		return -1;
+	return check_request(v);
 }
 
 int command_connect(struct invocation *v)

@@ -30,12 +30,15 @@ MUST_CHECK int check_namespace_name(const char *name);
 bool command_print_json(const struct invocation *v, const json_t *document);
 
 int failover_all(struct invocation *v); /* parsed and connected */
+bool failover_all_takes(const struct app_group *g);
 
 int run_agent(struct invocation *v);
 int run_agent_job(struct invocation *v, const json_t *job);
+int run_controller(struct invocation *v);
 int run_drill(struct invocation *v);
 int run_failover(struct invocation *v);
 int run_protect(struct invocation *v);
+int run_release(struct invocation *v);
 int run_relocate(struct invocation *v);
 int run_restore(struct invocation *v);
 int run_snapshot(struct invocation *v);

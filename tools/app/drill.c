@@ -6,6 +6,7 @@
  * Its group's name depends only on the cluster and the namespace, and every drill starts by removing
  * what an interrupted or kept one has left.  Only objects with that group's mark are deleted.
  */
+#include "tools/app/check_job.h"
 #include "tools/app/pairing.h"
 #include "tools/app/recovery.h"
 #include "tools/common/child.h"
@@ -176,6 +177,9 @@ static int run_check(struct rehearsal *steps, struct ts_error *error)
 		     or_else(c->options.context, ""), "KUBECONFIG",
 		     json_string_nocheck(c->options.kubeconfig));
 
+	if (r->check_job != NULL && check_job_run(d->request, r->check_job) < 0)
+		return fail_hint(failure.code, failure.hint, "the drill of %s failed: %s",
+				 r->namespace, failure.message);
 	if (d->check == NULL || r->dry_run)
 		return 0;
 	cluster_progress(c, "running the check");

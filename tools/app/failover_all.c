@@ -2,32 +2,21 @@
 /*
  * `app failover --all`: recovering every application that runs in another cluster.
  *
- * Each is recovered by a child process with our options, so one failure does not affect the others.
+ * Each is recovered by a child process with our options, a few at once (batch.c).
  * A first round starts them all without waiting for pods, because they may depend on each other.  A
  * second one repeats each command, which then only waits.  Whatever is left out is named.
  */
+#include "tools/app/batch.h"
 #include "tools/app/command.h"
 #include "tools/app/pairing.h"
-#include "tools/common/child.h"
 
-#define OUTPUT_BYTES (4U << 20)
+#define POLL_MS 20U
 #define WAITS_MAX 16U /* of one failover; --timeout limits each */
 
-/* Updates the application's report with the child's document and its "exit_code". */
-static void run_one(const struct invocation *v, json_t *report, bool no_wait)
+static json_t *command_line(const struct invocation *v, const json_t *report, bool no_wait)
 {
-	SCOPE;
-	json_t *words = PACK("[sssss]", "/proc/self/exe", "failover", text_at(report, "namespace"),
-			     "--group", text_at(report, "group"));
-	struct child child = {.what = "the failover",
-			      .timeout_ms = (uint64_t)v->cluster->wait_ms * WAITS_MAX,
-			      .interactive = true,
-			      .own_stderr = true,
-			      .output = scope_allocate(OUTPUT_BYTES),
-			      .output_bytes = OUTPUT_BYTES};
-	const char **argv;
-	json_t *document;
-	int rc;
+	json_t *words = PACK("[ssss]", "failover", text_at(report, "namespace"), "--group",
+			     text_at(report, "group"));
 
 	if (!v->ctl.json)
 		append_text(words, "--json");
@@ -36,17 +25,41 @@ static void run_one(const struct invocation *v, json_t *report, bool no_wait)
 	for (int i = 1; i < v->argc; i++)
 		if (!starts_with(v->argv[i], "--all=") && !equal(v->argv[i], "--all"))
 			json_array_append_new(words, json_string_nocheck(v->argv[i]));
-	child.argv = argv = scope_allocate((json_array_size(words) + 1) * sizeof(*argv));
-	for (size_t i = 0; i < json_array_size(words); i++)
-		argv[i] = text_of(json_array_get(words, i));
-	rc = child_run(&child, &failure);
-	document = scoped(json_loads(child.output, 0, NULL));
+	return words;
+}
+
+/* Update an application's report with the document of a child that has ended, or pause. */
+static void collect(struct batch *batch)
+{
+	SCOPE;
+	json_t *task = batch_reap(batch), *document = at(task, "report");
+
+	if (task == NULL) {
+		sleep_ns(POLL_MS * MS_NS);
+		return;
+	}
 	json_object_del(document, "unchanged");
-	json_object_update_missing(report, document);
-	if (rc < 0 && !has_key(report, "error"))
-		json_object_set(report, "error",
-				PACK("{ss ss}", "code", failure.code, "message", failure.message));
-	set_at(report, "exit_code", json_integer(rc < 0 ? MAX(child.exit_status, CTL_FAILED) : 0));
+	json_object_del(at(task, "application"), "exit_code");
+	json_object_update_missing(at(task, "application"), document);
+}
+
+static void run_round(const struct invocation *v, const json_t *reports, bool no_wait)
+{
+	struct batch batch = {0};
+
+	FOR_ITEMS(report, reports) {
+		SCOPE;
+
+		if (has_key(report, "error"))
+			continue;
+		while (!batch_has_room(&batch))
+			collect(&batch);
+		batch_start(&batch, command_line(v, report, no_wait),
+			    PACK("{sO}", "application", report),
+			    (uint64_t)v->cluster->wait_ms * WAITS_MAX);
+	}
+	while (batch_count(&batch) > 0)
+		collect(&batch);
 }
 
 static void print_report(const struct recovery *r, const json_t *report)
@@ -62,6 +75,13 @@ static void print_report(const struct recovery *r, const json_t *report)
 		       : r->no_wait ? "started"
 				    : "ready",
 		       loss_text(at(report, "loss")));
+}
+
+bool failover_all_takes(const struct app_group *g)
+{
+	return !has_key(g->labels, APP_DRILL) && !has_key(g->labels, APP_DELETED) &&
+	       (!group_is_ours(g) || equal(group_label(g, APP_PHASE), PHASE_RESTORING) ||
+		has_key(g->labels, APP_REFUSED));
 }
 
 /* Sort the applications into those to recover and those to leave out.  Ours that run are in neither. */
@@ -87,8 +107,7 @@ static void choose(const struct app_group *g, json_t *reports, json_t *skipped)
 						"message", failure.message, "hint", failure.hint,
 						"exit_code", CTL_FAILED));
 			json_array_append(reports, entry);
-		} else if (!group_is_ours(g) || equal(group_label(g, APP_PHASE), PHASE_RESTORING) ||
-			   has_key(g->labels, APP_REFUSED)) {
+		} else if (failover_all_takes(g)) {
 			json_array_append(reports, entry);
 		}
 	}
@@ -122,12 +141,10 @@ int failover_all(struct invocation *v)
 		return fail("not_found",
 			    "cannot fail over: no reachable site has a protected application");
 	choose(g, reports, skipped);
-	FOR_ITEMS(report, reports)
-		if (!has_key(report, "error"))
-			run_one(v, report, true);
+	run_round(v, reports, true);
+	if (!v->request.no_wait && !v->request.dry_run)
+		run_round(v, reports, false);
 	FOR_ITEMS(report, reports) {
-		if (!has_key(report, "error") && !v->request.no_wait && !v->request.dry_run)
-			run_one(v, report, false);
 		if (v->exit_code == 0)
 			v->exit_code = (int)number_at(report, "exit_code");
 		if (!v->ctl.json)

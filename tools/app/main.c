@@ -15,11 +15,12 @@ static const struct {
 	const char *name;
 	int (*run)(struct invocation *v);
 } commands[] = {
-	{"app agent", run_agent},	  {"app drill", run_drill},
-	{"app failover", run_failover},	  {"app protect", run_protect},
-	{"app relocate", run_relocate},	  {"app restore", run_restore},
-	{"app snapshot", run_snapshot},	  {"app status", run_status},
-	{"app unprotect", run_unprotect},
+	{"app agent", run_agent},	    {"app drill", run_drill},
+	{"app failover", run_failover},	    {"app protect", run_protect},
+	{"app relocate", run_relocate},	    {"app restore", run_restore},
+	{"app snapshot", run_snapshot},	    {"app status", run_status},
+	{"app unprotect", run_unprotect},   {"app release", run_release},
+	{"app controller", run_controller},
 };
 
 /* The engine's refusal of a forced failover, with the options that would be accepted. */
@@ -34,8 +35,10 @@ static int report_loss(struct invocation *v, const Adm__Loss *loss)
 		options = format("%s --fenced %s", options, loss->fence[i]);
 		append_text(fence, loss->fence[i]);
 	}
-	if (strstr(failure.hint, "--without-quorum") != NULL)
+	if (strstr(failure.hint, "--without-quorum") != NULL) {
 		options = format("%s --without-quorum", options);
+		set_at(report, "without_quorum", json_true());
+	}
 	hint = format("%s the command with %s.",
 		      loss->n_fence > 0 ? "Power off or isolate the sites to fence, then repeat"
 					: "Repeat",
@@ -60,6 +63,15 @@ static int report(struct invocation *v)
 
 	if (v->request.refusal != NULL)
 		return report_loss(v, v->request.refusal);
+	/* Likewise a standby's refusal, whose report already has the loss and the cluster to fence. */
+	if (v->ctl.json && failure.exit_code == CTL_REFUSED &&
+	    has_key(v->request.report, "fence")) {
+		json_object_set(v->request.report, "error",
+				PACK("{ss ss ss}", "code", failure.code, "message", failure.message,
+				     "hint", failure.hint));
+		command_print_json(v, v->request.report);
+		return CTL_REFUSED;
+	}
 	/* A job of the agent that a command has overtaken is simply repeated. */
 	v->ctl.quiet = failed_with("stale") && v->ctl.error_subject != NULL;
 	if (failed_with("usage") && v->ctl.error_subject == NULL)

@@ -2,7 +2,8 @@
 app_deps = [repository_dep, ctl_common_dep, kube_dep]
 app_parsing_sources = files('archive.c', 'mapping.c', 'object.c', 'omission.c', 'pod_exec.c')
 app_lib = static_library('ts_app', app_parsing_sources,
-  files('apply.c', 'backup_choice.c', 'backup_rules.c',
+  files('apply.c', 'batch.c', 'check_job.c', 'once.c', 'protection_view.c', 'recovery_progress.c', 'recovery_spec.c', 'resource.c',
+        'backup_choice.c', 'backup_rules.c',
         'capture.c', 'class_replicas.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'failover_all.c', 'group.c', 'heartbeat.c', 'hooks.c',
         'inventory.c', 'late_claims.c', 'move.c', 'pairing.c', 'plan.c', 'promotion.c', 'protection.c',
         'recovery.c', 'restore.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'status.c', 'survival.c',
@@ -10,5 +11,6 @@ app_lib = static_library('ts_app', app_parsing_sources,
   c_args: admin_c_args, dependencies: app_deps)
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',
-  files('agent.c', 'agent_job.c', 'cmd_protect.c', 'cmd_recover.c', 'cmd_status.c', 'command.c', 'main.c'),
-  c_args: admin_c_args, install: true, dependencies: [app_dep, crash_log_dep])
+  files('agent.c', 'agent_job.c', 'cmd_protect.c', 'cmd_recover.c', 'cmd_status.c', 'command.c', 'controller.c', 'main.c',
+        'publish.c'), kube_metrics_sources,
+  c_args: admin_c_args, install: true, dependencies: [app_dep, crash_log_dep, dep_microhttpd, dep_threads])

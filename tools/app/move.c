@@ -3,7 +3,8 @@
  * Failover and relocation: moving an application with its group.
  *
  * A relocation is a failover after an orderly stop.  It freezes the capture, stops the source, and
- * hands over the primary role.  Until the owner changes, a failover at the source reverts it.
+ * hands over the primary role.  Until the owner changes, a failover at the source reverts it.  A release
+ * is its first half alone, for clusters that have no credentials for each other; a failover completes it.
  */
 #include "tools/app/archive.h"
 #include "tools/app/pairing.h"
@@ -79,11 +80,12 @@ static json_t *expected_loss(struct app_group *g)
 int recovery_failover(struct recovery *r)
 {
 	struct app_group *g = recovery_find(r);
-	json_t *loss = g != NULL ? expected_loss(g) : NULL;
+	int admitted = g != NULL ? recovery_admit(r, g, PHASE_RESTORING, group_is_ours(g)) : -1;
+	json_t *loss = admitted > 0 ? expected_loss(g) : NULL;
 	int complete = loss != NULL ? recovery_is_complete(g) : -1;
 
 	if (complete < 0)
-		return -1;
+		return admitted == 0 ? 0 : -1;
 	recovery_target(r, g);
 	json_object_set(r->report, "loss", loss);
 	if (complete)
@@ -92,6 +94,8 @@ int recovery_failover(struct recovery *r)
 		return -1;
 	recovery_announce(r, loss);
 	announce_capture_age(r);
+	if (pairing_is_standby(g) && json_is_true(at(loss, "possible")))
+		json_object_set(r->report, "fence", PACK("[s]", pairing_state(g).owner));
 	announce_obstacles(r);
 	if (r->dry_run)
 		return 0;
@@ -117,14 +121,26 @@ static int pending_holders(struct plan *p, json_t *texts)
 	return volumes != NULL ? 0 : -1;
 }
 
+/* The commit point of a release. */
+static int mark_stopping(const struct recovery *r, struct app_group *source)
+{
+	json_t *labels = PACK("{}");
+
+	if (!is_set(group_label(source, APP_PHASE)))
+		set_text(labels, APP_PHASE, PHASE_STOPPING);
+	if (r->once.id != NULL && !once_is_recorded(source->labels, r->once.id) &&
+	    recovery_record(r, group_label(source, APP_MOVE), labels) < 0)
+		return -1;
+	return json_object_size(labels) > 0 ? group_change(source, labels, APP_RUNS) : 0;
+}
+
 static int stop_source(struct recovery *r, struct app_group *source)
 {
 	SCOPE;
 	struct plan p = plan_new(source);
 	json_t *capture;
 
-	if (!is_set(group_label(source, APP_PHASE)) &&
-	    group_change(source, PACK("{ss}", APP_PHASE, PHASE_STOPPING), "") < 0)
+	if (mark_stopping(r, source) < 0)
 		return -1;
 	capture = slots_read(source, source->site, "", r->keys);
 	if (capture == NULL || plan_load(&p, capture) < 0 || workloads_stop(&p) < 0 ||
@@ -133,6 +149,71 @@ static int stop_source(struct recovery *r, struct app_group *source)
 	    group_confirm(source) < 0 || capture_finalize(source) < 0)
 		return group_report(source, APP_ERROR, -1);
 	return group_change(source, PACK("{ss}", APP_PHASE, PHASE_STOPPED), "");
+}
+
+/* Its labels name this cluster until a standby applies the next owner's first backup. */
+static bool was_left_by_us(const struct app_group *g)
+{
+	return equal(group_label(g, OWNER), g->cluster->name) &&
+	       (!pairing_is_standby(g) || equal(group_label(g, APP_PHASE), PHASE_STOPPED));
+}
+
+static int check_release(struct recovery *r, struct app_group *g)
+{
+	json_t *capture;
+
+	if (!was_left_by_us(g))
+		return fail_hint("not_owner", "Select that cluster with --context.",
+				 "cannot release %s from cluster %s: it belongs to cluster %s",
+				 r->namespace, g->cluster->name,
+				 pairing_is_standby(g) ? pairing_state(g).owner
+						       : group_label(g, OWNER));
+	if (is_among(group_label(g, APP_PHASE), PHASE_RESTORING " " PHASE_REVERTING))
+		return fail_hint("busy", "Repeat the interrupted command first.",
+				 "cannot release %s: it is still being restored", r->namespace);
+	if (has_key(g->labels, APP_PHASE))
+		return 0;
+	/* The application must not stop for a handover that cannot follow. */
+	if (pairing_exists(g) && !r->dry_run &&
+	    pairing_run(g, STANDBY_SYNC, "checking the pairing") < 0)
+		return -1;
+	if (!r->dry_run && capture_update(g) == NULL)
+		return -1;
+	capture = slots_read(g, g->site, "", r->keys);
+	if (capture == NULL)
+		return -1;
+	return r->allow_partial
+		       ? 0
+		       : capture_check(capture,
+				       "Pass --allow-partial to continue without these objects.");
+}
+
+int recovery_release(struct recovery *r)
+{
+	struct app_group *g = recovery_find(r);
+	int admitted = g != NULL && group_await(g, NULL, TAKEOVER_MS) == 0
+			       ? recovery_admit(r, g, PHASE_STOPPING " " PHASE_STOPPED,
+						was_left_by_us(g) && has_key(g->labels, APP_PHASE))
+			       : -1;
+	bool stopped;
+
+	if (admitted <= 0)
+		return admitted;
+	recovery_target(r, g);
+	if (check_release(r, g) < 0)
+		return -1;
+	json_object_set(r->report, "loss", PACK("{sb}", "possible", false));
+	if (r->dry_run)
+		return 0;
+	stopped = equal(group_label(g, APP_PHASE), PHASE_STOPPED);
+	if ((stopped ? mark_stopping(r, g) : stop_source(r, g)) == 0 &&
+	    (!pairing_exists(g) || !equal(pairing_state(g).owner, pairing_state(g).cluster) ||
+	     pairing_run(g, STANDBY_RELEASE, "shipping the final backup") == 0))
+		return 0;
+	ctl_note(
+		"%s may be stopped: repeat this command, or restart it with 'twinshore app failover'",
+		r->namespace);
+	return -1;
 }
 
 static struct app_group *open_source(struct recovery *r, const struct cluster_options *options)

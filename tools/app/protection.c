@@ -7,6 +7,7 @@
  * namespace is a former home of the application once the group has moved away.
  */
 #include "tools/app/capture.h"
+#include "tools/app/once.h"
 
 /* The group with most of the claims.  A capture reports the other claims. */
 static const char *group_of_claims(struct cluster *c, const json_t *namespace)
@@ -120,7 +121,8 @@ int protection_end(struct app_group *g)
 	    slots_remove(g) < 0 || group_confirm(g) < 0)
 		return -1;
 	FOR_KEYS(key, g->labels)
-		if (starts_with(key, "app/") && !is_among(key, APP_SOURCE " " APP_MOVE))
+		if (starts_with(key, "app/") &&
+		    !is_among(key, APP_SOURCE " " APP_MOVE " " APP_RUNS))
 			json_object_set_new(labels, key, json_string(""));
 	return group_change(g, labels, "") < 0 ? -1 : delete_if_empty(g);
 }

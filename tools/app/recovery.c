@@ -36,6 +36,48 @@ void recovery_target(struct recovery *r, struct app_group *g)
 	set_text(r->report, "site", g->home != NULL ? g->home->name : g->site->name);
 }
 
+int recovery_admit(struct recovery *r, struct app_group *g, const char *phases, bool ours)
+{
+	const json_t *labels = g != NULL ? g->labels : NULL;
+	enum once_verdict verdict;
+	int complete = 0;
+
+	if (r->once.id == NULL)
+		return 1;
+	verdict = once_judge(labels, &r->once, phases, ours);
+	if (verdict == ONCE_OUTDATED)
+		return once_check_version(labels, &r->once);
+	if (verdict == ONCE_NEW && wall_s() >= r->once.until_s)
+		return fail("expired", "cannot start the request for %s: it expired at %s",
+			    r->namespace, time_of(r->once.until_s));
+	if (verdict == ONCE_NEW)
+		return once_record(labels, &r->once, g != NULL ? group_next_move(g) : "1",
+				   wall_s()) != NULL
+			       ? 1
+			       : -1;
+	if (verdict == ONCE_UNFINISHED)
+		return 1;
+	recovery_target(r, g);
+	if (verdict == ONCE_FINISHED)
+		complete = group_await(g, NULL, TAKEOVER_MS) == 0 ? recovery_is_complete(g) : -1;
+	if (complete != 0)
+		return complete > 0 ? recovery_confirm(r) : -1;
+	set_at(r->report, "superseded", json_true());
+	return once_check_version(labels, &r->once);
+}
+
+int recovery_record(const struct recovery *r, const char *move, json_t *labels)
+{
+	const char *runs;
+
+	if (r->once.id == NULL)
+		return 0;
+	runs = once_record(r->plan.group->labels, &r->once, move, wall_s());
+	if (runs != NULL)
+		set_text(labels, APP_RUNS, runs);
+	return runs != NULL ? 0 : -1;
+}
+
 static void report_capture(struct recovery *r)
 {
 	set_text(r->report, "group", r->plan.mapping.group);
@@ -135,6 +177,8 @@ int recovery_claim(struct recovery *r, const char *phase, json_t *labels)
 	if (r->heartbeat != NULL && !equal(r->heartbeat, group_label(g, APP_HEARTBEAT)))
 		return fail("stale", "cannot take over %s: cluster %s is responding again",
 			    r->namespace, group_label(g, OWNER));
+	if (recovery_record(r, group_next_move(g), labels) < 0)
+		return -1;
 	cluster_progress(g->cluster, "taking ownership");
 	if (!group_is_ours(g))
 		set_text(labels, APP_PREVIOUS, group_label(g, OWNER));
@@ -313,7 +357,7 @@ int recovery_is_complete(struct app_group *g)
 int recovery_confirm(struct recovery *r)
 {
 	struct app_group *g = r->plan.group;
-	json_t *capture = slots_read(g, g->site, "", r->keys);
+	json_t *capture = slots_read(g, g->site, "", r->keys), *labels = PACK("{}");
 
 	if (capture == NULL || plan_load(&r->plan, capture) < 0)
 		return -1;
@@ -321,6 +365,11 @@ int recovery_confirm(struct recovery *r)
 	set_at(r->report, "unchanged", json_boolean(!has_key(g->labels, APP_REFUSED)));
 	if (r->dry_run)
 		return 0;
+	/* A request that found nothing to do must not act later either. */
+	if (r->once.id != NULL && !once_is_recorded(g->labels, r->once.id) &&
+	    (recovery_record(r, group_label(g, APP_MOVE), labels) < 0 ||
+	     group_change(g, labels, APP_RUNS) < 0))
+		return -1;
 	if (has_key(g->labels, APP_REFUSED) &&
 	    (plan_create_missing(&r->plan, group_label(g, APP_REFUSED)) < 0 ||
 	     group_change(g, PACK("{ss}", APP_REFUSED, missing_keys(&r->plan)), "") < 0))

@@ -3,6 +3,7 @@
 #ifndef TS_APP_RECOVERY_H
 #define TS_APP_RECOVERY_H
 
+#include "tools/app/once.h"
 #include "tools/app/plan.h"
 #include "tools/app/promotion.h"
 #include "tools/backup/backup.h"
@@ -20,6 +21,8 @@ struct recovery {
 	const char *heartbeat;	       /* automatic failover: the owner's last one */
 	struct backup_options backup;
 	Adm__Failover consent;
+	struct once once;
+	const json_t *check_job; /* drill: a template for check_job_run, or NULL */
 	bool dry_run, no_wait, allow_partial;
 	bool without_target; /* failover: end the pairing instead of recording the new owner */
 	struct plan plan;
@@ -32,6 +35,7 @@ struct recovery {
 
 MUST_CHECK int recovery_failover(struct recovery *r);
 MUST_CHECK int recovery_relocate(struct recovery *r, const struct cluster_options *source);
+MUST_CHECK int recovery_release(struct recovery *r);
 MUST_CHECK int recovery_restore(struct recovery *r);
 MUST_CHECK int recovery_undelete(struct recovery *r);
 MUST_CHECK int recovery_drill(struct recovery *r, const char *check, bool keep);
@@ -41,6 +45,14 @@ MUST_CHECK int recovery_drill_cleanup(struct recovery *r);
 
 /* The original's group, which has a home site. */
 struct app_group *recovery_find(struct recovery *r);
+/*
+ * Apply --once to the group, which is NULL if it has yet to be created.  1 if the procedure may start or
+ * continue, 0 if that is not needed and the report says so, or -1.  `phases` and `ours` are as for once_judge.
+ */
+MUST_CHECK int recovery_admit(struct recovery *r, struct app_group *g, const char *phases,
+			      bool ours);
+/* Add the entry of --once to the labels of a commit point, after which APP_MOVE is `move`. */
+MUST_CHECK int recovery_record(const struct recovery *r, const char *move, json_t *labels);
 void recovery_target(struct recovery *r, struct app_group *g);
 /* Load and check the plan.  The keys of `volumes` name those that exist.  NULL arguments fail. */
 MUST_CHECK int recovery_plan(struct recovery *r, json_t *capture, json_t *volumes);

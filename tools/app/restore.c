@@ -8,6 +8,8 @@
  */
 #include "tools/app/recovery.h"
 
+#define RESTORE_PHASES PHASE_REVERTING " " PHASE_RESTORING
+
 /* Everything that belongs to the application now is replaced or deleted. */
 static int adopt_current(struct recovery *r)
 {
@@ -45,15 +47,25 @@ static int roll_back(struct recovery *r)
 		       : group_change(g, PACK("{ss}", APP_PHASE, PHASE_RESTORING), "");
 }
 
+/* The survey in `admit` can have seen a replica's old labels.  Another version of the request may
+ * have restored another snapshot, so its result is not ours. */
+static int admit_revert(struct recovery *r, struct app_group *g)
+{
+	if (r->once.id != NULL && once_check_version(g->labels, &r->once) < 0)
+		return -1;
+	return recovery_admit(r, g, RESTORE_PHASES, group_is_ours(g));
+}
+
 static int revert(struct recovery *r, struct app_group *g, const struct origin *o)
 {
 	bool resumed = equal(group_label(g, APP_REVERTED), r->snapshot) &&
 		       is_set(group_label(g, APP_PHASE));
 	int running = group_await(g, NULL, TAKEOVER_MS) == 0 ? recovery_is_complete(g) : -1;
 	json_t *namespace = running >= 0 ? cluster_namespace(g->cluster, r->namespace) : NULL;
+	int admitted = namespace != NULL ? admit_revert(r, g) : -1;
 
-	if (namespace == NULL)
-		return -1;
+	if (admitted <= 0)
+		return admitted;
 	if (has_key(namespace, "metadata") && !resumed && !r->plan.overwrite)
 		return fail_hint(
 			"refused",
@@ -153,12 +165,32 @@ static int restore_backup(struct recovery *r)
 	return restore_copy(r, &o);
 }
 
+/* A restore records its run in the group that it reverts or creates. */
+static int admit(struct recovery *r)
+{
+	struct app_group *g = NULL;
+
+	if (r->once.id == NULL)
+		return 1;
+	if (groups_survey(r->plan.cluster, r->plan.mapping.namespace, &g) < 0)
+		return -1;
+	while (g != NULL && !once_is_recorded(g->labels, r->once.id))
+		g = g->next;
+	/* A newer backup may have been made since the copy was begun. */
+	if (g != NULL && r->snapshot == NULL && strchr(group_label(g, APP_SOURCE), '@') != NULL)
+		r->snapshot = strchr(group_label(g, APP_SOURCE), '@') + 1;
+	return recovery_admit(r, g, RESTORE_PHASES, g != NULL && group_is_ours(g));
+}
+
 int recovery_restore(struct recovery *r)
 {
 	bool same_name = equal(r->namespace, r->plan.mapping.namespace);
 	struct app_group *g, *all;
 	struct origin o;
+	int admitted = admit(r);
 
+	if (admitted <= 0)
+		return admitted;
 	if (r->backup.location != NULL)
 		return restore_backup(r);
 	if (groups_survey(r->plan.cluster, r->namespace, &all) < 0)
