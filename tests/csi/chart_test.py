@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """chart_test.py BUILD: the programs accept the configurations that the Helm chart renders from the manual's values."""
+import base64
 import json
 import pathlib
 import re
@@ -283,6 +284,107 @@ def check_numbers():
         text in chart for text in ("example.com:5000/a:20261227", str(1 << 30), "1000001", '"2000000"')))
 
 
+RECOVERY = {"agent.enabled": True, "recovery.enabled": True}
+
+
+def deployed(found, role):
+    return found["Deployment", f"t-{role}"]["spec"]["template"]["spec"]["containers"][0]
+
+
+def check_recovery_rights():
+    def rules(found):
+        return found["ClusterRole", "t-agent"]["rules"]
+
+    plain, view, both = map(objects, ({"agent.enabled": True}, {"agent.enabled": True, "agent.protections": True},
+                                      {**RECOVERY, "recovery.separateNamespaces": ["a", "b"]}))
+    protections, recoveries = (("CustomResourceDefinition", f"{kind}.app.twinshore")
+                               for kind in ("protections", "recoveries"))
+    expect("both are off by default", "app.twinshore" not in json.dumps(list(plain.values())) and
+           not deployed(plain, "agent")["args"] and "--guard-claims" not in deployed(plain, "controller")["args"])
+    expect("Protections need only their definition", set(view) - set(plain) == {protections})
+    expect("Recoveries add a Deployment", set(both) - set(view) == {recoveries, *(
+        (kind, "t-recovery") for kind in ("Deployment", "ServiceAccount", "ClusterRoleBinding"))})
+    gained = {resource for rule in rules(both) if rule not in rules(plain) for resource in rule["resources"]}
+    expect("the agent may only write Protections", gained == {"protections", "protections/status"}, gained)
+    expect("the driver guards the claims",
+           {"--guard-claims", "--unguarded=a,b"} <= set(deployed(both, "controller")["args"]))
+    for key in protections, recoveries:
+        expect("an uninstallation keeps the objects, and no capture has them", both[key]["spec"]["scope"] == "Cluster"
+               and both[key]["metadata"]["annotations"] == {"helm.sh/resource-policy": "keep"})
+    for values, secret in (({"pools": [], "sites.nodeSelector.a": "b"}, "t-operator"),
+                           ({"recovery.adminSecrets.main": "alice"}, "alice")):
+        volumes = {(name, volume["name"]) for (kind, name), o in objects({**RECOVERY, **values}).items()
+                   if kind in ("Deployment", "DaemonSet") and name != "t-operator"
+                   for volume in o["spec"]["template"]["spec"]["volumes"] if f'"{secret}"' in json.dumps(volume)}
+        expect("only it has the admin certificate, where `twinshore app` does not look",
+               volumes == {("t-recovery", "settings")}, volumes)
+    found = objects({**RECOVERY, "serviceMonitor.enabled": True})
+    expect("the monitor reaches the agent", "--metrics=[$(POD_IP)]:9772" in deployed(found, "agent")["args"] and
+           found["Service", "t-agent-metrics"]["spec"]["selector"] ==
+           found["Deployment", "t-agent"]["spec"]["selector"]["matchLabels"])
+    objects({"agent.enabled": True, "agent.protections": None, "recovery": None, "changedBlockTracking": None})
+
+
+def check_recovery_fields(ctl):
+    """The table, the schema, the commands and the manual agree."""
+    table = pathlib.Path(ROOT, "tools/deploy/chart/recovery-fields.tbl").read_text()
+    page = pathlib.Path(ROOT, "docs/kubernetes/recovery-objects.md").read_text()
+    version, = objects(RECOVERY)["CustomResourceDefinition", "recoveries.app.twinshore"]["spec"]["versions"]
+    spec = version["schema"]["openAPIV3Schema"]["properties"]["spec"]
+    fields = {**spec["properties"], **{f"run.{k}": v for k, v in spec["properties"]["run"]["properties"].items()}}
+    helps = {action: sh([ctl, "app", action, "--help"]) for action in fields["action"]["enum"]}
+    rows = [json.loads(f"[{row}]") for row in re.findall(r"^FIELD\((.*)\)$", table, re.M)]
+    expect("the schema has the table's fields",
+           set(fields) == {"action", "from", "namespaces", "run", "run.until", *(row[0] for row in rows)}, fields)
+    for path, option, _, actions, _ in rows:
+        having = {action for action, text in helps.items() if re.search(rf"^ +{option}( |$)", text, re.M)}
+        expect(f"{path} is allowed where {option} is", path == "timeout" or having == set(actions.split()), having)
+        expect(f"{path} has a type", {"type", "x-kubernetes-int-or-string"} & set(fields[path]))
+        expect(f"the manual has {path}", f"`{path}`" in page)
+    examples = [item for name in ("recovery-objects", "kubernetes-dr")
+                for text in re.findall(r"```yaml\n(apiVersion: app.twinshore.*?)```",
+                                       pathlib.Path(ROOT, f"docs/kubernetes/{name}.md").read_text(), re.S)
+                for item in yaml.safe_load_all(text)]
+    expect("the manual's examples use those fields", examples and all(
+        {*e["spec"], *(f"run.{key}" for key in e["spec"].get("run", ()))} <= set(fields) for e in examples), examples)
+
+
+def check_changed_block_tracking():
+    """As kubernetes-csi/external-snapshot-metadata v1 expects it."""
+    authority = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+    values = {"snapshots.enabled": True,
+              "changedBlockTracking": {"enabled": True, "tlsSecret": "tls", "caCert": authority}}
+    found = objects(values)
+    pod, service = found["Deployment", "t-controller"]["spec"]["template"], found["Service", "t-snapshot-metadata"]
+    driver, sidecar = (next(c for c in pod["spec"]["containers"] if c["name"] == name)
+                       for name in ("driver", "snapshot-metadata"))
+    flags = dict(argument.split("=") for argument in sidecar["args"])
+    expect("the sidecar reaches a driver that advertises the service",
+           flags["--csi-address"] in driver["command"] and "--snapshot-metadata" in driver["args"])
+    mount, = sidecar["volumeMounts"]
+    expect("it has its certificate", [flags["--tls-cert"], flags["--tls-key"]] ==
+           [f"{mount['mountPath']}/tls.{part}" for part in ("crt", "key")] and any(
+               v["name"] == mount["name"] and v["secret"]["secretName"] == "tls" for v in pod["spec"]["volumes"]))
+    port, = service["spec"]["ports"]
+    expect("the Service leads to it", service["spec"]["selector"] == pod["metadata"]["labels"] and
+           sidecar["ports"] == [{"name": port["targetPort"], "containerPort": int(flags["--port"])}])
+    spec = found["SnapshotMetadataService", "csi.twinshore"]["spec"]
+    expect("clients find it under the driver's name", spec["audience"] and
+           spec["address"] == f"t-snapshot-metadata.{service['metadata']['namespace']}.svc:{port['port']}" and
+           base64.b64decode(spec["caCert"]).decode() == authority, spec)
+    rights = {(resource, verb) for role in ("t-controller", "t-snapshot-metadata")
+              for rule in found["ClusterRole", role]["rules"]
+              for resource in rule["resources"] for verb in rule["verbs"]}
+    expect("it has the rights for its requests", rights >= {
+        ("tokenreviews", "create"), ("subjectaccessreviews", "create"), ("snapshotmetadataservices", "get"),
+        ("volumesnapshots", "get"), ("volumesnapshotcontents", "get"), ("volumesnapshotclasses", "get")})
+    expect("it is off by default", "snapshot-metadata" not in render({"snapshots.enabled": True}).stdout)
+    for cause, change in (("snapshots.enabled", {"snapshots.enabled": False}),
+                          ("tlsSecret", {"changedBlockTracking.tlsSecret": ""}),
+                          ("caCert", {"changedBlockTracking.caCert": ""})):
+        expect(f"it needs {cause}", cause in render({**values, **change}).stderr)
+
+
 def check_notes():
     def notes(*values):
         return sh([tool("helm"), "install", "t", f"{ROOT}/tools/deploy/chart", "--dry-run=client", "--set=cluster=a",
@@ -301,6 +403,10 @@ def run(arguments):
                 "snapshots.enabled": {"snapshots.groups": True}, "pullSecrets": {"image.pullSecrets": ["a"]},
                 "add a witness": {"sites.members": [EAST, WEST]}, "config/nbd": {"sites.config.nbd.tls": "off"},
                 "addons.enabled": {"addons.reclaimSpace": True}, "agent.enabled": {"agent.standby": True},
+                "recovery.enabled requires": {"recovery.enabled": True},
+                "agent.protections requires": {"agent.protections": True},
+                "not a pool": {**RECOVERY, "recovery.adminSecrets.typo": "a"},
+                "recovery/interval": {**RECOVERY, "recovery.interval": "1h"},
                 "either": {"sites.members": [EAST, SOUTH], "sites.nodeSelector": {"a": "b"}},
                 "^/dev/": {"sites.devices": ["sdb"]}, "hostPath": {"sites.hostPath": "mnt/a"},
                 "storeSize": {"sites.storeSize": "lots"}, "image.tag": {"image.repository": "example.com/a:1"},
@@ -329,7 +435,8 @@ def run(arguments):
         expect(f"{values} is refused", chart.returncode != 0 and cause in chart.stderr, chart.stderr)
     checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes,
               check_node_selector, check_drainable, check_backups, check_topology, check_numbers, check_supervisor_cpu,
-              check_pools, check_manual, check_node_failover, lambda: check_schedules(ctl))
+              check_pools, check_manual, check_node_failover, lambda: check_schedules(ctl), check_recovery_rights,
+              lambda: check_recovery_fields(ctl), check_changed_block_tracking)
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

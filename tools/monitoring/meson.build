@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-install_data('alerts.yaml', 'grafana.json', install_dir: get_option('datadir') / 'twinshore' / 'monitoring')
+install_data('alerts.yaml', 'grafana.json', 'kubernetes-alerts.yaml', install_dir: get_option('datadir') / 'twinshore' / 'monitoring')

@@ -114,6 +114,7 @@ serviceMonitor:
   interval: 30s
   controllerPort: 9770
   nodePort: 9771 # on the host's network
+  agentPort: 9772 # with Protection objects
   labels: {}
 
 livenessProbe: {initialDelaySeconds: 30, periodSeconds: 60, timeoutSeconds: 30}
@@ -123,11 +124,29 @@ snapshots:
   enabled: false
   groups: false
 
+# Lets backup programs ask which blocks differ between two snapshots. Requires snapshots.enabled and the CRD SnapshotMetadataService.
+changedBlockTracking:
+  enabled: false
+  tlsSecret: "" # a certificate for RELEASE-snapshot-metadata.NAMESPACE.svc
+  caCert: "" # its authority, in PEM; default: ca.crt of that Secret
+  image: registry.k8s.io/sig-storage/csi-snapshot-metadata:v1.1.0
+  port: 50051
+
 # The agent of `twinshore app`. It can read every object, including Secrets, and runs where the controller may.
 agent:
   enabled: false
   standby: false # for warm standby and automatic failover into this cluster: the agent may then change every object
+  protections: false # write a Protection object for each application; recovery.enabled implies it
   extraArgs: []
+  resources:
+    requests: {cpu: 10m, memory: 64Mi}
+
+# Recovery objects; see docs/kubernetes/recovery-objects.md. Whoever can write one acts as cluster-admin and as the storage's administrator.
+recovery:
+  enabled: false
+  interval: 5m # of a plan's dry runs
+  adminSecrets: {} # POOL: SECRET with the admin role, for forced failovers and backups; sites.nodeSelector brings its own
+  separateNamespaces: [] # each cluster runs its own, so their claims get volumes although another cluster has claims of that name
   resources:
     requests: {cpu: 10m, memory: 64Mi}
 

@@ -220,10 +220,10 @@ pools:
   {{- end }}
 {{- end }}
 
-{{/* Takes the root context and "controller" or "node". Empty unless metrics are enabled. */}}
+{{/* Takes the root context and "controller", "node" or "agent". Empty unless metrics are enabled. */}}
 {{- define "twinshore.metricsPort" -}}
 {{- $monitor := (first .).Values.serviceMonitor | default dict -}}
-{{- if $monitor.enabled }}{{ dig (printf "%sPort" (last .)) (eq (last .) "node" | ternary 9771 9770) $monitor }}{{ end -}}
+{{- if $monitor.enabled }}{{ dig (printf "%sPort" (last .)) (get (dict "controller" 9770 "node" 9771 "agent" 9772) (last .)) $monitor }}{{ end -}}
 {{- end }}
 
 {{/* The supervisor's resources. A CPU request other than the default of node.resources, or a limit, is the user's choice. */}}

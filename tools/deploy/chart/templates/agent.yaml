@@ -24,6 +24,10 @@ rules:
   - {apiGroups: [batch], resources: [cronjobs], verbs: [patch]}
   - {apiGroups: [batch], resources: [jobs], verbs: [patch, delete]}
   - {apiGroups: [""], resources: [pods], verbs: [delete]}
+  {{- if include "twinshore.protections" . }}
+  - {apiGroups: [app.twinshore], resources: [protections], verbs: [create, delete]}
+  - {apiGroups: [app.twinshore], resources: [protections/status], verbs: [update]}
+  {{- end }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -54,7 +58,17 @@ spec:
         - name: agent
           {{- include "twinshore.image" . | nindent 10 }}
           command: [twinshore-app, agent, --config, /etc/twinshore/csi.yaml, --driver-namespace, {{ quote .Release.Namespace }}]
-          args: {{ toJson .Values.agent.extraArgs }}
+          {{- $args := .Values.agent.extraArgs }}
+          {{- if include "twinshore.protections" . }}
+          {{- $args = append ($args | default list) "--protections" }}
+          {{- with include "twinshore.metricsPort" (list . "agent") }}
+          {{- $args = append $args (printf "--metrics=[$(POD_IP)]:%s" .) }}
+          ports: [{name: metrics, containerPort: {{ . }}}]
+          env:
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+          {{- end }}
+          {{- end }}
+          args: {{ toJson $args }}
           resources: {{ toJson .Values.agent.resources }}
           {{- include "twinshore.unprivileged" . | nindent 10 }}
           volumeMounts:
@@ -63,4 +77,6 @@ spec:
         {{- include "twinshore.configVolume" (list . "admin" "nbd") | nindent 8 }}
 {{- else if .Values.agent.standby }}
 {{- fail "agent.standby requires agent.enabled" }}
+{{- else if .Values.agent.protections }}
+{{- fail "agent.protections requires agent.enabled" }}
 {{- end }}

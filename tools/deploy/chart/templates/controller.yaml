@@ -2,6 +2,7 @@
 {{- $sockets := include "twinshore.socketDirectory" . -}}
 {{- $volume := eq $sockets "/csi" -}}
 {{- $failover := .Values.nodeFailover | default dict -}}
+{{- $tracking := .Values.changedBlockTracking | default dict -}}
 apiVersion: apps/v1
 kind: Deployment
 {{ include "twinshore.metadata" (list . "controller") }}
@@ -33,6 +34,15 @@ spec:
           {{- $args := .Values.controller.extraArgs | default list }}
           {{- if $failover.enabled }}
           {{- $args = append $args (printf "--node-failover=%s" ($failover.after | default "30s")) }}
+          {{- end }}
+          {{- if include "twinshore.recovers" . }}
+          {{- $args = append $args "--guard-claims" }}
+          {{- with .Values.recovery.separateNamespaces }}
+          {{- $args = append $args (printf "--unguarded=%s" (join "," .)) }}
+          {{- end }}
+          {{- end }}
+          {{- if $tracking.enabled }}
+          {{- $args = append $args "--snapshot-metadata" }}
           {{- end }}
           {{- with include "twinshore.metricsPort" (list . "controller") }}
           {{- $args = append $args (printf "--metrics=[$(POD_IP)]:%s" .) }}
@@ -84,11 +94,31 @@ spec:
         {{- if .Values.addons.enabled }}
         {{- include "twinshore.addonsSidecar" (list . $sockets .Values.addons.controllerPort) | nindent 8 }}
         {{- end }}
+        {{- if $tracking.enabled }}
+        - name: snapshot-metadata
+          image: {{ required "changedBlockTracking needs an image" $tracking.image | quote }}
+          args:
+            - --csi-address={{ $sockets }}/csi.sock
+            - --port={{ $tracking.port | default 50051 }}
+            - --tls-cert=/etc/snapshot-metadata/tls.crt
+            - --tls-key=/etc/snapshot-metadata/tls.key
+          ports: [{name: metadata, containerPort: {{ $tracking.port | default 50051 }}}]
+          resources: {{ toJson .Values.controller.resources }}
+          {{- include "twinshore.unprivileged" . | nindent 10 }}
+          volumeMounts:
+            {{- if $volume }}
+            - {name: socket, mountPath: /csi}
+            {{- end }}
+            - {name: snapshot-metadata, mountPath: /etc/snapshot-metadata, readOnly: true}
+        {{- end }}
         {{- range .Values.controller.extraContainers }}
         - {{ toJson . }}
         {{- end }}
       volumes:
         {{- if $volume }}
         - {name: socket, emptyDir: {}}
+        {{- end }}
+        {{- if $tracking.enabled }}
+        - {name: snapshot-metadata, secret: {secretName: {{ quote $tracking.tlsSecret }}, defaultMode: 0440}}
         {{- end }}
         {{- include "twinshore.configVolume" (list . "admin") | nindent 8 }}

@@ -1,7 +1,7 @@
 {{- $monitor := .Values.serviceMonitor | default dict }}
 {{- if $monitor.enabled }}
 {{- $labels := include "twinshore.labels" (list . "metrics") }}
-{{- range $role := list "controller" "node" }}
+{{- range $role := list "controller" "node" (and (include "twinshore.protections" .) "agent") | compact }}
 ---
 apiVersion: v1
 kind: Service
