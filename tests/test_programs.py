@@ -79,6 +79,7 @@ PROGRAMS = [
     ("node-failover", "pool", "tests/kubernetes/node_failover_test.py BUILD"),
     ("pool", "pool", "tests/kubernetes/pool_test.py BUILD"),
     ("pairing", "pool", "tests/kubernetes/pairing_test.py BUILD"),
+    ("objects", "pool", "tests/kubernetes/objects_test.py BUILD"),
     ("recovery", "recovery", "tests/kubernetes/recovery_test.py BUILD metro"),
     ("recovery-distant", "recovery", "tests/kubernetes/recovery_test.py BUILD distant"),
     ("systemd", "distro", "tests/distro/systemd_test.py BUILD"),

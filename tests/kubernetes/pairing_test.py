@@ -141,7 +141,7 @@ def the_failback_loses_nothing(first, second):
 
 
 @contextlib.contextmanager
-def paired_clusters(build, **schedule):
+def paired_clusters(build, side=Side, **schedule):
     """Yields the bucket's server, the production cluster and the recovery cluster."""
     prepare()
     unwind_on_sigterm()
@@ -150,7 +150,7 @@ def paired_clusters(build, **schedule):
         s3.create_bucket("pair")
         for name in "production", "recovery":
             plane = stack.enter_context(ControlPlane())
-            sides.append(stack.enter_context(Side(plane, stack.enter_context(Kubelets(plane, build)))))
+            sides.append(stack.enter_context(side(plane, stack.enter_context(Kubelets(plane, build)))))
             sides[-1].install(name, build, s3, key, schedule)
         yield s3, *sides
 
