@@ -250,14 +250,17 @@ static json_t *consent_needed(const json_t *report)
 
 static void take_facts(json_t *item, const json_t *report)
 {
+	bool planned = json_is_true(at(report, "dry_run")),
+	     lossy = json_is_true(at(report, "loss.possible"));
 	const char *point =
 		or_else(text_at(report, "loss.recovery_point"), text_at(report, "recovery_point"));
 
 	if (is_set(point))
 		set_text(item, "recoveryPoint", point);
-	if (has_key(at(report, "loss"), "possible"))
+	/* A command that continues a run no longer sees what its predecessor has lost. */
+	if (lossy || (planned && has_key(report, "loss")))
 		set_text(item, "loss",
-			 !json_is_true(at(report, "loss.possible")) ? "none"
+			 !lossy		 ? "none"
 			 : is_set(point) ? format("all changes after %s", point)
 					 : "unknown");
 	if (has_key(report, "rpo_seconds")) {
@@ -265,8 +268,7 @@ static void take_facts(json_t *item, const json_t *report)
 		json_object_set(item, "rtoSeconds", at(report, "rto_seconds"));
 	}
 	json_object_del(item, "needs");
-	if (has_key(report, "fence") &&
-	    (has_key(report, "error") || json_is_true(at(report, "dry_run"))))
+	if (has_key(report, "fence") && (has_key(report, "error") || planned))
 		json_object_set(item, "needs", consent_needed(report));
 }
 
@@ -323,6 +325,10 @@ void reconcile_result(const struct reconciliation *r, json_t *item, enum recover
 		return;
 	}
 	drop_at(item, "", "next failures");
+	/* A standby cannot know beforehand that its owner has released it. */
+	if (step == STEP_START && is_action(r, "failover") &&
+	    at(r->object, "spec.run.acceptLoss") == NULL)
+		drop_at(item, "", "recoveryPoint loss");
 	if (step == STEP_PLAN && has_key(report, "standby_error")) {
 		set_state(
 			item, "Blocked",

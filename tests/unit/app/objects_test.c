@@ -281,6 +281,7 @@ START_TEST(a_run_begins_with_ready_false_and_survives_a_restart)
 	struct reconciliation r = surveyed(FAILOVER, "[" SHOP "]");
 	json_t *object = recovery(FAILOVER "," RUN);
 
+	set_text(object, "spec.run.acceptLoss", "unknown");
 	answer(&r, "shop", STEP_PLAN, "{}");
 	ck_assert_str_eq(summary(&r), "Ready: Ready");
 	json_object_set(object, "status", r.status);
@@ -289,7 +290,9 @@ START_TEST(a_run_begins_with_ready_false_and_survives_a_restart)
 	ck_assert_str_eq(summary(&r), "Running: Reconciling");
 	ck_assert_int_eq(number_at(condition_find(r.status, "Ready"), "observedGeneration"), 2);
 	reconcile_select(&r, parse("[" SHOP "]"), NULL);
-	answer(&r, "shop", STEP_START, "{" LOSS "}");
+	answer(&r, "shop", STEP_START, "{'error':{'code':'refused'}," LOSS "}");
+	r.now_s += 5;
+	answer(&r, "shop", STEP_START, "{'loss':{'possible':false}}");
 	json_object_set(object, "status", r.status);
 	r = begin(object, UNTIL_S + 1);
 	ck_assert(!reconcile_needs_survey(&r));
@@ -313,7 +316,8 @@ START_TEST(one_namespace_never_delays_another_and_retries_end_at_the_deadline)
 		ck_assert_int_eq(due(&r, "shop"), STEP_NONE);
 		r.now_s++;
 	}
-	answer(&r, "blog", STEP_START, "{}");
+	answer(&r, "blog", STEP_START, "{" LOSS "}"); /* without consent, nothing was lost */
+	ck_assert(!has_key(reconcile_item(r.status, "blog"), "loss"));
 	answer(&r, "blog", STEP_WAIT, "{}");
 	ck_assert_str_eq(summary(&r), "Blocked: Stalled");
 	assert_says(text_at(r.status, "message"),
