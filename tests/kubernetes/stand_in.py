@@ -94,7 +94,7 @@ class StandIn:
             if meta.get("annotations", {}).get("volume.kubernetes.io/storage-provisioner") == DRIVER:
                 self.provision(meta, spec, wanted)
         elif status.get("phase") == "Bound":
-            volume = self.bound_volume(meta["namespace"], meta["name"])
+            volume = self.api.get(f"{VOLUMES}/{spec['volumeName']}")["spec"]
             if wanted > size_of(volume["capacity"]):
                 self.resize(meta, spec, volume["csi"]["volumeHandle"], wanted)
 

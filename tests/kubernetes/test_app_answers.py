@@ -5,6 +5,7 @@ Clusters a and b each have a pool of three sites, and are paired through a direc
 its own namespace. A volume's content is one repeated byte.
 """
 import contextlib
+import itertools
 import json
 import os
 import secrets
@@ -13,11 +14,11 @@ import subprocess
 import pytest
 
 from app_bed import Bed, item, until
-from app_shop import settings, template
+from app_shop import settings, template, workload
 from bed_images import write
 from cluster import BUILD
 from deployment import claim
-from stand_in import VOLUMES
+from stand_in import STORAGE, VOLUMES
 
 pytestmark = [pytest.mark.applications, pytest.mark.xdist_group("app_answers"), pytest.mark.timeout(1800)]
 
@@ -40,8 +41,8 @@ class PairedBed(Bed):
         ctl(side, "settings", "set", "--keep-deleted=3d")
         entry = pool.entry()
         side.install({pool: {**entry, "sites": [{**site, "local": True} for site in entry["sites"]]}}, CLASSES)
-        side.apply({**side.read("default", "storageclass/paired"), "metadata": {"name": "retained"},
-                    "reclaimPolicy": "Retain"})
+        side.request("POST", f"{STORAGE}/storageclasses", {**side.get(f"{STORAGE}/storageclasses/paired"),
+                                                           "metadata": {"name": "retained"}, "reclaimPolicy": "Retain"})
 
 
 @pytest.fixture(scope="module", name="bed")
@@ -222,6 +223,71 @@ def test_a_restore_skips_the_backup_between_the_deletions_of_two_claims(bed):
     back_up(a, group)
     restore(bed, a, name, f"--as=copy-{name}")
     assert holds(a, f"copy-{name}", "one", 1) and holds(a, f"copy-{name}", "two", 2)
+
+
+def policy(side, namespace, name):
+    return side.volume(namespace, name)["spec"]["persistentVolumeReclaimPolicy"]
+
+
+def test_undelete_brings_back_a_protected_namespace_at_any_interruption(bed):
+    a = bed.a
+    name, _ = new_application(a, "twinshore-sync", ("one", "two", "unwanted"))
+    fill(a, a.provision(name, "scratch", "single"), 4)
+    a.create(name, workload("Deployment", "web", replicas=2))
+    a.kubectl("delete", "-n", name, "pvc/unwanted")
+    until("its volume is deleted", lambda: len(volumes_of(a, name)) == 3)
+    deleted = max(entry["time"] for entry in ctl(a, "deleted", "list")["deleted"])[:19]
+    until("a later capture", lambda: a.app("protect", name, "--exclude=pvc/scratch")["captured"][:19] > deleted)
+    a.kubectl("delete", "namespace", name, "--wait=false")
+    assert len(a.app("undelete", name, "--dry-run")["claims"]) == 3 and not a.read("default", f"namespace/{name}")
+    for step in itertools.count():
+        if not a.interrupt(step, "undelete", name):
+            break
+    assert a.app("undelete", name)["left_deleted"] == ["unwanted"] and not a.read(name, "pvc/unwanted")
+    for claim_name, byte in ("one", 1), ("two", 2), ("scratch", 4):
+        assert holds(a, name, claim_name, byte) and policy(a, name, claim_name) == "Delete"
+    assert a.read(name, "deployment/web")["spec"]["replicas"] == 2 and a.status(name)["state"] != "deleted"
+    a.app("undelete", name, "--include=pvc/unwanted")
+    assert holds(a, name, "unwanted", 3)
+
+
+@pytest.mark.parametrize("protected", [True, False])
+def test_undelete_replaces_a_claim_only_with_a_flag_and_retains_its_volume(bed, protected):
+    """Without a capture, the group is deleted and created again too."""
+    a = bed.a
+    name, group = new_application(a, "twinshore-sync", ("data-db-0", "gone"))
+    a.kubectl("delete", "-n", name, "pvc/data-db-0")
+    fill(a, a.provision(name, "data-db-0"), 3)
+    database = workload("StatefulSet", "db", replicas=1, volumeClaimTemplates=[claim("data", "4Mi")])
+    a.create(name, database)
+    if protected:
+        a.app("protect", name)
+    delete_namespace(a, name)
+    a.create(name, database)
+    empty, rival = a.handle(name, "data-db-0"), a.volume(name, "data-db-0")["metadata"]["name"]
+    assert empty.startswith(group)
+    fill(a, empty, 9)
+    a.refuses("refused", "claim data-db-0", "undelete", name, status=3)
+    assert a.handle(name, "data-db-0") == empty and not a.read(name, "pvc/gone")
+    report = a.app("undelete", name, "--overwrite")
+    assert {c["claim"]: c["retained"] for c in report["claims"]} == {"data-db-0": [rival], "gone": []}
+    a.app("undelete", name, "--overwrite")
+    assert holds(a, name, "data-db-0", 3) and holds(a, name, "gone", 2) and io(a, "read -P 9 0 64k", empty)
+    assert a.get(f"{VOLUMES}/{rival}")["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+    assert a.provision(name, "next").split("/")[0] == a.handle(name, "gone").split("/")[0]
+
+
+def test_undelete_rebinds_retained_and_raw_volumes_of_an_unprotected_namespace(bed):
+    a = bed.a
+    name, group = new_application(a, "retained")
+    until("its policy", lambda: stop_backups(bed, group) or True)
+    a.create(name, claim("raw", "4Mi", storageClassName="single", volumeMode="Block"))
+    fill(a, a.handle(name, "raw"), 2)
+    a.refuses("not_found", "keeps no volume", "undelete", name, status=4)
+    delete_namespace(a, name)
+    a.app("undelete", name)
+    assert holds(a, name, "data", 1) and policy(a, name, "data") == "Retain"
+    assert holds(a, name, "raw", 2) and a.read(name, "pvc/raw")["spec"]["volumeMode"] == "Block"
 
 
 def test_a_failover_without_the_bucket_is_named_and_works(bed):

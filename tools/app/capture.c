@@ -307,7 +307,7 @@ static int note_deletion(struct app_group *g, const char *name)
 		return -1;
 	return fail_hint(
 		"not_found",
-		"Recover it with 'twinshore app restore' or 'failover', or discard the capture with 'unprotect'.",
+		"Recover it with 'twinshore app undelete' or 'restore', or discard the capture with 'unprotect'.",
 		"cannot capture %s: the protected namespace was deleted", name);
 }
 

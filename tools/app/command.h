@@ -43,6 +43,7 @@ int run_relocate(struct invocation *v);
 int run_restore(struct invocation *v);
 int run_snapshot(struct invocation *v);
 int run_status(struct invocation *v);
+int run_undelete(struct invocation *v);
 int run_unprotect(struct invocation *v);
 
 #endif

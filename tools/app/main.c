@@ -15,12 +15,12 @@ static const struct {
 	const char *name;
 	int (*run)(struct invocation *v);
 } commands[] = {
-	{"app agent", run_agent},	    {"app drill", run_drill},
-	{"app failover", run_failover},	    {"app protect", run_protect},
-	{"app relocate", run_relocate},	    {"app restore", run_restore},
-	{"app snapshot", run_snapshot},	    {"app status", run_status},
-	{"app unprotect", run_unprotect},   {"app release", run_release},
-	{"app controller", run_controller},
+	{"app agent", run_agent},	{"app drill", run_drill},
+	{"app failover", run_failover}, {"app protect", run_protect},
+	{"app relocate", run_relocate}, {"app restore", run_restore},
+	{"app snapshot", run_snapshot}, {"app status", run_status},
+	{"app undelete", run_undelete}, {"app unprotect", run_unprotect},
+	{"app release", run_release},	{"app controller", run_controller},
 };
 
 /* The engine's refusal of a forced failover, with the options that would be accepted. */

@@ -7,10 +7,10 @@ app_lib = static_library('ts_app', app_parsing_sources,
         'capture.c', 'class_replicas.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'failover_all.c', 'group.c', 'heartbeat.c', 'hooks.c',
         'inventory.c', 'late_claims.c', 'move.c', 'pairing.c', 'plan.c', 'promotion.c', 'protection.c',
         'recovery.c', 'restore.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'status.c', 'survival.c',
-        'undelete.c', 'undelete_claims.c', 'undelete_rules.c', 'undelete_storage.c', '../kube/volume_manifest.c', 'watch.c', 'workloads.c'),
+        'undelete.c', 'undelete_claims.c', 'undelete_rules.c', 'undelete_storage.c', 'watch.c', 'workloads.c'),
   c_args: admin_c_args, dependencies: app_deps)
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',
-  files('agent.c', 'agent_job.c', 'cmd_protect.c', 'cmd_recover.c', 'cmd_status.c', 'command.c', 'controller.c', 'main.c',
+  files('agent.c', 'agent_job.c', 'cmd_protect.c', 'cmd_recover.c', 'cmd_status.c', 'cmd_undelete.c', 'command.c', 'controller.c', 'main.c',
         'publish.c'), kube_metrics_sources,
   c_args: admin_c_args, install: true, dependencies: [app_dep, crash_log_dep, dep_microhttpd, dep_threads])
