@@ -40,13 +40,15 @@ static const char *failure_text(const struct plan *p)
 	FOR_ITEMS(pod, at(pods, "items"))
 		FOR_ITEMS(container, at(pod, "status.containerStatuses")) {
 			const json_t *end = at(container, "state.terminated");
+			char *words = format("%s", text_at(end, "message"));
 
+			for (size_t i = strlen(words); i > 0 && words[i - 1] == '\n'; i--)
+				words[i - 1] = '\0';
 			if (number_at(end, "exitCode") != 0)
 				return format(
 					"container %s of the check exited with status %d%s%.400s",
 					text_at(container, "name"), (int)number_at(end, "exitCode"),
-					is_set(text_at(end, "message")) ? ": " : "",
-					text_at(end, "message"));
+					is_set(words) ? ": " : "", words);
 		}
 	return "the Job of the check has failed";
 }
