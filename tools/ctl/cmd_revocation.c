@@ -152,7 +152,7 @@ int revocations_publish(struct ctl *ctl, const char *given, const struct publica
 	setting_add_file(&d, "crl", path);
 	d.crl = crl = read_text(path);
 	rc = confirm_own_revocation(ctl, crl, how->yes);
-	if (rc == 0 && !how->no_ssh &&
+	if (rc == 0 && crl != NULL && !how->no_ssh &&
 	    revocations_reach_witnesses(ctl, given, how->force, &revoked, &witness) == 0)
 		witness.code[0] = '\0';
 	if (strcmp(witness.code, "usage") == 0)

@@ -77,7 +77,7 @@ int machine_finish(struct session *s, struct machine *m)
 {
 	return machine_remember(s, m,
 				WORDS("pending", "", "former", "", "revoked", "", "admitted", "",
-				      "moved", "", "address", "", "witness", ""));
+				      "moved", "", "address", "", "witness", "", "written", ""));
 }
 
 int machine_check_system(struct session *s, struct machine *m, const char *least_version)
@@ -223,30 +223,56 @@ static json_t *record_site(struct session *s, const struct admission *a, bool as
 		NULL);
 }
 
+static bool differs(const json_t *entry, const char *key, const char *address)
+{
+	return member_text(entry, key)[0] != '\0' && !same_text(member_text(entry, key), address);
+}
+
+/* The key under which a site's file has another address for `m`, or NULL. */
+static const char *stale_list(struct session *s, const struct machine *site,
+			      const struct machine *m)
+{
+	for (const char *const *key = WORDS("sites", "moved_sites"); *key != NULL; key++) {
+		const json_t *entry = item_named(json_object_get(site->config, *key), m->name);
+
+		if (differs(entry, "address", machine_address(s, m, PORT_REPLICATION)) ||
+		    differs(entry, "quorum_address", machine_address(s, m, PORT_QUORUM)))
+			return *key;
+	}
+	return NULL;
+}
+
 /* An address in a site's own file takes precedence there over the quorum's record. */
 static int update_listed_address(struct session *s, struct machine *site, const struct machine *m)
 {
-	const char *address = machine_address(s, m, PORT_REPLICATION);
+	const char *address = machine_address(s, m, PORT_REPLICATION),
+		   *quorum_address = machine_address(s, m, PORT_QUORUM), *key;
 
 	if (machine_identify(s, site) < 0)
 		return -1;
-	EACH(entry, json_object_get(site->config, "sites"))
-	{
-		if (same_text(member_text(entry, "name"), m->name) &&
-		    !same_text(member_text(entry, "address"), address))
-			return !session_step(s, site,
-					     "change the address of %s in its configuration",
-					     m->name)
-				       ? 0
-				       : remote_run(s, site,
-						    &(struct remote_call){
-							    "move_peer", "change the configuration",
-							    WORDS("peer", m->name, "address",
-								  address)});
-	}
-	return remote_run(s, site,
-			  &(struct remote_call){s->dry_run ? "true" : "reload_service",
-						"reload the configuration"});
+	if (stale_list(s, site, m) == NULL)
+		return remote_run(s, site,
+				  &(struct remote_call){s->dry_run ? "true" : "reload_service",
+							"reload the configuration"});
+	if (!session_step(s, site, "change the address of %s in its configuration", m->name))
+		return 0;
+	site->probed = false;
+	if (remote_run(s, site,
+		       &(struct remote_call){"move_peer", "change the configuration",
+					     WORDS("peer", m->name, "address", address,
+						   "quorum_address", quorum_address)}) < 0 ||
+	    machine_identify(s, site) < 0)
+		return -1;
+	key = stale_list(s, site, m);
+	if (key == NULL)
+		return 0;
+	return FAIL_HINT(
+		&s->error, "failed",
+		TEXT(s,
+		     "Set its address to %s and any quorum_address to %s, and repeat this command.",
+		     address, quorum_address),
+		"cannot change the configuration at %s: the entry for %s in '%s' is not one line that begins with the name",
+		site->name, m->name, key);
 }
 
 static int announce_successor(struct session *s, const struct admission *a)
@@ -290,7 +316,7 @@ static int withdraw(struct session *s, const struct admission *a)
 						    "remove", m->name),
 					      NULL) != NULL;
 	}
-	if (removed && machine_remember(s, m, WORDS("admitted", "")) < 0)
+	if (removed && machine_remember(s, m, WORDS("admitted", "", "written", "")) < 0)
 		return -1;
 	if (!removed)
 		session_warn(s, "%s may still be listed as a member: %s", m->name,
@@ -372,14 +398,21 @@ static int prepare(struct session *s, struct admission *a)
 	return call_server(s, a, "check_server", "set up the daemon");
 }
 
+/* The directory has a private key, so it may have been deleted by now.  A failed admission forgets the record. */
+static bool is_written(struct session *s, const struct machine *m)
+{
+	return same_text(member_text(m->record, "written"), certificate_mark(s, m)) ||
+	       (same_text(session_read(s, TEXT(s, "%s/%s/cert.pem", s->output, m->name)),
+			  ca_read(s, m->name, ".pem")) &&
+		access(TEXT(s, "%s/%s/install.sh", s->output, m->name), F_OK) == 0);
+}
+
 /* With --output, the first run writes the directory, and the second admits the machine. */
 static int install(struct session *s, struct admission *a)
 {
 	struct machine *m = a->plan.machine;
-	bool delivered = s->output != NULL && has_new_certificate(s, m, a->command) &&
-			 same_text(session_read(s, TEXT(s, "%s/%s/cert.pem", s->output, m->name)),
-				   ca_read(s, m->name, ".pem")) &&
-			 access(TEXT(s, "%s/%s/install.sh", s->output, m->name), F_OK) == 0;
+	bool delivered =
+		s->output != NULL && has_new_certificate(s, m, a->command) && is_written(s, m);
 
 	if (is_under_way(s, m, a->command) && cluster_is_connected(s, m))
 		return admit(s, a); /* it may hold copies by now, so it is not restarted */
@@ -406,6 +439,8 @@ static int install(struct session *s, struct admission *a)
 		return -1;
 	if (s->output == NULL)
 		return admit(s, a);
+	if (machine_remember(s, m, WORDS("written", certificate_mark(s, m))) < 0)
+		return -1;
 	session_step(s, m, "then repeat this command to admit it");
 	return json_object_set_new(s->result, "result", json_string("incomplete"));
 }

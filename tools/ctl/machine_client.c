@@ -131,6 +131,8 @@ static int choose_destination(struct session *s, struct machine *m, const char *
 		return FAIL(&s->error, "exists", "cannot add %s: that name has another role",
 			    m->name);
 	m->kind = MACHINE_CLIENT;
+	if (known[0] == '\0' && same_text(machine_destination(s, m), MACHINE_LOCAL))
+		known = MACHINE_LOCAL;
 	if (host != NULL && (host[0] == '\0' || host[0] == '-' || strpbrk(host, " \t\n") != NULL))
 		return FAIL(&s->error, "usage", "invalid host '%.80s': expected [USER@]HOST", host);
 	if (host != NULL && known[0] != '\0' && !same_text(host, known) && !replacing &&

@@ -55,6 +55,8 @@ static json_t *run_here(struct session *s, const struct machine *site, const cha
 	const char *all[WORDS_MAX] = {NULL}, *value;
 	size_t count = 0;
 
+	if (file != NULL && file[0] == '-')
+		file = TEXT(s, "./%s", file);
 	for (; words[count] != NULL; count++)
 		all[count] = file != NULL && same_text(words[count], "FILE") ? file : words[count];
 	all[count++] = site != NULL ? TEXT(s, "--on=%s", site->name) : "--cluster";
@@ -215,6 +217,25 @@ static struct machine *mark_member(struct session *s, const char *name, enum mac
 	return m;
 }
 
+/* SSH still works when the sites' certificates have expired, or our addresses for them are stale. */
+static int reach(struct session *s, const char *avoid)
+{
+	struct ts_error first;
+
+	if (!s->direct)
+		return find_entry(s, avoid);
+	if (cluster_survey(s) == 0)
+		return 0;
+	first = s->error;
+	s->direct = false;
+	if (find_entry(s, avoid) < 0) {
+		s->error = first;
+		return -1;
+	}
+	session_warn(s, "%s; using the admin socket of %s instead", first.message, s->entry->name);
+	return 0;
+}
+
 int cluster_open(struct session *s, const char *avoid)
 {
 	const struct ts_options own = client_options(s->ctl);
@@ -222,7 +243,7 @@ int cluster_open(struct session *s, const char *avoid)
 	machines_load(s);
 	s->direct = own.tls_ca != NULL && own.tls_cert != NULL &&
 		    strstr(session_read(s, own.tls_ca), s->ca_cert) != NULL;
-	if ((s->direct ? cluster_survey(s) : find_entry(s, avoid)) < 0)
+	if (reach(s, avoid) < 0)
 		return -1;
 	EACH(site, json_object_get(s->status, "sites"))
 	{

@@ -219,7 +219,6 @@ static void drop_own_keys(struct session *s, const struct server_plan *plan, jso
 		    {NULL, "stores"},
 		    {NULL, "site_files"},
 		    {NULL, "protect"},
-		    {NULL, "moved_sites"},
 		    {NULL, "tls"},
 
 		    {NULL, "hooks", true},
@@ -363,6 +362,18 @@ static int keep_lists(struct session *s, struct server_plan *plan, json_t *confi
 	return 0;
 }
 
+/* The quorum may not have the addresses in `moved_sites`, so the new site needs them too, except its own. */
+static void keep_moved_sites(const struct machine *m, json_t *config)
+{
+	json_t *moved = json_object_get(config, "moved_sites");
+
+	for (size_t i = json_array_size(moved); i-- > 0;)
+		if (same_text(member_text(json_array_get(moved, i), "name"), m->name))
+			json_array_remove(moved, i);
+	if (json_array_size(moved) == 0)
+		json_object_del(config, "moved_sites");
+}
+
 static int build_site(struct session *s, struct server_plan *plan, json_t *config)
 {
 	json_t *inherited = session_keep(s, json_deep_copy(plan->model->config)), *quorum;
@@ -383,6 +394,7 @@ static int build_site(struct session *s, struct server_plan *plan, json_t *confi
 	drop_own_keys(s, plan, inherited);
 	json_object_update(config, inherited);
 	move_listeners(s, plan, config);
+	keep_moved_sites(m, config);
 	if (plan->joins) {
 		json_object_del(config, "sites");
 		json_object_del(json_object_get(config, "quorum"), "members");

@@ -160,9 +160,11 @@ check_stores() {
 		if is_store "$store"; then
 			[ -n "$replacing$resuming" ] ||
 				fail "$store is a store already, which is never erased" "Delete it yourself, or name another with --store."
-		elif [ "$bytes" = 0 ]; then
+		elif [ -b "$store" ]; then
 			! blkid -p "$store" >/dev/null 2>&1 ||
 				fail "$store has a filesystem or partitions" "Erase it yourself, or name another with --store."
+		elif [ -L "$store" ] && [ ! -s "$store" ]; then
+			fail "$store is a link to a missing or empty file" "Mount its disk, or name the file itself with --store."
 		elif [ -s "$store" ]; then
 			! have twinshore && [ -n "$replacing" ] ||
 				fail "$store exists, and is never erased" "Delete it yourself, or name another with --store."
@@ -182,6 +184,13 @@ check_stores() {
 	END
 }
 
+# The files of the other members have our name too, in their lists.
+config_is_ours() {
+	start="^[\"']?name"
+	[ "$service" != twinshored ] || start="^([^#]*[ {,])?[\"']?site"
+	grep -Eq "${start}[\"']?: *[\"']?${name}[\"']? *([,}#]|\$)" "$(config_file)"
+}
+
 # The new certificate marks the machine as ours: what is there besides it, an interrupted run has left.
 check_server() {
 	resuming=''
@@ -191,7 +200,7 @@ check_server() {
 		fail "$etc/ca.pem belongs to another cluster" "Uninstall that cluster's files first."
 	fi
 	if [ -e "$(config_file)" ] && [ -z "$resuming" ]; then
-		[ -n "$replacing" ] && grep -Eq "(site|name)[\"']?: *[\"']?${name}[\"']? *([,}#]|\$)" "$(config_file)" ||
+		[ -n "$replacing" ] && config_is_ours ||
 			fail "$(config_file) exists" "If the machine has left its cluster, delete that file and the store."
 	fi
 	check_address
@@ -205,7 +214,7 @@ create_stores() {
 	user=$(service_user) writable=''
 	while read -r bytes store; do
 		[ -n "$store" ] || continue
-		if [ "$bytes" = 0 ]; then
+		if [ "$bytes" = 0 ] || [ -b "$store" ]; then
 			is_store "$store" || must twinshore store format "$store"
 			continue
 		fi
@@ -258,7 +267,8 @@ install_server() {
 		put key.pem "$etc/$name.key" 640
 		put cert.pem "$etc/$name.pem" 644
 	fi
-	put ca.pem $etc/ca.pem 644
+	# A witness on the same machine may have its revocation list in this file.
+	[ "$service" = twinshored ] && [ -e $etc/witness.yaml ] && [ -e $etc/ca.pem ] || put ca.pem $etc/ca.pem 644
 	[ ! -e ca-crl.pem ] || put ca-crl.pem $etc/ca-crl.pem 644
 	put config.yaml "$(config_file)" 644
 	must "$service" --check
@@ -344,10 +354,13 @@ allow_client() {
 	reconfigure edited "$(config_file)"
 }
 
+# In the section 'quorum', whose name the hold space has, the key 'address' is that of the quorum.
 move_peer() {
-	sed -E "/name: *[\"']?${peer}[\"']? *[,}]/s/([{,] *address: *)[^,}]*/\1'$address'/" "$(config_file)" >edited
-	! same_file edited "$(config_file)" ||
-		fail "its entry for $peer is not on one line" "Change the address to $address in 'sites', reload, and repeat this command."
+	entry="name: *[\"']?${peer}[\"']? *,([^}]*,)? *"
+	sed -E "/^[a-z]/h
+		s/(${entry}quorum_address: *)[^,}]*/\1'$quorum_address'/
+		x; /^quorum:/{x; s/(${entry}address: *)[^,}]*/\1'$quorum_address'/; b}
+		x; s/(${entry}address: *)[^,}]*/\1'$address'/" "$(config_file)" >edited
 	reconfigure edited "$(config_file)"
 }
 

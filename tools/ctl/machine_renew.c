@@ -4,12 +4,13 @@
  *
  * A certificate is due by what its machine has installed, not by what the CA has issued last, or if its
  * record says that a renewal was interrupted.  The daemons and `attach` load the new files by themselves.
-  * A run for all names lists those that are done in the file .renewal, so that a repetition skips them.
+ * A run for all names lists those that are done in the file .renewal, so that a repetition skips them.
  * A machine that fails does not hold up the others, because their certificates expire too.
  */
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/tls/revocation.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/machine.h"
 #include "tools/ctl/name_list.h"
@@ -78,6 +79,14 @@ static int renew(struct session *s, struct machine *m, const struct renewal *r)
 		assume_paths(s, m);
 	else if (machine_identify(s, m) < 0)
 		return -1;
+	/* The name may have been given to another machine since. */
+	if (r->names[0] == NULL && revocation_lists(ca_read(s, "ca-crl", ".pem"), m->cert)) {
+		session_warn(
+			s,
+			"%s is skipped, because the certificate at %s is revoked; name its present machine with --ssh, or readmit that one with 'twinshore machine renew %s %s'",
+			m->name, machine_destination(s, m), s->directory, m->name);
+		return 0;
+	}
 	if (r->only_due && !interrupted && days_left(m, m->cert) > DUE_DAYS)
 		return 0;
 	if (!session_step(s, m, "renew its certificate, which has %lld days left",

@@ -155,6 +155,20 @@ static int enter_maintenance(struct session *s, struct machine *m)
 	return 0;
 }
 
+/* Such a client works only until it reconnects, which the handover would make it do. */
+static int check_clients(struct session *s, struct machine *m)
+{
+	const json_t *answer = cluster_run(s, m, WORDS("site", "safe-to-stop", m->name), NULL);
+	const char *clients = member_text(answer != NULL ? answer : s->refusal, "excluded_clients");
+
+	if (clients[0] == '\0')
+		return 0;
+	return FAIL_HINT(
+		&s->error, "in_use", "Detach it or allow it again, and repeat this command.",
+		"cannot restart %s: the allow list excludes %s, which would hang or lose write access",
+		m->name, clients);
+}
+
 static int stop_safely(struct session *s, struct machine *m)
 {
 	struct ts_error cause;
@@ -186,7 +200,8 @@ static int upgrade_server(struct session *s, struct machine *m)
 	}
 	if (outdated && running && !s->dry_run && session_wait(s, HEALTH_MS, is_healthy, m) < 0)
 		return -1;
-	if (machine_remember(s, m, WORDS("restarting", "yes")) < 0 ||
+	if ((outdated && running && m->kind == MACHINE_SITE && check_clients(s, m) < 0) ||
+	    machine_remember(s, m, WORDS("restarting", "yes")) < 0 ||
 	    (outdated && running && m->kind == MACHINE_SITE && stop_safely(s, m) < 0) ||
 	    (outdated && restart(s, m) < 0))
 		return -1;
