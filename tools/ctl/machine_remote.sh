@@ -354,13 +354,12 @@ allow_client() {
 	reconfigure edited "$(config_file)"
 }
 
-# In the section 'quorum', whose name the hold space has, the key 'address' is that of the quorum.
+# The hold space has the section's name.  The quorum overrides quorum.members, whose change would ask for a restart.
 move_peer() {
 	entry="name: *[\"']?${peer}[\"']? *,([^}]*,)? *"
-	sed -E "/^[a-z]/h
+	sed -E "/^[a-z]/h; x; /^quorum:/{x; b}; x
 		s/(${entry}quorum_address: *)[^,}]*/\1'$quorum_address'/
-		x; /^quorum:/{x; s/(${entry}address: *)[^,}]*/\1'$quorum_address'/; b}
-		x; s/(${entry}address: *)[^,}]*/\1'$address'/" "$(config_file)" >edited
+		s/(${entry}address: *)[^,}]*/\1'$address'/" "$(config_file)" >edited
 	reconfigure edited "$(config_file)"
 }
 
