@@ -15,6 +15,7 @@ import threading
 import time
 import urllib.request
 
+import bed_images  # noqa: F401 (it extends the module path)
 from cluster import Failed
 from csi_client import Client, volume_request
 from deployment import claim
