@@ -171,7 +171,7 @@ static int renew_selected(struct session *s, const struct renewal *r, const stru
 			session_warn(s, "%s%s%s", s->error.message,
 				     s->error.hint[0] != '\0' ? ". " : "", s->error.hint);
 	}
-	if (r->progress != NULL && !s->dry_run)
+	if (r->progress != NULL && !s->dry_run && failed.count == 0)
 		(void)unlink(r->progress);
 	if (failed.count == 0)
 		return 0;
