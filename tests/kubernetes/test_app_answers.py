@@ -123,6 +123,7 @@ def test_all_leaves_out_a_namespace_that_was_deleted(bed):
     assert not b.read("default", f"namespace/{gone}") and holds(b, alive, "data", 1)
     assert gone in [entry["namespace"] for entry in report["skipped"]]
     assert a.status(gone)["state"] == b.status(gone)["state"] == "deleted"
+    a.refuses("not_found", "was deleted", "release", gone, "--dry-run", status=4)
     b.app("failover", gone, *CONSENT, *bed.as_admin("b"))
     assert b.read(gone, "cronjob/bill") and b.status(gone)["state"] != "deleted"
     for name in group, b.status(alive)["group"]:
@@ -135,8 +136,11 @@ def test_an_application_is_protected_only_once_it_leaves_a_paired_cluster(bed):
     a.app("protect", name)
     entry = a.status(name)
     assert entry["state"] == "unprotected" and entry["copy"] == "none" and "no running schedule" in entry["problems"][0]
+    a.refuses("refused", "no other cluster has a standby", "release", name, status=3)
     ctl(a, "label", "set", group, "csi/schedule=often")
     assert standby_of(bed, name)["copy"] == "standby"
+    assert bed.b.app("failover", name, "--dry-run")["needs_admin"]
+    assert "needs_admin" not in bed.b.app("failover", name, "--dry-run", *bed.as_admin("b"))
     until("it is protected", lambda: [a.status(name)[key] for key in ("state", "copy")] == ["protected", "standby"])
     stop_backups(bed, group)
     until("a paused schedule protects nothing", lambda: a.status(name)["state"] == "unprotected")
@@ -210,6 +214,19 @@ def test_an_interrupted_restore_continues_although_there_are_newer_backups(bed):
     back_up(b, unfinished["group"])
     back_up(a, group)
     a.refuses("ambiguous", "of cluster b", "restore", name, "--backup=dr", *bed.as_admin("a"), f"--as=copy-{name}")
+    assert restore(bed, b, name)["unchanged"]
+
+
+def test_the_dry_run_of_a_restore_checks_the_objects_in_the_backup(bed):
+    a, b = bed.a, bed.b
+    name, group = new_application(a, "single")
+    a.app("protect", name)
+    back_up(a, group)
+    dry_run = "restore", name, "--backup=dr", *bed.as_admin("b"), "--dry-run"
+    b.refuses("conflict", "StorageClass.storage.k8s.io/absent", *dry_run, "--map-class=single=absent")
+    assert "PersistentVolumeClaim/data" in b.app(*dry_run)["changes"]["create"]
+    b.create(name, settings("version", "2"))
+    b.refuses("conflict", "ConfigMap/version", *dry_run)
 
 
 def test_a_restore_skips_the_backup_between_the_deletions_of_two_claims(bed):
@@ -292,7 +309,7 @@ def test_undelete_rebinds_retained_and_raw_volumes_of_an_unprotected_namespace(b
 
 def test_a_failover_without_the_bucket_is_named_and_works(bed):
     a, b = bed.a, bed.b
-    name, _ = new_application(a, "paired")
+    name, group = new_application(a, "paired")
     a.app("protect", name)
     standby_of(bed, name)
     os.rename(bed.bucket, bed.bucket + ".lost")
@@ -301,10 +318,13 @@ def test_a_failover_without_the_bucket_is_named_and_works(bed):
             hint = b.command("failover", name, *consent, *bed.as_admin("b"))
             hint = json.loads(subprocess.run(hint, capture_output=True, check=False).stdout)["error"]["hint"]
             assert "--without-target --fenced a --accept-loss unknown" in hint
+        until("the owner's pairing fails", lambda: "protect/standby/error" in str(ctl(a, "label", "list", group)))
+        a.refuses("failed", "its pairing is failing", "release", name, "--dry-run")
         b.refuses("refused", "without consent", "failover", name, "--without-target", status=3)
         b.refuses("permission", "", "failover", name, "--without-target", *CONSENT)
         b.app("failover", name, "--without-target", *CONSENT, *bed.as_admin("b"))
         assert holds(b, name, "data", 1)
+        b.refuses("refused", "no other cluster has a standby", "release", name, "--dry-run", status=3)
         fill(b, b.handle(name), 2)
         assert b.app("failover", name, "--without-target", *CONSENT, *bed.as_admin("b"))["unchanged"]
     finally:

@@ -216,6 +216,7 @@ int backup_choose(const struct recovery *r, struct origin *o)
 			text_at(chosen, "name"));
 	o->point = or_else(r->snapshot, text_at(chosen, "name"));
 	o->id = r->snapshot != NULL ? format("%s", point.id) : text_at(chosen, "id");
+	o->volumes = at(chosen, "volumes");
 	o->time_s = r->snapshot != NULL ? point.time_s : number_at(chosen, "time");
 	return 0;
 }

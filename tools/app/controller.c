@@ -39,6 +39,7 @@ struct survey {
 	struct app_group *groups;
 	const char *outage;
 	bool answered;
+	json_t *gaps;
 	json_t *entries; /* of `app status` */
 };
 
@@ -64,6 +65,7 @@ static void survey_read(const struct controller *c, struct survey *s)
 	if (s->done)
 		return;
 	s->done = true;
+	s->gaps = gaps;
 	s->cluster = cluster_open(&c->invocation->ctl, &c->invocation->options);
 	s->answered =
 		s->cluster != NULL && groups_survey_all(s->cluster, NULL, &s->groups, gaps) == 0;
@@ -94,12 +96,35 @@ static json_t *survey_applications(const struct survey *s, const json_t *object)
 
 		if (!has_key(g->labels, APP_DRILL))
 			json_array_append(applications,
-					  PACK("{ss ss ss sb sb}", "namespace",
+					  PACK("{ss ss ss sb sb sb}", "namespace",
 					       group_label(g, APP_NAMESPACE), "group", g->name,
 					       "owner", owner, "recoverable", failover_all_takes(g),
+					       "deleted", has_key(g->labels, APP_DELETED),
 					       "recorded", has_seen_run(g, &run)));
 	}
 	return applications;
+}
+
+/* What "all" leaves out, although the user may expect it. */
+static void note_skipped(const struct survey *s, const struct reconciliation *r)
+{
+	const char *from = text_at(r->object, "spec.from");
+	bool releases = equal(text_at(r->object, "spec.action"), "release");
+	json_t *texts = PACK("[]");
+
+	if (!s->answered || at(r->object, "spec.namespaces") != NULL)
+		return;
+	for (const struct app_group *g = s->groups; g != NULL; g = g->next)
+		if (has_key(g->labels, APP_DELETED) && group_is_ours(g) == releases &&
+		    equal(group_label(g, OWNER), or_else(from, group_label(g, OWNER))) &&
+		    reconcile_item(r->status, group_label(g, APP_NAMESPACE)) == NULL)
+			append_text(texts, format("%s was deleted", group_label(g, APP_NAMESPACE)));
+	FOR_ITEMS(gap, s->gaps)
+		if (!releases && !json_is_true(at(gap, "unreadable")))
+			append_text(texts, text_at(gap, "message"));
+	json_object_del(r->status, "skipped");
+	if (json_array_size(texts) > 0)
+		set_text(r->status, "skipped", summarize(texts));
 }
 
 static struct reconciliation reconciliation_of(const struct controller *c, const json_t *object,
@@ -159,6 +184,7 @@ static void consult_sites(const struct controller *c, struct survey *s,
 		survey_read(c, s);
 		reconcile_select(r, s->answered ? survey_applications(s, r->object) : NULL,
 				 s->outage);
+		note_skipped(s, r);
 	}
 	if (reconcile_awaits_protection(r) &&
 	    is_time(memory, "protection_s", MIN(4 * SURVEY_S, c->interval_s))) {

@@ -229,6 +229,37 @@ static struct app_group *provide_group(struct recovery *r, const struct origin *
 	return g != NULL && group_await(g, NULL, c->wait_ms) == 0 ? g : NULL;
 }
 
+static int check_namespace(const struct recovery *r, const struct origin *o)
+{
+	const char *found = text_at(r->plan.capture, "namespace");
+
+	return equal(found, r->namespace) ? 0
+					  : fail_hint("conflict", "Select the backup with --group.",
+						      "cannot restore %s: %s holds application %s",
+						      r->namespace, origin_text(o), found);
+}
+
+/* A real restore of a backup keeps its data whatever is wrong with the objects, so it checks them later. */
+static int preview(struct recovery *r, const struct origin *o)
+{
+	struct backup_point point = {0};
+
+	if (o->repo == NULL)
+		return recovery_plan(r, slots_read(o->replica, o->site, o->point, r->keys),
+				     o->volumes);
+	if (!r->dry_run)
+		return 0;
+	if (!has_key(o->volumes, SLOTS_VOLUME))
+		return fail("not_found", "cannot restore %s: %s has no captured objects",
+			    r->namespace, origin_text(o));
+	COPY(point.group, o->group);
+	COPY(point.name, o->point);
+	COPY(point.id, o->id);
+	return recovery_plan(r, slots_read_backup(o->repo, &point, r->keys), o->volumes) == 0
+		       ? check_namespace(r, o)
+		       : -1;
+}
+
 int copy_run(struct recovery *r, const struct origin *o, const char *name)
 {
 	struct app_group *g;
@@ -237,8 +268,7 @@ int copy_run(struct recovery *r, const struct origin *o, const char *name)
 	json_object_update(r->report,
 			   PACK("{ss ss ss ss}", "group", name, "site", o->site->name, "source",
 				origin_text(o), "recovery_point", time_of(o->time_s)));
-	if (o->repo == NULL &&
-	    recovery_plan(r, slots_read(o->replica, o->site, o->point, r->keys), o->volumes) < 0)
+	if (preview(r, o) < 0)
 		return -1;
 	recovery_announce(r, NULL);
 	if (r->dry_run)
@@ -256,11 +286,7 @@ int copy_run(struct recovery *r, const struct origin *o, const char *name)
 				name, name);
 		return -1;
 	}
-	if (!equal(text_at(r->plan.capture, "namespace"), r->namespace))
-		return fail_hint("conflict", "Select the backup with --group.",
-				 "cannot restore %s: %s holds application %s", r->namespace,
-				 origin_text(o), text_at(r->plan.capture, "namespace"));
-	if (label_volumes(&r->plan) < 0)
+	if (check_namespace(r, o) < 0 || label_volumes(&r->plan) < 0)
 		return -1;
 	if ((starts_alone(r, o) || pairing_is_standby(o->replica)) && !r->plan.mapping.drill)
 		recovery_add_replicas(r);

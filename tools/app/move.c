@@ -9,6 +9,7 @@
 #include "tools/app/archive.h"
 #include "tools/app/pairing.h"
 #include "tools/app/recovery.h"
+#include "tools/app/status.h"
 
 /* Check what can be checked before the group is promoted. */
 static int preview(struct recovery *r, struct app_group *g)
@@ -72,6 +73,18 @@ static void announce_obstacles(struct recovery *r)
 		 r->namespace, group_label(g, STANDBY_ERROR));
 }
 
+/* A dry run may use a lesser certificate than the failover will, so this is no error. */
+static void announce_missing_role(struct recovery *r)
+{
+	Adm__Request *request = REQUEST_OF(PING, ping);
+
+	request->require_admin = true;
+	if (site_ask(r->plan.group->home, request) != NULL || !failed_with("permission"))
+		return;
+	set_at(r->report, "needs_admin", json_true());
+	ctl_note("%s: accepting this loss needs a certificate with the admin role", r->namespace);
+}
+
 static json_t *expected_loss(struct app_group *g)
 {
 	return pairing_is_standby(g) ? pairing_loss(g) : promotion_loss(g);
@@ -97,6 +110,8 @@ int recovery_failover(struct recovery *r)
 	if (pairing_is_standby(g) && json_is_true(at(loss, "possible")))
 		json_object_set(r->report, "fence", PACK("[s]", pairing_state(g).owner));
 	announce_obstacles(r);
+	if (r->dry_run && json_is_true(at(loss, "possible")))
+		announce_missing_role(r);
 	if (r->dry_run)
 		return 0;
 	if (pairing_is_standby(g))
@@ -158,6 +173,25 @@ static bool was_left_by_us(const struct app_group *g)
 	       (!pairing_is_standby(g) || equal(group_label(g, APP_PHASE), PHASE_STOPPED));
 }
 
+/* In a paired cluster, only a pairing or a replica takes an application to the other one. */
+static int check_destination(const struct recovery *r, const struct app_group *g)
+{
+	const char *copy;
+
+	if (pairing_state(g).role != STANDBY_UNPAIRED || !is_set(pairing_default_target(g->site)))
+		return 0;
+	copy = status_copy(g);
+	if (copy == NULL)
+		return -1;
+	return equal(copy, "replica")
+		       ? 0
+		       : fail_hint(
+				 "refused",
+				 "Add a schedule that backs it up to the target of the pairing, and wait for its standby.",
+				 "cannot release %s: no other cluster has a standby or a replica of group %s",
+				 r->namespace, g->name);
+}
+
 static int check_release(struct recovery *r, struct app_group *g)
 {
 	json_t *capture;
@@ -173,7 +207,16 @@ static int check_release(struct recovery *r, struct app_group *g)
 				 "cannot release %s: it is still being restored", r->namespace);
 	if (has_key(g->labels, APP_PHASE))
 		return 0;
+	if (has_key(g->labels, APP_DELETED))
+		return fail_hint("not_found", "Recover it with 'twinshore app undelete' first.",
+				 "cannot release %s: the protected namespace was deleted",
+				 r->namespace);
 	/* The application must not stop for a handover that cannot follow. */
+	if (check_destination(r, g) < 0)
+		return -1;
+	if (pairing_exists(g) && r->dry_run && has_key(g->labels, STANDBY_ERROR))
+		return fail("failed", "cannot release %s: its pairing is failing: %s", r->namespace,
+			    group_label(g, STANDBY_ERROR));
 	if (pairing_exists(g) && !r->dry_run &&
 	    pairing_run(g, STANDBY_SYNC, "checking the pairing") < 0)
 		return -1;

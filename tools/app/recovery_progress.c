@@ -335,6 +335,11 @@ void reconcile_result(const struct reconciliation *r, json_t *item, enum recover
 			format("its standby is failing: %s. If the bucket is lost, a run needs spec.run.withoutTarget.",
 			       text_at(report, "standby_error")));
 		set_text(item, "next", time_of(r->now_s + MIN(RETRY_S_MAX, r->interval_s)));
+	} else if (step == STEP_PLAN && has_key(report, "needs_admin")) {
+		set_state(
+			item, "Blocked",
+			"a forced failover needs a certificate with the admin role. Name its Secret in the chart's recovery.adminSecrets.");
+		set_text(item, "next", time_of(r->now_s + MIN(RETRY_S_MAX, r->interval_s)));
 	} else if (step == STEP_PLAN) {
 		set_state(item, "Ready",
 			  json_is_true(at(report, "unchanged")) ? "there is nothing to do" : "");
@@ -426,6 +431,9 @@ void reconcile_summarize(const struct reconciliation *r)
 	else
 		message = format("%zu of %zu namespaces are %s", settled, count,
 				 has_run(r) ? "done" : "ready");
+	if (has_key(r->status, "skipped"))
+		message = format("%s. Left out: %s", without_period(message),
+				 text_at(r->status, "skipped"));
 	set_oldest(r->status, "recoveryPoint");
 	set_oldest(r->status, "checked");
 	set_phase(r->status, phase, open && !troubled, message, r->now_s);

@@ -118,7 +118,8 @@ static json_t *default_namespaces(const json_t *object, const char *cluster,
 
 	FOR_ITEMS(a, applications) {
 		bool wanted = is_source(object, cluster, a) &&
-			      (is_action(object, "release") || json_is_true(at(a, "recoverable")));
+			      (is_action(object, "release") ? !json_is_true(at(a, "deleted"))
+							    : json_is_true(at(a, "recoverable")));
 
 		/* An unfinished failover is already ours. */
 		wanted |= is_action(object, "failover") && json_is_true(at(a, "recoverable")) &&

@@ -128,41 +128,51 @@ static int restore_copy(struct recovery *r, const struct origin *o)
 	return complete ? recovery_confirm(r) : copy_run(r, o, g->name);
 }
 
+/* The backup from which `g` was restored.  "not_found" if it has none that the request could have meant. */
+static int choose_source(const struct recovery *r, const struct app_group *g, struct origin *o)
+{
+	char *source = format("%s", group_label(g, APP_SOURCE));
+	bool from_backup = equal(strsep(&source, " "), "backup");
+	struct recovery first = *r;
+
+	first.group = strsep(&source, "@");
+	first.snapshot = source;
+	if (!from_backup || first.snapshot == NULL ||
+	    !(r->group != NULL ? equal(r->group, first.group)
+			       : group_name_fits(first.group, r->namespace, o->site)))
+		return fail("not_found", "group %s was not restored from a backup of %s", g->name,
+			    r->namespace);
+	return backup_choose(&first, o);
+}
+
 /*
  * A repeated command continues with the backup that it began with.  Meanwhile, the original may have got a newer
- * one, and the copy backups of its own.
+ * one, and the copy backups of its own.  If both have, a new choice would be ambiguous.
  */
 static int restore_backup(struct recovery *r)
 {
-	struct recovery first = *r;
+	struct origin o, begun;
+	bool chosen = origin_of_backup(r, &o) == 0;
+	const struct ts_error ambiguity = failure;
 	struct app_group *g;
-	struct origin o;
-	char *source;
 
-	if (origin_of_backup(r, &o) < 0 ||
+	if ((!chosen && !failed_with("ambiguous")) ||
 	    groups_survey(r->plan.cluster, r->plan.mapping.namespace, &g) < 0)
 		return -1;
 	while (g != NULL && !group_is_ours(g))
 		g = g->next;
-	if (g == NULL || r->snapshot != NULL ||
-	    (has_key(g->labels, APP_INSTANCE) && !equal(o.group, g->name)))
-		return restore_copy(r, &o);
-	source = format("%s", group_label(g, APP_SOURCE));
-	if (!equal(strsep(&source, " "), "backup") || source == NULL)
-		return restore_copy(r, &o);
-	first.group = strsep(&source, "@");
-	first.snapshot = source;
-	if (first.snapshot != NULL &&
-	    (r->group != NULL ? equal(r->group, first.group)
-			      : group_name_fits(first.group, r->namespace, o.site))) {
-		struct origin begun = o;
-
-		if (backup_choose(&first, &begun) == 0)
-			o = begun;
-		else if (!failed_with("not_found"))
+	begun = o;
+	if (g != NULL && r->snapshot == NULL &&
+	    (!chosen || !has_key(g->labels, APP_INSTANCE) || equal(o.group, g->name))) {
+		if (choose_source(r, g, &begun) == 0)
+			return restore_copy(r, &begun);
+		if (!failed_with("not_found"))
 			return -1;
 	}
-	return restore_copy(r, &o);
+	if (chosen)
+		return restore_copy(r, &o);
+	failure = ambiguity;
+	return -1;
 }
 
 /* A restore records its run in the group that it reverts or creates. */

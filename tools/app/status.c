@@ -168,6 +168,13 @@ static struct survival assess_survival(const struct app_group *g, const Adm__Gro
 		pairing_default_target(g->site), without_objects_s(g)});
 }
 
+const char *status_copy(const struct app_group *g)
+{
+	const Adm__Group *status = group_status(g, g->site);
+
+	return status != NULL ? assess_survival(g, status).copy : NULL;
+}
+
 static json_t *describe(const struct app_group *g, const json_t *keys, const char *key_error)
 {
 	const Adm__Group *status = g->lookup_error == NULL ? group_status(g, g->site) : NULL;

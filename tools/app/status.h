@@ -11,5 +11,7 @@
  * groups_survey_all.  NULL on failure.
  */
 json_t *status_applications(struct cluster *c, const char *namespace, json_t *gaps);
+/* The member "copy" of one application, or NULL on failure. */
+const char *status_copy(const struct app_group *g);
 
 #endif

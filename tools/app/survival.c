@@ -58,6 +58,8 @@ struct backups {
 
 static struct backups backups_of(const struct survival_facts *f)
 {
+	/* A pairing stays with the name under which it began. */
+	bool renamed = is_set(f->pairing.group) && !equal(f->pairing.group, f->status->name);
 	struct backups b = {0};
 
 	for (size_t i = 0; i < f->status->n_tasks; i++) {
@@ -70,7 +72,7 @@ static struct backups backups_of(const struct survival_facts *f)
 		b.usable |= usable;
 		b.scheduled |= scheduled;
 		b.renewed |= usable && scheduled;
-		b.followed |= usable && f->pairing.role != STANDBY_UNPAIRED &&
+		b.followed |= usable && !renamed && f->pairing.role != STANDBY_UNPAIRED &&
 			      f->pairing.generation != 0 && equal(t->target, f->pairing.target);
 	}
 	return b;

@@ -137,7 +137,7 @@ int remains_undelete_group(struct remains *m, const char *name)
 			"group %s has returned as %s, under which name it is backed up from now on%s",
 			former, to,
 			has_key(at(group, "labels"), STANDBY_STATE)
-				? "; its standby no longer follows it"
+				? "; to give it a standby again, run 'twinshore standby disable' and then 'standby enable' for it"
 				: "");
 	return json_object_set(group, "undeleted", json_true());
 }

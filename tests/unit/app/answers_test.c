@@ -62,6 +62,9 @@ START_TEST(a_paired_cluster_protects_only_what_a_schedule_has_carried_away)
 	task.paused = true;
 	assert_survival(f, "standby/unprotected");
 	task.paused = false;
+	COPY(f.pairing.group, "former");
+	assert_survival(f, "backup/");
+	COPY(f.pairing.group, "");
 	task.target = (char *)"elsewhere";
 	assert_survival(f, "backup/");
 	ck_assert(strstr(survival_of(&f).remark, "cannot fail over") != NULL);

@@ -204,6 +204,7 @@ START_TEST(only_the_named_clusters_applications_are_chosen)
 		"[" SHOP ",{'namespace':'shop','group':'t','owner':'third','recoverable':true},"
 		"{'namespace':'gone','group':'g','owner':'production'},"
 		"{'namespace':'own','group':'o','owner':'recovery'},"
+		"{'namespace':'old','group':'d','owner':'recovery','deleted':true},"
 		"{'namespace':'wiki','group':'w','owner':'third','recoverable':true}]");
 	const json_t *items = spec_select(
 		recovery(FAILOVER ",'namespaces':['wiki','own','lost','gone']"), "recovery", all);
@@ -266,8 +267,14 @@ START_TEST(a_plan_is_ready_only_while_every_dry_run_succeeds)
 	answer(&r, "shop", STEP_PLAN, "{'dry_run':true,'standby_error':'no bucket'," LOSS "}");
 	ck_assert_str_eq(summary(&r), "Blocked: Stalled");
 	r.now_s += 60;
+	answer(&r, "shop", STEP_PLAN, "{'dry_run':true,'needs_admin':true," LOSS "}");
+	ck_assert_str_eq(summary(&r), "Blocked: Stalled");
+	assert_says(text_at(r.status, "message"), "recovery.adminSecrets");
+	r.now_s += 60;
 	answer(&r, "shop", STEP_PLAN, "{'dry_run':true," LOSS "}");
+	set_text(r.status, "skipped", "gone was deleted");
 	ck_assert_str_eq(summary(&r), "Ready: Ready");
+	assert_says(text_at(r.status, "message"), "Left out: gone was deleted");
 	reconcile_select(&r, NULL, "no site answers");
 	ck_assert_str_eq(summary(&r), "Blocked: Stalled");
 	reconcile_select(&r, parse("[]"), NULL);

@@ -121,6 +121,7 @@ spec:
                 started: {type: string, format: date-time}
                 selected: {type: boolean, description: The list of namespaces is complete.}
                 outage: {type: string, description: Why it is not.}
+                skipped: {type: string, description: What the default list leaves out.}
                 namespaces:
                   type: array
                   items:
