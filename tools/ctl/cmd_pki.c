@@ -480,5 +480,7 @@ int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 	free(buffers);
 	if (lock >= 0)
 		close(lock);
-	return rc == 0 && p.publish ? revocations_publish(ctl, p.dir, &(struct publication){0}) : rc;
+	if (rc != 0 || !p.publish)
+		return rc;
+	return revocations_publish(ctl, p.dir, &(struct publication){.needs_witness = true});
 }

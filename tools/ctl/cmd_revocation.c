@@ -158,11 +158,11 @@ int revocations_publish(struct ctl *ctl, const char *given, const struct publica
 	if (strcmp(witness.code, "usage") == 0)
 		rc = ctl_usage(ctl, "%s", witness.message);
 	else if (witness.code[0] != '\0')
-		ctl_note("%s. %s", witness.message, witness.hint);
+		ctl_note("the witness may lack the list: %s. %s", witness.message, witness.hint);
 	if (rc == 0)
 		rc = store(ctl, &d, before, given);
 	free(crl);
-	if (rc == 0 && witness.code[0] != '\0')
+	if (rc == 0 && witness.code[0] != '\0' && how->needs_witness)
 		return ctl_fail(
 			ctl, CTL_FAILED, "incomplete",
 			"Repeat 'pki publish', or give it the list yourself and pass --no-ssh.",
@@ -173,7 +173,7 @@ int revocations_publish(struct ctl *ctl, const char *given, const struct publica
 int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
 {
 	struct publication how = {0};
-	const char *given, *repeated;
+	const char *given, *repeated = NULL;
 	const struct opt opts[] = {{"--force", NULL, &how.force},
 				   {"--yes", NULL, &how.yes},
 				   {"--ssh", &repeated},
@@ -181,6 +181,8 @@ int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
 				   {NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &given);
 
+	/* A script may have copied the list to the witness itself, and have no login there. */
+	how.needs_witness = repeated != NULL;
 	return rc != 0 ? rc : revocations_publish(ctl, given, &how);
 }
 

@@ -7,6 +7,7 @@
 
 struct publication {
 	bool force, yes, no_ssh;
+	bool needs_witness; /* otherwise one that cannot be reached gives only a warning */
 };
 
 /* `given` is a CA's directory or a list.  Prints the result, and returns the exit code. */

@@ -45,10 +45,21 @@ const char *ca_read(struct session *s, const char *name, const char *suffix)
 	return session_read(s, TEXT(s, "%s/%s%s", s->ca_dir, name, suffix));
 }
 
+static const char *glob_escape(struct session *s, const char *path)
+{
+	const char *escaped = "";
+
+	for (; *path != '\0'; path++)
+		escaped = TEXT(s, "%s%s%c", escaped, strchr("[]{}*?\\", *path) != NULL ? "\\" : "",
+			       *path);
+	return escaped;
+}
+
 /* The version is in the names of the packages. */
 static int read_release(struct session *s)
 {
-	const char *pattern = TEXT(s, "%s/{apt,rpm}/twinshore[-_][0-9]*.{deb,rpm}", s->release);
+	const char *pattern =
+		TEXT(s, "%s/{apt,rpm}/twinshore[-_][0-9]*.{deb,rpm}", glob_escape(s, s->release));
 	glob_t found = {0};
 	struct stat st;
 

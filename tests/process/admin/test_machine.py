@@ -312,7 +312,11 @@ def test_certificates_are_renewed(bed):
     for name in "east", "west", "witness", "client", "admin":
         bed.run(f"twinshore pki revoke cluster/ca {name} --previous")
     wait_for("the daemons use the new ones", 60, lambda: bed.try_to("twinshore pki publish cluster/ca").returncode == 0)
-    bed.run("twinshore wait pg --for in-sync --timeout 1m")
+    bed.run(f"mv {WITNESS}/pid pid")
+    expect("a script without a login succeeds", "may lack the list" in bed.run("twinshore pki publish cluster/ca"))
+    bed.refuses("the witness lacks it", f"pki publish cluster/ca --ssh witness={WITNESS}")
+    bed.refuses("the witness lacks it", "pki revoke cluster/ca west --previous --publish")
+    bed.run(f"mv pid {WITNESS}/pid; twinshore wait pg --for in-sync --timeout 1m")
     bed.expect_data()
 
 

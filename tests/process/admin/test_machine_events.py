@@ -125,5 +125,5 @@ def test_a_list_is_published_from_an_odd_directory_and_not_from_a_wrong_one(bed)
     bed.refuses("cannot read cluster/ca-crl.pem", "pki publish cluster", 4)
     expect("nothing has changed", bed.state() == before)
     kill_west(bed)
-    bed.run("""odd="-it's a \\$(dir)"; mv -- cluster "$odd"
-        twinshore machine replace --release release -- "$odd" west""")
+    bed.run("""odd="-it's a \\$(dir)"; mv -- cluster "$odd"; mv release "[new] {a,b}"
+        twinshore machine replace --release "[new] {a,b}" -- "$odd" west""")
