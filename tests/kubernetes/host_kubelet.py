@@ -367,9 +367,11 @@ class Node:
         info = plugin.NodeGetInfo()
         segments = dict(info.accessible_topology.segments)
         self.label(segments)
-        self.kubelets.plane.apply({
-            "apiVersion": "storage.k8s.io/v1", "kind": "CSINode", "metadata": {"name": self.name},
-            "spec": {"drivers": [{"name": DRIVER, "nodeID": info.node_id, "topologyKeys": list(segments)}]}})
+        item = {"apiVersion": "storage.k8s.io/v1", "kind": "CSINode", "metadata": {"name": self.name},
+                "spec": {"drivers": [{"name": DRIVER, "nodeID": info.node_id, "topologyKeys": list(segments)}]}}
+        # Validation downloads the API's schemas, which can time out while the cluster starts.
+        self.kubelets.plane.kubectl("apply", "--server-side", "--force-conflicts", "--validate=false", "-f-",
+                                    input=json.dumps(item))
 
     def cut_power(self):
         """As `lose`, but its site only stops, so that peers and clients get timeouts instead of resets."""
