@@ -186,7 +186,7 @@ static void consult_sites(const struct controller *c, struct survey *s,
 				 s->outage);
 		note_skipped(s, r);
 	}
-	if (reconcile_awaits_protection(r) &&
+	if (reconcile_tracks_protection(r) &&
 	    is_time(memory, "protection_s", MIN(4 * SURVEY_S, c->interval_s))) {
 		survey_read(c, s);
 		if (s->answered && s->entries == NULL)

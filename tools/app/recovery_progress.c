@@ -439,10 +439,9 @@ void reconcile_summarize(const struct reconciliation *r)
 	set_phase(r->status, phase, open && !troubled, message, r->now_s);
 }
 
-bool reconcile_awaits_protection(const struct reconciliation *r)
+bool reconcile_tracks_protection(const struct reconciliation *r)
 {
-	return is_action(r, "failover") && count_in(at(r->status, "namespaces"), "Done") > 0 &&
-	       !condition_holds(r->status, "Reprotected");
+	return is_action(r, "failover") && count_in(at(r->status, "namespaces"), "Done") > 0;
 }
 
 /* Why the application could not yet return to another cluster, or NULL. */

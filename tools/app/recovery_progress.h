@@ -32,7 +32,7 @@ void reconcile_result(const struct reconciliation *r, json_t *item, enum recover
 
 /* Derive the phase and the conditions from the namespaces. */
 void reconcile_summarize(const struct reconciliation *r);
-bool reconcile_awaits_protection(const struct reconciliation *r);
+bool reconcile_tracks_protection(const struct reconciliation *r);
 /* Set the condition Reprotected from the entries of `app status --json`. */
 void reconcile_protection(const struct reconciliation *r, const json_t *entries);
 

@@ -415,13 +415,16 @@ START_TEST(reprotected_needs_a_copy_of_the_new_owners_data)
 		"'state':'protected','copy':'standby','recovery_point':'2027-01-15T07:55:00Z'",
 		"'state':'protected','copy':'standby','recovery_point':'2027-01-15T08:05:00Z'"};
 
-	ck_assert(!reconcile_awaits_protection(&r));
+	ck_assert(!reconcile_tracks_protection(&r));
 	answer(&r, "shop", STEP_START, "{}");
 	for (size_t i = 0; i < ARRAY_COUNT(entries); i++) {
-		ck_assert(reconcile_awaits_protection(&r));
+		ck_assert(reconcile_tracks_protection(&r));
 		reconcile_protection(&r, parse(format("[{'group':'s',%s}]", entries[i])));
 	}
 	ck_assert(condition_holds(r.status, "Reprotected"));
+	ck_assert(reconcile_tracks_protection(&r));
+	reconcile_protection(&r, NULL);
+	ck_assert(!condition_holds(r.status, "Reprotected"));
 }
 END_TEST
 
