@@ -11,6 +11,7 @@ the supervisor's configuration and with the attachment's token, and is mounted t
 import base64
 import contextlib
 import ctypes
+import json
 import os
 import pathlib
 import random
