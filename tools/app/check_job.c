@@ -8,6 +8,7 @@
 #include "tools/app/check_job.h"
 
 #define JOB_NAME "twinshore-check"
+#define LAST_WORDS_BYTES 300U /* with the rest of the message, they fit an error */
 
 static json_t *job_of(const json_t *template)
 {
@@ -28,6 +29,19 @@ static const char *jobs_path(const char *namespace)
 	return format("/apis/batch/v1/namespaces/%s/jobs", url_escape(namespace));
 }
 
+/* A log has the cause at its end. */
+static const char *last_words(const char *message)
+{
+	size_t end = strlen(message), start;
+
+	while (end > 0 && message[end - 1] == '\n')
+		end--;
+	start = end > LAST_WORDS_BYTES ? end - LAST_WORDS_BYTES : 0;
+	while (start < end && ((uint8_t)message[start] & 0xc0) == 0x80) /* inside a character */
+		start++;
+	return format("%s%.*s", start > 0 ? "..." : "", (int)(end - start), message + start);
+}
+
 /* The pods are about to be deleted, so their last words go into the error. */
 static const char *failure_text(const struct plan *p)
 {
@@ -40,15 +54,13 @@ static const char *failure_text(const struct plan *p)
 	FOR_ITEMS(pod, at(pods, "items"))
 		FOR_ITEMS(container, at(pod, "status.containerStatuses")) {
 			const json_t *end = at(container, "state.terminated");
-			char *words = format("%s", text_at(end, "message"));
+			const char *words = last_words(text_at(end, "message"));
 
-			for (size_t i = strlen(words); i > 0 && words[i - 1] == '\n'; i--)
-				words[i - 1] = '\0';
 			if (number_at(end, "exitCode") != 0)
-				return format(
-					"container %s of the check exited with status %d%s%.400s",
-					text_at(container, "name"), (int)number_at(end, "exitCode"),
-					is_set(words) ? ": " : "", words);
+				return format("container %s of the check exited with status %d%s%s",
+					      text_at(container, "name"),
+					      (int)number_at(end, "exitCode"),
+					      is_set(words) ? ": " : "", words);
 		}
 	return "the Job of the check has failed";
 }
