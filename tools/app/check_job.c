@@ -8,7 +8,7 @@
 #include "tools/app/check_job.h"
 
 #define JOB_NAME "twinshore-check"
-#define LAST_WORDS_BYTES 300U /* with the rest of the message, they fit an error */
+#define LAST_WORDS_BYTES 400U
 
 static json_t *job_of(const json_t *template)
 {
