@@ -247,7 +247,7 @@ def check_manual():
     keys = set(yaml.safe_load(pathlib.Path(ROOT, "tools/deploy/chart/values.yaml").read_text()))
     examples = [(page.name, text) for page in sorted(pathlib.Path(ROOT, "docs/kubernetes").glob("*.md"))
                 for text in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.S)
-                if keys & set(yaml.safe_load(text))]
+                if any(keys & set(document) for document in yaml.safe_load_all(text))]
     expect("the manual has examples", len(examples) >= 9, examples)
     for page, text in examples:
         chart = render({}, text)
