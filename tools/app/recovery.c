@@ -50,7 +50,7 @@ int recovery_admit(struct recovery *r, struct app_group *g, const char *phases, 
 	if (verdict == ONCE_NEW && wall_s() >= r->once.until_s)
 		return fail("expired", "cannot start the request for %s: it expired at %s",
 			    r->namespace, time_of(r->once.until_s));
-	if (verdict == ONCE_NEW)
+	if (verdict == ONCE_NEW || g == NULL)
 		return once_record(labels, &r->once, g != NULL ? group_next_move(g) : "1",
 				   wall_s()) != NULL
 			       ? 1
