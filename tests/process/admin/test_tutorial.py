@@ -102,9 +102,15 @@ def test_three_machines():
         ssh 10.0.1.1 twinshore group delete pg --force && exit 1
         test "$(ls /dev/shm/twinshore-var-lib-twinshore-store.* | wc -l)" = 2  # same path, different stores
     """
+    undelete = section("Keep deleted volumes") + """
+        twinshore group create later --sync west
+        twinshore volume create later/v --size 4MiB
+        twinshore volume delete later/v
+        twinshore volume undelete later/v
+    """
     expect_failover_and_failback(run("machines 10.0.0.1 10.0.1.1 10.0.2.1\n" + SETUP + ATTACH + section("Fail over")
                                      .replace("twinshore status", READ + "twinshore status")
-                                     + section("Fail back") + READ + strangers))
+                                     + section("Fail back") + READ + strangers + undelete))
 
 
 def test_two_zones():
