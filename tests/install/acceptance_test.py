@@ -8,30 +8,24 @@ DIR is by default TEST_BUILD/release, which release_test.py makes. The commands 
 printed, on the witness. machines.py describes the machines, and what stands in for their Debian mirror.
 With --suite trixie, they have Debian 13, where the last release does not install; add --only install.
 """
-import argparse
 import functools
-import os
 import platform
 import re
 import shutil
 import sys
-import tempfile
 import textwrap
 import unittest
-from pathlib import Path
 
-from machines import ROOT, SERVERS, Machines, inside, isolate, offline_system
+from machines import ROOT, SERVERS, UNITS, Machines, argument_parser, inside, offline_system, play_isolated
 from boot_mount_test import SECONDS, printed, until
-from cluster import unwind_on_sigterm
 from machine import Skipped, kernel, outcome, sh
 from releases import release_packages
-from scenes import expect, play
+from scenes import expect
 
 MOST_COMMANDS = 15
 OLD = "681c9f8"  # the last release with a lower package version
 OPTIONAL = "twinshore-client twinshore-csi libtwinshore-dev"
 SITES = ("east", "west")
-UNITS = {"east": "twinshored", "west": "twinshored", "witness": "twinshore-witness"}
 HELPER = "twinshore-attach@db"
 # Each file is written once, so that no later write from the page cache can repair a lost one.
 WRITER = """n=0
@@ -105,7 +99,8 @@ class Acceptance:
         with self.machines(client="witness") as m:
             m.boot()
             m.run(*commands, seconds=2 * SECONDS)
-            m.run("findmnt -t ext4 -O rw -S /dev/twinshore/pg/db -M /srv/db", *printed("Check the setup"))
+            m.run("findmnt -t ext4 -O rw -S /dev/twinshore/pg/db -M /srv/db", *printed("Check the setup"),
+                  *printed("Keep deleted volumes"))
             for step, primary in ("Fail over", "west"), ("Fail back", "east"):
                 said = m.run(*printed(step))
                 expect(f"{primary} is the primary", re.search(rf"^pg +\w+ +[\w-]+ +{primary}", said, re.M), said)
@@ -213,23 +208,12 @@ def own_files(root):
 
 
 def run(args):
-    if os.geteuid() != 0 or platform.freedesktop_os_release().get("VERSION_CODENAME") != "bookworm" or \
-            not all(map(shutil.which, ("debootstrap", "apt-ftparchive", "systemd-nspawn", "ssh", "dh"))):
-        raise Skipped("needs root on Debian 12, debootstrap, apt-utils, systemd-container, ssh and debhelper")
-    unwind_on_sigterm()
-    with tempfile.TemporaryDirectory(prefix="ts-acceptance-", dir="/var/tmp") as work:
-        a = Acceptance(args, Path(work))
-        isolate()
-        scenes = [scene for scene in (a.packages, a.install, a.upgrade) if args.only in (None, scene.__name__)]
-        play([(scene.__name__, scene) for scene in scenes])
-    return len(scenes)
+    if platform.freedesktop_os_release().get("VERSION_CODENAME") != "bookworm":
+        raise Skipped("needs Debian 12")
+    return play_isolated(Acceptance, args)
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("build", type=Path)
-    parser.add_argument("directory", type=Path, nargs="?")
-    parser.add_argument("--only", choices=("install", "upgrade", "packages"))
+    parser = argument_parser(__doc__, ("packages", "install", "upgrade"))
     parser.add_argument("--suite", choices=("bookworm", "trixie"), default="bookworm")
-    parser.add_argument("--verbose", action="store_true")
     sys.exit(outcome(run, parser.parse_args()))

@@ -8,26 +8,24 @@ DIR is by default TEST_BUILD/release, which release_test.py makes.  --command na
 use in place of the packaged one.  A container has no nbd driver, so the clients attach to sockets;
 acceptance_test.py covers the mounted filesystem.  The client db1 admits only a user with sudo.
 """
-import argparse
 import contextlib
 import os
 import shutil
 import sys
-import tempfile
 import unittest
 from pathlib import Path
 
 from acceptance_test import blocks, manual
-from machines import ROOT, SERVERS, Machines, inside, isolate, offline_system, remove_cgroup
+from machines import (ROOT, SERVERS, UNITS, Machines, argument_parser, inside, offline_system, play_isolated,
+                      remove_cgroup)
 from boot_mount_test import SECONDS, printed, until
-from cluster import unwind_on_sigterm, wait_for
+from cluster import wait_for
 from machine import Skipped, outcome, sh
 from releases import RELEASES, release_packages
-from scenes import expect, play
+from scenes import expect
 
 PAIR = {"desk": "10.0.9.9", **SERVERS, "db1": "10.0.4.1"}
 MORE = {"east2": "10.0.0.2", "east3": "10.0.0.3", "west2": "10.0.1.2", "west3": "10.0.1.3"}
-UNITS = {"east": "twinshored", "west": "twinshored", "witness": "twinshore-witness"}
 VOLUME = "'nbd+unix:///pg/db?socket=/run/db.sock'"
 WRITER = f"""n=0
 until [ -e /run/stop ]; do
@@ -138,7 +136,7 @@ class Scenes:
             self.install_new_command(m)
             for name in SERVERS:
                 m.desk(f"scp -r release/apt {name}:", f"ssh {name} sh apt/install.sh")
-            m.desk(*printed("Set up the cluster"), *printed("Check the setup"))
+            m.desk(*printed("Set up the cluster"), *printed("Check the setup"), *printed("Keep deleted volumes"))
 
             add_client, _ = blocks("\n#" + (ROOT / "docs/start/add-client.md").read_text(), "Add a client")
             m.desk(f"ssh-keygen -R {PAIR['db1']}", "echo 'StrictHostKeyChecking no' >> .ssh/config",
@@ -197,24 +195,7 @@ class Scenes:
             return f"{count.strip()} writes"
 
 
-def run(args):
-    needed = "debootstrap", "apt-ftparchive", "systemd-nspawn", "ssh", "dh"
-    if os.geteuid() != 0 or not all(map(shutil.which, needed)):
-        raise Skipped("needs root, debootstrap, apt-utils, systemd-container, ssh and debhelper")
-    unwind_on_sigterm()
-    with tempfile.TemporaryDirectory(prefix="ts-machine-", dir="/var/tmp") as work:
-        s = Scenes(args, Path(work))
-        isolate()
-        scenes = [scene for scene in (s.tutorials, s.upgrade) if args.only in (None, scene.__name__)]
-        play([(scene.__name__, scene) for scene in scenes])
-    return len(scenes)
-
-
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("build", type=Path)
-    parser.add_argument("directory", type=Path, nargs="?")
-    parser.add_argument("--only", choices=("tutorials", "upgrade"))
+    parser = argument_parser(__doc__, ("tutorials", "upgrade"))
     parser.add_argument("--command", type=Path)
-    parser.add_argument("--verbose", action="store_true")
-    sys.exit(outcome(run, parser.parse_args()))
+    sys.exit(outcome(lambda args: play_isolated(Scenes, args), parser.parse_args()))

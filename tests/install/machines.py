@@ -7,20 +7,24 @@ reached. A directory on each machine stands in for it, with what apt has downloa
 to install the packages. None of that is installed beforehand. Root can log in from the witness to all machines, by
 address or by name.
 """
+import argparse
 import contextlib
 import ctypes
 import os
 import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 
 from release_test import ROOT, blank_system
 from trixie import inside
-from cluster import Failed, die_with_parent, expect, wait_for
-from machine import Machine, initramfs, install_nbd_driver, kernel, sh
+from cluster import Failed, die_with_parent, expect, unwind_on_sigterm, wait_for
+from machine import Machine, Skipped, initramfs, install_nbd_driver, kernel, sh
 from boot_mount_test import SECONDS, SERVERS
+from scenes import play
 
 SYSTEM = "systemd,systemd-sysv,dbus,udev,kmod,e2fsprogs,procps,openssh-server"
+UNITS = {"east": "twinshored", "west": "twinshored", "witness": "twinshore-witness"}
 CLIENT_ADDRESS, GUEST_MAC = "10.0.2.2", "52:54:00:00:02:01"
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 
@@ -56,6 +60,30 @@ def isolate():
     sh(["sh", "-ec", "mount --make-rprivate /; mount -t tmpfs tmpfs /run; "
                      "ip link set lo up; ip link add lan up type bridge; ip address add 10.0.3.1/16 dev lan; "
                      "ip tuntap add guest mode tap; ip link set guest up master lan"])
+
+
+def argument_parser(usage, scenes):
+    parser = argparse.ArgumentParser(description=usage.splitlines()[0])
+    parser.add_argument("build", type=Path)
+    parser.add_argument("directory", type=Path, nargs="?")
+    parser.add_argument("--only", choices=scenes)
+    parser.add_argument("--verbose", action="store_true")
+    parser.set_defaults(scenes=scenes)
+    return parser
+
+
+def play_isolated(prepare, args):
+    """The scenes are methods of `prepare(args, work)`, which can still reach the mirror. Returns their number."""
+    needed = "debootstrap", "apt-ftparchive", "systemd-nspawn", "ssh", "dh"
+    if os.geteuid() != 0 or not all(map(shutil.which, needed)):
+        raise Skipped("needs root, debootstrap, apt-utils, systemd-container, ssh and debhelper")
+    unwind_on_sigterm()
+    names = [args.only] if args.only else args.scenes
+    with tempfile.TemporaryDirectory(prefix="ts-machines-", dir="/var/tmp") as work:
+        scenes = prepare(args, Path(work))
+        isolate()
+        play([(name, getattr(scenes, name)) for name in names])
+    return len(names)
 
 
 def own_cgroups():
