@@ -20,6 +20,7 @@
 #include "engine/ops/request_cluster.h"
 #include "engine/ops/stop_check.h"
 #include "engine/ops/unique_data.h"
+#include "engine/quorum/roster.h"
 #include "proto/deleted.h"
 
 #define REPLY_BYTES_MAX (1000u << 10)
@@ -476,6 +477,15 @@ static Adm__SiteState__Code state_of(const struct plan_site *s)
 			    : SITE_STATE(NO_SPACE);
 }
 
+/* The reports of a site that is down are lost when all others restart, but the roster may have its zone. */
+static const char *last_zone(const struct answer *x, const struct plan_site *s)
+{
+	const struct roster_site *recorded =
+		roster_named(authority_roster(x->c->site.authority), s->name);
+
+	return s->zone[0] == '\0' && !s->connected && recorded != NULL ? recorded->zone : s->zone;
+}
+
 static void fill_site(const struct answer *x, const struct plan_site *s, Adm__ClusterSite *m)
 {
 	static const char *const words[] = {[SITE_STATE(UNKNOWN)] = "unknown",
@@ -491,7 +501,7 @@ static void fill_site(const struct answer *x, const struct plan_site *s, Adm__Cl
 
 	adm__cluster_site__init(m);
 	m->name = (char *)s->name;
-	m->zone = (char *)s->zone;
+	m->zone = (char *)last_zone(x, s);
 	m->async = s->async;
 	m->state_code = state_of(s);
 	m->state = (char *)words[m->state_code];

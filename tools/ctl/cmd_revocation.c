@@ -153,12 +153,14 @@ int revocations_publish(struct ctl *ctl, const char *given, const struct publica
 	d.crl = crl = read_text(path);
 	rc = confirm_own_revocation(ctl, crl, how->yes);
 	if (rc == 0 && crl != NULL && !how->no_ssh &&
-	    revocations_reach_witnesses(ctl, given, how->force, &revoked, &witness) == 0)
-		witness.code[0] = '\0';
-	if (strcmp(witness.code, "usage") == 0)
-		rc = ctl_usage(ctl, "%s", witness.message);
-	else if (witness.code[0] != '\0')
-		ctl_note("the witness may lack the list: %s. %s", witness.message, witness.hint);
+	    revocations_reach_witnesses(ctl, given, WITNESS_INSTALL, how->force, &revoked,
+					&witness) < 0) {
+		if (strcmp(witness.code, "usage") == 0)
+			rc = ctl_usage(ctl, "%s", witness.message);
+		else
+			ctl_note("the witness may lack the list: %s. %s", witness.message,
+				 witness.hint);
+	}
 	if (rc == 0)
 		rc = store(ctl, &d, before, given);
 	free(crl);
@@ -208,14 +210,58 @@ static const Adm__Setting *select_list(const Adm__Settings *lists, const char *g
 	return matches == 1 ? found : NULL;
 }
 
+static bool is_withdrawn_now(const struct ctl *ctl, const struct setting_draft *d)
+{
+	struct ctl quiet = *ctl;
+	Adm__Settings *lists;
+
+	quiet.quiet = true;
+	if (setting_list(&quiet, SETTING_CRL, false, &lists) != 0)
+		return false;
+	for (size_t i = 0; i < lists->n_settings; i++)
+		if (strcmp(lists->settings[i]->name + strlen(SETTING_CRL), d->name) == 0)
+			return setting_is_withdrawn(lists->settings[i]);
+	return false;
+}
+
+/* The witness comes last: without the list, it would vote for a site that the others still refuse. */
+static int withdraw(struct ctl *ctl, const struct setting_draft *d, const Adm__Settings *before,
+		    const char *given, const struct publication *how)
+{
+	struct ts_error witness = {0};
+	int rc;
+
+	if (how->needs_witness &&
+	    revocations_reach_witnesses(ctl, given, WITNESS_CHECK, true, NULL, &witness) < 0 &&
+	    strcmp(witness.code, "usage") == 0)
+		return ctl_usage(ctl, "%s", witness.message);
+	rc = store(ctl, d, before, given);
+	if (!how->no_ssh && (rc == 0 || is_withdrawn_now(ctl, d)) &&
+	    revocations_reach_witnesses(ctl, given, WITNESS_WITHDRAW, true, NULL, &witness) < 0) {
+		ctl_note("the witness may still have the list: %s. %s", witness.message,
+			 witness.hint);
+		if (rc == 0 && how->needs_witness)
+			return ctl_fail(
+				ctl, CTL_FAILED, "incomplete",
+				"Repeat 'pki withdraw', or delete the list there yourself.",
+				"the sites have withdrawn the list, but the witness has not: %s",
+				witness.message);
+	}
+	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
+}
+
 int cmd_pki_withdraw(struct ctl *ctl, int argc, char **argv)
 {
 	struct setting_draft d = {SETTING_CRL};
-	const struct opt opts[] = {{"--force", NULL, &d.force}, {NULL}};
+	struct publication how = {0};
+	const char *given, *repeated = NULL;
+	const struct opt opts[] = {{"--force", NULL, &d.force},
+				   {"--ssh", &repeated},
+				   {"--no-ssh", NULL, &how.no_ssh},
+				   {NULL}};
 	struct name_list names = {0};
 	const Adm__Setting *list;
 	Adm__Settings *before;
-	const char *given;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &given);
 
 	if (rc != 0 || (rc = setting_list(ctl, SETTING_CRL, false, &before)) != 0)
@@ -228,10 +274,9 @@ int cmd_pki_withdraw(struct ctl *ctl, int argc, char **argv)
 			"cannot withdraw a list: %s is not the CA of exactly one published list",
 			given);
 	d.name = list->name + strlen(SETTING_CRL);
-	if (d.force) {
-		rc = store(ctl, &d, before, given);
-		return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
-	}
+	how.needs_witness = repeated != NULL;
+	if (d.force)
+		return withdraw(ctl, &d, before, given, &how);
 	add_readmitted(list, NULL, given, &names);
 	return ctl_fail(ctl, CTL_REFUSED, "refused", "Add --force to confirm.",
 			"cannot withdraw %s without consent: that readmits %zu certificate(s): %s",

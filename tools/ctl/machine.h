@@ -90,6 +90,8 @@ const char *ca_read(struct session *s, const char *name, const char *suffix);
 /* The machine of that name, which is created from its certificate and record at the first use. */
 struct machine *machine_named(struct session *s, const char *name) NOT_NULL;
 void machines_load(struct session *s); /* every name that has a certificate */
+/* Fails if --ssh names a machine that is neither known so far nor being added. */
+MUST_CHECK int machines_check_logins(struct session *s);
 bool machine_is_revoked(struct session *s, const struct machine *m);
 bool machine_is_pending(const struct machine *m, const char *command);
 const char *machine_address(struct session *s, const struct machine *m, int default_port);

@@ -357,19 +357,23 @@ static int admit(struct session *s, const struct admission *a)
 	return 0;
 }
 
-static void check_zone(struct session *s, const struct server_plan *plan)
+static const char *known_zone(struct session *s, const struct machine *m)
 {
+	const char *reported = member_text(cluster_site(s, m->name), "zone");
+
+	return TEXT(s, "%s", reported[0] != '\0' ? reported : member_text(m->record, "zone"));
+}
+
+static bool lacks_zone(struct session *s, const struct admission *a)
+{
+	if (a->async || a->plan.machine->kind != MACHINE_SITE || a->plan.zone[0] != '\0')
+		return false;
 	EACH(site, json_object_get(s->status, "sites"))
 	{
-		if (plan->machine->kind == MACHINE_SITE && plan->zone[0] == '\0' &&
-		    member_text(site, "zone")[0] != '\0') {
-			session_warn(
-				s,
-				"%s has no zone, although other sites have one, so both copies of a group can be placed in its data center; use --zone",
-				plan->machine->name);
-			return;
-		}
+		if (known_zone(s, machine_named(s, member_text(site, "name")))[0] != '\0')
+			return true;
 	}
+	return false;
 }
 
 /* Whether an earlier run has shut out all other holders of the name. */
@@ -389,8 +393,11 @@ static int prepare(struct session *s, struct admission *a)
 		(ca_read(s, m->name, ".pem")[0] != '\0' && !has_new_certificate(s, m, a->command));
 	if (server_plan_choose_model(s, &a->plan) < 0 || server_plan_build(s, &a->plan) < 0)
 		return -1;
-	if (!a->async)
-		check_zone(s, &a->plan);
+	if (lacks_zone(s, a))
+		session_warn(
+			s,
+			"%s has no zone, although other sites have one, so both copies of a group can be placed in its data center; use --zone",
+			m->name);
 	if (s->output != NULL)
 		return 0;
 	if (machine_check_system(s, m, a->plan.model->version) < 0)
@@ -622,10 +629,9 @@ static int replace(struct session *s, const char *text, const char *zone)
 {
 	struct admission a = {.command = "replace", .replacing = true};
 	const char *address, *before, *old_host;
-	const json_t *site;
 	struct machine *m;
 
-	if (zone != NULL && !site_name_is_valid(zone))
+	if (zone != NULL && zone[0] != '\0' && !site_name_is_valid(zone))
 		return FAIL(&s->error, "usage",
 			    "invalid --zone '%.80s': use 1 to 32 lowercase letters, digits or '-'",
 			    zone);
@@ -647,15 +653,9 @@ static int replace(struct session *s, const char *text, const char *zone)
 			"Use 'twinshore machine add' for a new or removed machine.",
 			"cannot replace %s: it is not a site, witness or client of the cluster",
 			m->name);
-	site = cluster_site(s, m->name);
 	a.plan.machine = m;
-	a.plan.zone =
-		zone != NULL
-			? zone
-			: TEXT(s, "%s",
-			       member_text(member_text(site, "zone")[0] != '\0' ? site : m->record,
-					   "zone"));
-	a.async = member_flag(site, "async");
+	a.plan.zone = zone != NULL ? zone : known_zone(s, m);
+	a.async = member_flag(cluster_site(s, m->name), "async");
 
 	before = machine_address(s, m, 0);
 	old_host = m->host;
@@ -667,6 +667,12 @@ static int replace(struct session *s, const char *text, const char *zone)
 		json_object_del(m->record, "ssh");
 	if (session_wait(s, FAILOVER_MS, is_dispensable, m) < 0)
 		return -1;
+	if (zone == NULL && lacks_zone(s, &a))
+		return FAIL_HINT(
+			&s->error, "invalid",
+			"Name it with --zone, or pass --zone '' if it has none.",
+			"cannot replace %s: its zone is not known, and other sites have one",
+			m->name);
 	return prepare(s, &a) < 0 ? -1 : install(s, &a);
 }
 

@@ -261,5 +261,5 @@ int cluster_open(struct session *s, const char *avoid)
 		if (cluster_voter(s, name) != NULL && cluster_site(s, name) == NULL)
 			mark_member(s, name, MACHINE_WITNESS);
 	}
-	return 0;
+	return machines_check_logins(s);
 }

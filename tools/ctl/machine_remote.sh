@@ -339,6 +339,18 @@ install_revocations() {
 	if [ -n "$service" ]; then reconfigure list "$path"; else put list "$path" 600; fi
 }
 
+# A file of lists must not be empty.  That of a witness stays, because a site on its machine may use it too.
+remove_revocations() {
+	if [ -z "$service" ]; then
+		rm -f "$path"
+		return
+	fi
+	sed '/^  *crl: /d' "$(config_file)" >edited
+	! same_file edited "$(config_file)" ||
+		fail "its tls.crl is not on a line of its own" "Delete that key, reload, and repeat this command."
+	reconfigure edited "$(config_file)"
+}
+
 add_revocations() {
 	path=$("$service" --check | sed -n "s/^  \(ca\|crl\): '\(.*\)'\$/\2/p" | tail -n 1)
 	[ -n "$path" ] || fail "$service has no valid configuration with TLS"

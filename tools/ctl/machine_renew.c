@@ -200,6 +200,9 @@ static int renew_all(struct session *s, const char *const *names, bool only_due)
 		    same_text(machine_destination(s, m), MACHINE_LOCAL) && is_selected(m, names) &&
 		    obstacle(s, m) == NULL)
 			own = m;
+	/* Only the cluster can tell a mistyped name from a member without a certificate here. */
+	if (machines_check_logins(s) < 0 && cluster_open(s, "") < 0)
+		return -1;
 	if ((own != NULL && renew(s, own, &r) < 0) || cluster_open(s, "") < 0 ||
 	    renew_selected(s, &r, own) < 0)
 		return -1;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Giving a revocation list to the machines that the cluster's settings do not reach.
+ * Giving a revocation list to the machines that the cluster's settings do not reach, and taking it back.
  *
  * A witness that lacks the list would let a revoked site vote.  It gets the list in the file that tls.crl
- * names, or else in that of tls.ca, in place of an older list of the same CA; its configuration is never
- * edited.  A client without the list would still trust a revoked site, but that cannot serve, so a client that
- * is unreachable gives only a warning.
+ * names, or else in that of tls.ca, in place of an older list of the same CA; only a withdrawal that would
+ * leave tls.crl empty edits its configuration.  A client without the list would still trust a revoked site, but
+ * that cannot serve, so a client that is unreachable gives only a warning.
  */
 #include "tools/ctl/machine_revoke.h"
 
@@ -23,8 +23,9 @@ static struct pem_text pem(const char *text)
 	return (struct pem_text){(char *)text, strlen(text)};
 }
 
-/* `file` with `list` in the place of its CA's earlier one.  NULL if that would readmit anybody without --force. */
-static const char *merge(struct session *s, const char *file, const char *list, const char *cas)
+/* `file` without the lists that `list` supersedes.  NULL if one is newer, or has more entries without --force. */
+static const char *without_list(struct session *s, const char *file, const char *list,
+				const char *cas)
 {
 	char issuer[CRL_ISSUER_BYTES] = "", other[CRL_ISSUER_BYTES];
 	const char *kept = "", *begin, *end;
@@ -46,43 +47,81 @@ static const char *merge(struct session *s, const char *file, const char *list, 
 		kept = TEXT(s, "%s%.*s%s", kept, (int)(begin - file), file, block);
 		file = end;
 	}
-	return TEXT(s, "%s%s%s", kept, file, list);
+	return TEXT(s, "%s%s", kept, file);
 }
 
-static int give_list(struct session *s, struct machine *m, const char *list)
+static const char *list_path(struct session *s, const struct machine *m)
 {
-	const char *path, *merged;
+	const char *path = yaml_text(m->config, "tls", "crl");
 
-	if (!session_step(s, m, "install the revocation list"))
-		return machine_identify(s, m);
-	if (machine_identify(s, m) < 0)
-		return -1;
-	path = yaml_text(m->config, "tls", "crl");
 	if (m->kind == MACHINE_CLIENT)
-		path = TEXT(s, "%.*sca-crl.pem", (int)(strlen(m->ca_path) - strlen("ca-cert.pem")),
+		return TEXT(s, "%.*sca-crl.pem", (int)(strlen(m->ca_path) - strlen("ca-cert.pem")),
 			    m->ca_path);
-	else if (path[0] == '\0')
-		path = m->ca_path;
+	return path[0] != '\0' ? path : m->ca_path;
+}
+
+/* What a file of the machine has besides our CA's list.  The fact "ca" is then the whole file. */
+static const char *read_remainder(struct session *s, struct machine *m, const char *path)
+{
+	const char *rest;
+
 	if (remote_run(s, m,
 		       &(struct remote_call){"read_certificates", "read the revocation list",
 					     WORDS("ca", path, "cert", "")}) < 0)
-		return -1;
-	merged = merge(s, remote_file(s, "ca"), list, m->ca);
-	if (merged == NULL)
-		return FAIL_HINT(
+		return NULL;
+	rest = without_list(s, remote_file(s, "ca"), ca_read(s, "ca-crl", ".pem"), m->ca);
+	if (rest == NULL)
+		error_set(
 			&s->error, "invalid", "Use the CA's present directory, not an old copy.",
-			"cannot install the revocation list at %s: its own is newer, or has more entries",
+			"cannot change the revocation list at %s: its own is newer, or has more entries",
 			m->name);
-	return remote_run(s, m,
-			  &(struct remote_call){"install_revocations",
-						"install the revocation list", WORDS("path", path),
-						WORDS("list", merged)});
+	return rest;
 }
 
-/* After a failure at one witness, the others still get the list. */
-static int give_to_others(struct session *s, const struct machine *except)
+static int give_list(struct session *s, struct machine *m)
 {
-	const char *list = ca_read(s, "ca-crl", ".pem");
+	const char *rest;
+
+	if (!session_step(s, m, "install the revocation list"))
+		return machine_identify(s, m);
+	if (machine_identify(s, m) < 0 || (rest = read_remainder(s, m, list_path(s, m))) == NULL)
+		return -1;
+	return remote_run(
+		s, m,
+		&(struct remote_call){
+			"install_revocations", "install the revocation list",
+			WORDS("path", list_path(s, m)),
+			WORDS("list", TEXT(s, "%s%s", rest, ca_read(s, "ca-crl", ".pem")))});
+}
+
+/* An unchanged file is installed too, because an interrupted run may have missed the reload. */
+static int remove_from(struct session *s, struct machine *m, const char *path)
+{
+	const char *rest = read_remainder(s, m, path);
+
+	if (rest == NULL)
+		return -1;
+	return remote_run(s, m,
+			  &(struct remote_call){strstr(rest, "-----BEGIN ") != NULL
+							? "install_revocations"
+							: "remove_revocations",
+						"remove the revocation list", WORDS("path", path),
+						WORDS("list", rest)});
+}
+
+static int take_list(struct session *s, struct machine *m)
+{
+	session_step(s, m, "remove the revocation list");
+	if (machine_identify(s, m) < 0 || remove_from(s, m, list_path(s, m)) < 0)
+		return -1;
+	return m->kind == MACHINE_WITNESS && !same_text(list_path(s, m), m->ca_path)
+		       ? remove_from(s, m, m->ca_path)
+		       : 0;
+}
+
+/* After a failure at one witness, the others still get the change. */
+static int change_at_others(struct session *s, const struct machine *except, bool withdraw)
+{
 	struct ts_error failure = {0};
 
 	for (struct machine *m = s->machines; m != NULL; m = m->next) {
@@ -90,13 +129,13 @@ static int give_to_others(struct session *s, const struct machine *except)
 		    (m->kind == MACHINE_CLIENT && machine_destination(s, m)[0] == '\0') ||
 		    machine_is_revoked(s, m))
 			continue;
-		if (give_list(s, m, list) == 0)
+		if ((withdraw ? take_list(s, m) : give_list(s, m)) == 0)
 			continue;
 		if (m->kind == MACHINE_WITNESS)
 			failure = s->error;
 		else
-			session_warn(s, "%s; copy ca-crl.pem into its certificate directory",
-				     s->error.message);
+			session_warn(s, "%s; %s its certificate directory", s->error.message,
+				     withdraw ? "delete ca-crl.pem from" : "copy ca-crl.pem into");
 	}
 	s->error = failure;
 	return failure.code[0] != '\0' ? -1 : 0;
@@ -137,7 +176,7 @@ static int export_list(struct session *s, const struct machine *except)
 int revocations_distribute(struct session *s, struct machine *m)
 {
 	if (m->kind != MACHINE_CLIENT &&
-	    (s->output != NULL ? export_list(s, m) : give_to_others(s, m)) < 0)
+	    (s->output != NULL ? export_list(s, m) : change_at_others(s, m, false)) < 0)
 		return -1;
 	if (m->kind == MACHINE_SITE && same_text(member_text(s->quorum, "authority"), "etcd"))
 		session_warn(s, "withdraw the etcd credentials of the former %s yourself", m->name);
@@ -162,32 +201,49 @@ static bool manages_machines(struct session *s)
 	       ctl_next(s->ctl, "--ssh", &(int){0}) != NULL;
 }
 
-int revocations_reach_witnesses(struct ctl *ctl, const char *directory, bool force,
-				struct name_list *ret_revoked, struct ts_error *error)
+/* The count includes the sites of which only earlier certificates are revoked. */
+static void list_revoked_sites(struct session *s, struct name_list *ret)
+{
+	for (const struct machine *m = s->machines; m != NULL; m = m->next) {
+		if (m->kind == MACHINE_SITE && machine_is_revoked(s, m))
+			name_list_add(ret, m->name);
+		else if (m->kind == MACHINE_SITE &&
+			 revocation_lists(ca_read(s, "ca-crl", ".pem"),
+					  ca_read(s, m->name, ".previous")))
+			ret->count++;
+	}
+}
+
+static int reach_witnesses(struct session *s, enum witness_action action,
+			   struct name_list *ret_revoked)
+{
+	struct name_list revoked = {0};
+
+	if (session_open(s) < 0) {
+		if (!ts_error_is(&s->error, "not_found"))
+			return -1;
+		return ctl_next(s->ctl, "--ssh", &(int){0}) == NULL
+			       ? 0 /* the list of another CA */
+			       : FAIL(&s->error, "usage", "--ssh needs the directory of the CA");
+	}
+	machines_load(s);
+	list_revoked_sites(s, &revoked);
+	if (action == WITNESS_CHECK || revoked.count == 0 || !manages_machines(s))
+		return machines_check_logins(s) == 0 ? 0 : cluster_open(s, "");
+	if (cluster_open(s, "") < 0 || change_at_others(s, NULL, action == WITNESS_WITHDRAW) < 0)
+		return -1;
+	if (ret_revoked != NULL && same_text(member_text(s->quorum, "authority"), "members"))
+		*ret_revoked = revoked;
+	return 0;
+}
+
+int revocations_reach_witnesses(struct ctl *ctl, const char *directory, enum witness_action action,
+				bool force, struct name_list *ret_revoked, struct ts_error *error)
 {
 	struct session s = {ctl, .directory = directory, .force = force, .unlocked = true};
-	struct name_list revoked = {0};
-	int rc = session_open(&s);
+	int rc = reach_witnesses(&s, action, ret_revoked);
 
-	if (rc < 0 && ts_error_is(&s.error, "not_found")) {
-		rc = 0; /* the list of another CA */
-	} else if (rc == 0) {
-		machines_load(&s);
-		for (const struct machine *m = s.machines; m != NULL; m = m->next) {
-			if (m->kind == MACHINE_SITE && machine_is_revoked(&s, m))
-				name_list_add(&revoked, m->name);
-			else if (m->kind == MACHINE_SITE &&
-				 revocation_lists(ca_read(&s, "ca-crl", ".pem"),
-						  ca_read(&s, m->name, ".previous")))
-				revoked.count++;
-		}
-		if (revoked.count != 0 && manages_machines(&s)) {
-			rc = cluster_open(&s, "") < 0 ? -1 : give_to_others(&s, NULL);
-			if (rc == 0 && same_text(member_text(s.quorum, "authority"), "members"))
-				*ret_revoked = revoked;
-		}
-	}
-	*error = s.error;
+	*error = rc < 0 ? s.error : (struct ts_error){0};
 	session_free(&s);
 	return rc;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The part of `pki publish` that uses SSH; see machine_revoke.c. */
+/* The part of `pki publish` and `pki withdraw` that uses SSH; see machine_revoke.c. */
 #ifndef TS_CTL_MACHINE_REVOKE_H
 #define TS_CTL_MACHINE_REVOKE_H
 
@@ -7,11 +7,19 @@
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/name_list.h"
 
+enum witness_action {
+	WITNESS_CHECK /* only the names in --ssh */,
+	WITNESS_INSTALL,
+	WITNESS_WITHDRAW
+};
+
 /*
- * If the list in the CA's directory revokes a site, installs it at the witnesses and the known clients.
- * `ret_revoked` then gets the sites that no member admits once the list is published.  0, or -1 and an error.
+ * If the list in the CA's directory revokes a site, installs or removes it at the witnesses and the known clients.
+ * `ret_revoked`, unless NULL, then gets the sites that no member admits once the list is published.
+ * 0 and an empty error, or -1 and an error.
  */
-MUST_CHECK int revocations_reach_witnesses(struct ctl *ctl, const char *directory, bool force,
+MUST_CHECK int revocations_reach_witnesses(struct ctl *ctl, const char *directory,
+					   enum witness_action action, bool force,
 					   struct name_list *ret_revoked, struct ts_error *error);
 
 #endif

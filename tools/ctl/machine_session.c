@@ -278,6 +278,41 @@ void machines_load(struct session *s)
 	}
 }
 
+static bool is_known(struct session *s, const char *name)
+{
+	const char *text;
+
+	for (const struct machine *m = s->machines; m != NULL; m = m->next)
+		if (same_text(m->name, name))
+			return true;
+	for (const char *const *option = WORDS("--site", "--witness", "--client"); *option != NULL;
+	     option++) {
+		for (int at = 0; (text = ctl_next(s->ctl, *option, &at)) != NULL;) {
+			if (same_text(*option, "--witness") && strchr(text, '=') == NULL)
+				text = "witness";
+			if (same_text(TEXT(s, "%.*s", (int)strcspn(text, "="), text), name))
+				return true;
+		}
+	}
+	return false;
+}
+
+int machines_check_logins(struct session *s)
+{
+	const char *text;
+
+	for (int at = 0; (text = ctl_next(s->ctl, "--ssh", &at)) != NULL;) {
+		const char *name = TEXT(s, "%.*s", (int)strcspn(text, "="), text);
+
+		if (!is_known(s, name))
+			return FAIL(
+				&s->error, "usage",
+				"invalid --ssh '%.80s': %.80s is no member of the cluster, and has no certificate in %s",
+				text, name, s->ca_dir);
+	}
+	return 0;
+}
+
 bool machine_is_revoked(struct session *s, const struct machine *m)
 {
 	return revocation_lists(ca_read(s, "ca-crl", ".pem"), ca_read(s, m->name, ".pem"));

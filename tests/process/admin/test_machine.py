@@ -177,6 +177,8 @@ def test_a_machine_is_checked_before_anything_changes(bed):
     bed.refuses("another role", f"machine add cluster --site admin={SPARE}")
     bed.refuses("another role", "machine add cluster --client east")
     bed.refuses("invalid --ssh", f"{add} --ssh north=-x", 2)
+    for words in add, "machine replace cluster west", "machine renew cluster", "machine upgrade cluster":
+        bed.refuses("nroth is no member", f"{words} --ssh nroth={SPARE}", 2)
     bed.refuses("invalid name", "machine add cluster --client ../x", 2)
     bed.refuses("no packages", f"{add} --release home", 4)
     bed.refuses("it is connected", "machine replace cluster west")
@@ -230,6 +232,28 @@ def test_a_dead_site_is_replaced_and_its_certificate_revoked(bed):
            f"sed -i /crl:/d {CONFIG}; systemctl start twinshored")
     for address in EAST, WITNESS:
         wait_for(f"{address} refuses it", 60, lambda a=address: "revoked" in (bed.work / a / "home/log").read_text())
+
+
+@pytest.mark.parametrize("has_roster", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_a_successor_does_not_lose_a_zone_that_the_others_have_forgotten(bed, has_roster):
+    bed.start("--cluster --zone east=frankfurt --zone west=offenbach")
+    if has_roster:
+        bed.run(f"twinshore site add north {SPARE}; twinshore site remove north")
+        wait_for("the roster has west's zone", 60,
+                 lambda: bed.try_to(f"ssh {EAST} grep -rq offenbach /var/lib/twinshore/quorum").returncode == 0)
+    bed.wipe(WEST)
+    bed.run("twinshore wait pg --for degraded --timeout 1m")
+    bed.on(EAST, "systemctl restart twinshored")
+    wait_for("east is back", 60, lambda: bed.try_to("twinshore wait pg --for primary --timeout 5s").returncode == 0)
+    replace = "machine replace cluster west --release release"
+    if not has_roster:
+        before = bed.state()
+        bed.refuses("Name it with --zone", replace)
+        expect("no zone can be chosen", "west has no zone" in bed.run(f"twinshore {replace} --zone '' --dry-run"))
+        expect("nothing has changed", bed.state() == before)
+        replace += " --zone offenbach"
+    bed.run(f"twinshore {replace}")
+    expect("it has its zone", "zone: offenbach" in bed.on(WEST, f"cat {CONFIG}"))
 
 
 def test_the_only_current_copy_is_not_replaced(bed):
@@ -329,6 +353,31 @@ def test_a_revoked_primary_loses_the_witness_too(bed):
     bed.refuses("cannot log in to witness", "pki publish cluster/ca")
     bed.run(f"mv pid {WITNESS}/pid")
     expect("the list replaces its predecessor", bed.on(WITNESS, "cat /etc/twinshore/ca.pem").count("X509 CRL") == 2)
+    bed.expect_data()
+
+
+@pytest.mark.parametrize("key", ["ca", pytest.param("crl", marks=pytest.mark.full)])
+def test_a_withdrawal_reaches_the_witness(bed, key):
+    bed.start()
+    bed.run("twinshore pki revoke cluster/ca west")
+    if key == "crl":
+        bed.on(WITNESS, "cp $MACHINES/cluster/ca/ca-crl.pem /etc/twinshore; "
+               "sed -i 's|^tls:$|&\\n  crl: /etc/twinshore/ca-crl.pem|' /etc/twinshore/witness.yaml")
+    bed.refuses("witnes is no member", f"pki publish cluster/ca --ssh witnes={WITNESS}", 2)
+    bed.refuses("needs the directory", f"pki publish cluster/ca/ca-crl.pem --ssh witness={WITNESS}", 2)
+    bed.run("twinshore pki publish cluster/ca; test -e /etc/twinshore/client/ca-crl.pem")
+    bed.refuses("witnes is no member", f"pki withdraw cluster/ca --force --ssh witnes={WITNESS}", 2)
+    bed.refuses("'west'", "pki withdraw cluster/ca", 3)
+    bed.try_to("twinshore pki withdraw cluster/ca --force --no-ssh")  # fails if west is still down
+    bed.on(WITNESS, "grep -q 'X509 CRL' /etc/twinshore/ca*.pem")
+
+    bed.run(f"mv {WITNESS}/pid pid")
+    said = bed.try_to(f"twinshore pki withdraw cluster/ca --force --ssh witness={WITNESS}")
+    expect("an unreachable witness is reported", said.returncode == 1 and "may still have" in said.stdout, said)
+    bed.run(f"mv pid {WITNESS}/pid")
+    wait_for("it is withdrawn", 60, lambda: bed.try_to("twinshore pki withdraw cluster/ca --force").returncode == 0)
+    bed.run("test ! -e /etc/twinshore/client/ca-crl.pem; twinshore wait pg --for in-sync --timeout 1m")
+    bed.on(EAST, "systemctl stop twinshored")
     bed.expect_data()
 
 
