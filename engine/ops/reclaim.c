@@ -9,6 +9,7 @@
  *
  * A claim starts a round, which purges one entry after another until they can have freed enough.  The next round
  * starts only when the store has stopped freeing and the space is claimed again, so no more is purged than is needed.
+ * Entries are also purged for other stores, at their deadline and by command, and those count in the same way.
  */
 #include "engine/ops/reclaim.h"
 
@@ -53,12 +54,13 @@ struct reclaim {
 	} victim;
 	struct {
 		uint64_t wanted_bytes, purged_bytes;
+		uint64_t removed_bytes; /* of all entries that have gone since, for any reason */
 		uint64_t reclaimable_bytes; /* when it began */
 		struct mono_ns ended;
 		bool active;
 	} round;
-	struct mono_ns claimed_since, claimed_at, grew_at, almost_full_since;
-	uint64_t writable_bytes;
+	struct mono_ns claimed_since, claimed_at, grew_at, almost_full_since, removed_at;
+	uint64_t writable_bytes, entry_bytes;
 	/* Entries whose primary has declined or has not answered, and whole groups. */
 	struct exclusion {
 		struct uuid id;
@@ -130,6 +132,16 @@ static bool find_first(const struct group *g, struct kept *ret)
 	return ret->kind != KEPT_NOTHING;
 }
 
+static uint64_t entry_bytes(const struct group *g)
+{
+	uint64_t bytes = 0;
+	struct kept k;
+
+	for (uint32_t cursor = 0; kept_next(g, &cursor, &k);)
+		bytes += k.absent ? 0 : kept_bytes_max(g, &k);
+	return bytes;
+}
+
 static const struct group_reclaim *survey_group(const struct group *g)
 {
 	struct group_reclaim *s = &g->ops->reclaim;
@@ -146,6 +158,7 @@ static const struct group_reclaim *survey_group(const struct group *g)
 				    .exclusions = g->c->reclaim->exclusion_count,
 				    .noted = s->noted,
 				    .purge_cfg = s->purge_cfg};
+	s->entry_bytes = s->has_entries ? entry_bytes(g) : 0;
 	s->can_yield = s->has_entries && find_first(g, &k);
 	s->first = s->can_yield ? k.order : s->first;
 	if (s->can_yield && kept_find(g, &g->uuid, &k) && can_yield(g, &k))
@@ -162,6 +175,29 @@ uint64_t reclaim_group_bytes(const struct group *g)
 	return has_replica(g) ? survey_group(g)->snapshots.bytes : 0;
 }
 
+/* An undelete looks like a purge, which can only delay the next one. */
+static void note_removals(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	uint64_t bytes = 0;
+
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		bytes += has_replica(g) ? survey_group(g)->entry_bytes : 0;
+	}
+	if (bytes < x->entry_bytes) {
+		x->round.removed_bytes += x->entry_bytes - bytes;
+		x->removed_at.v = now_ns(c);
+	}
+	x->entry_bytes = bytes;
+}
+
+static uint64_t round_bytes(const struct reclaim *x)
+{
+	return max_u64(x->round.purged_bytes, x->round.removed_bytes);
+}
+
 /* What a round has purged counts until it shows as writable space. */
 static void survey_store(struct conductor *c)
 {
@@ -170,6 +206,7 @@ static void survey_store(struct conductor *c)
 	struct store_status store;
 	bool pending = false;
 
+	note_removals(c);
 	x->has_entries = false;
 	x->survey_at.v = now_ns(c) + SURVEY_NS;
 	LIST_FOR_EACH(link, &c->groups) {
@@ -191,7 +228,7 @@ static void survey_store(struct conductor *c)
 				    : store_shared_bytes(c->store));
 	total = add_or_max(snapshots, groups);
 	if (x->round.active)
-		total = max_u64(total, min_u64(add_or_max(total, x->round.purged_bytes),
+		total = max_u64(total, min_u64(add_or_max(total, round_bytes(x)),
 					       x->round.reclaimable_bytes));
 	room_set_reclaimable(c, total, pending);
 }
@@ -429,7 +466,7 @@ static void round_begin(struct conductor *c, uint64_t bytes)
 
 	x->round.active = true;
 	x->round.wanted_bytes = bytes;
-	x->round.purged_bytes = 0;
+	x->round.purged_bytes = x->round.removed_bytes = 0;
 	x->round.reclaimable_bytes = c->room.reclaimable_bytes;
 	x->round.ended.v = 0;
 	x->claimed_since.v = now_ns(c);
@@ -440,7 +477,8 @@ static bool is_quiet(const struct conductor *c, struct mono_ns since)
 {
 	uint64_t now = now_ns(c);
 
-	if (now >= c->room.freeing.v + QUIET_NS && !store_is_freeing(c->store))
+	if (now >= c->room.freeing.v + QUIET_NS && now >= c->reclaim->removed_at.v + SETTLE_NS &&
+	    !store_is_freeing(c->store))
 		return true;
 	return now >= since.v + (now < c->reclaim->grew_at.v + SETTLE_NS ? PATIENCE_NS : BUSY_NS);
 }
@@ -455,7 +493,9 @@ static void round_progress(struct conductor *c)
 		victim_progress(c);
 	if (!uuid_is_nil(&x->victim.id))
 		return;
-	g = x->round.purged_bytes < x->round.wanted_bytes ? find_oldest(c, false, &k) : NULL;
+	if (x->round.wanted_bytes != 0)
+		note_removals(c);
+	g = round_bytes(x) < x->round.wanted_bytes ? find_oldest(c, false, &k) : NULL;
 	if (g != NULL) {
 		choose_victim(g, &k);
 		victim_progress(c);
@@ -524,7 +564,10 @@ static bool may_begin_round(struct conductor *c)
 	if (now_ns(c) > x->claimed_at.v + CLAIM_GAP_NS)
 		x->claimed_since.v = now_ns(c);
 	x->claimed_at.v = now_ns(c);
-	return !x->round.active && is_quiet(c, x->claimed_since) && !a_volume_is_being_deleted(c);
+	if (x->round.active || !is_quiet(c, x->claimed_since) || a_volume_is_being_deleted(c))
+		return false;
+	note_removals(c);
+	return is_quiet(c, x->claimed_since);
 }
 
 void reclaim_store_progress(struct conductor *c)

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Kept data yields to whatever needs its space, at any site, and no more of it than is needed."""
+from concurrent.futures import ThreadPoolExecutor
+
 import nbd
 import pytest
 
@@ -67,6 +69,22 @@ def test_only_the_oldest_entries_that_are_needed_yield():
         bed.ctl("east", "volume", "undelete", f"old7/{names[3]}")
         bed.ctl("west", "volume", "undelete", f"old5/{names[2]}")
         assert bed.purged() == set(names[:2])
+
+
+def test_an_entry_that_is_purged_for_another_reason_counts():
+    with Bed() as bed, ThreadPoolExecutor() as pool:
+        names = [bed.litter(site, "south", 20) for site in ("north", "east", "east", "east")]
+        bed.until("south has the entries", lambda: set(bed.entries("south")) == set(names))
+        group = bed.new_group("south")
+        bed.freeze("north")
+        created = pool.submit(bed.ctl, "south", "volume", "create", f"{group}/db", "--size", f"{bed.share(42)}MiB",
+                              "--reserve")
+        bed.ctl("east", "deleted", "purge", f"old3/{names[1]}")
+        bed.until("south has applied the purge", lambda: names[1] not in bed.entries("south"))
+        bed.thaw("north")
+        created.result()
+        assert bed.purged() <= set(names[:2])
+        assert bed.entries("south") == names[2:]
 
 
 def test_nothing_is_purged_for_space_that_a_snapshot_still_has():
