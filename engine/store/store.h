@@ -35,7 +35,7 @@ void store_probe(struct env *env, struct disk *disk, struct completion *done);
 
 #define STORE_DISCARD_DELAY_MS 5000u
 
-/* When the write cache is spilled to free space.  Only tests override the first. */
+/* When the write cache is spilled to free space.  Tests use the others, which also force destage/pack.c. */
 enum store_spill {
 	STORE_SPILL_AUTO,      /* when it is full, on a disk that limits operations */
 	STORE_SPILL_ALWAYS,    /* after a few blocks, on any disk */

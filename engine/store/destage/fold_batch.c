@@ -38,6 +38,7 @@
 #include "engine/port/clock.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/destage/fold_batch_state.h"
+#include "engine/store/destage/pack.h"
 #include "engine/store/replica/page_charge.h"
 #include "engine/store/state/replica_state.h"
 
@@ -649,8 +650,10 @@ static int plan_leaf(struct fold_batch *b, uint32_t n, uint32_t *at)
 	uint16_t dirty[LEAF_CHUNKS], gone[LEAF_CHUNKS];
 	uint32_t first = *at, begin = b->entry_count;
 	int rc = leaf_own(l);
+	bool pack;
 
 	leaf_masks(b, n, at, dirty, gone);
+	pack = pack_backlog(b, *at - first);
 	for (uint32_t i = 0; i < LEAF_CHUNKS && rc == 0; i++) {
 		struct batch_entry *e = &b->entries[b->entry_count];
 
@@ -661,7 +664,7 @@ static int plan_leaf(struct fold_batch *b, uint32_t n, uint32_t *at)
 			e->plan = leaf_plan_adopt(i, adoptable_chunk(b, &b->leaves[n], i));
 		else
 			leaf_plan(l, i, dirty[i], gone[i], &e->plan);
-		if (b->merging)
+		if (b->merging || (pack && mask_count(dirty[i]) <= PACK_ENTRY_BLOCKS_MAX))
 			e->plan.moved = e->plan.dirty;
 		rc = leaf_plan_take(l, &e->plan);
 		b->entry_count++;

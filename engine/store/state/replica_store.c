@@ -133,9 +133,7 @@ bool store_journals_are_nearly_full(const struct store *s)
  */
 static uint64_t cache_fill(const struct replica *r)
 {
-	const struct sched_destage *rate = &r->s->depth.rate;
-
-	if (!rate->contended || rate->bytes_s == 0 || r->sweep.active || r->spill.count > 0 ||
+	if (r->s->depth.rate.bytes_s == 0 || r->sweep.active || r->spill.count > 0 ||
 	    r->cached.overflowed.v > r->fold.v || !write_cache_wants_destage(&r->cached))
 		return 0;
 	/* The longest delay is reached where the cache would be spilled. */

@@ -53,6 +53,14 @@ def test_a_writer_beside_a_database_leaves_no_backlog_for_a_snapshot(model):
     assert after["rate"] >= 7000 and after.get("read_data", 0) <= 0.01
 
 
+@pytest.mark.parametrize("setting, packed", [("store_mib=4096 iops=3000", True), ("store_mib=1105 iops=3000", False),
+                                             ("store_mib=4096", False)], ids=["capped", "little-space", "fast"])
+def test_only_a_capped_disk_with_space_packs_the_backlog_of_a_snapshot(model, setting, packed):
+    snapshot, = model(f"{setting} latency_us=300 depth=16 make fill write:45000 zero snap drain show:s")
+    assert (snapshot["written_kib"] / snapshot["operations"] > 16) == packed
+    assert snapshot["used_mib"] == 1024
+
+
 @pytest.mark.parametrize("store_mib, rate", [(4096, 50), (16384, 4), (16384, 1)], ids=["nearly-full", "slow", "slower"])
 def test_a_write_does_not_cost_a_checkpoint(model, store_mib, rate):
     writes, = model(f"volume_mib=3500 store_mib={store_mib} make fill zero depth=1 rate={rate} write:500 idle:3 show:w")
