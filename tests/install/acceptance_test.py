@@ -69,10 +69,10 @@ class Acceptance:
         expect("release_test.py has made a release", self.apt.exists(), self.apt)
         self.version = version_of(next(self.apt.glob("twinshore_*.deb")))
         try:
-            self.old = release_packages(OLD)
+            self.old = release_packages(OLD) if args.only != "install" else []
         except unittest.SkipTest as e:
             raise Skipped(e) from e
-        self.old_version = version_of(self.old[0])
+        self.old_version = version_of(self.old[0]) if self.old else None
         sh(["apt-get", "download", "libraft0"], cwd=work)  # from the backports, as for the build
         libraft, = work.glob("libraft0_*.deb")
         self.old.append(libraft)
