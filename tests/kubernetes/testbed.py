@@ -155,7 +155,8 @@ class ControlPlane(Api):
         return self.run_tool("kubectl", *args, **options)
 
     def apply(self, *items):
-        self.kubectl("apply", "-f-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+        """Not as a List, which kubectl validates itself, after a download of all schemas that can time out."""
+        self.kubectl("apply", "-f-", input="\n".join(map(json.dumps, items)))
 
     def as_account(self, namespace, name):
         token = self.kubectl("create", "token", "-n", namespace, name, "--duration=12h").strip()
