@@ -28,6 +28,7 @@ from testbed import free_ports, wait
 
 CHECKSUM = "select count(*) || ' ' || md5(string_agg(payload, '' order by n)) from orders"
 CONSENT = {"fenced": ["production"], "acceptLoss": "unknown"}
+AHEAD_S_MAX = 86400 + 60
 PLAN = {"action": "failover", "from": "production"}
 
 
@@ -245,6 +246,30 @@ def a_plan_names_its_obstacles(first, second):
     expect("nothing has moved", not second.read("namespace/shop") and first.checksum())
 
 
+def a_refused_run_stays_refused(_, second):
+    """Its deadline comes near while the object is deleted. A slow controller gets a wider margin."""
+    spec, margin, versions = {**PLAN, "namespaces": ["absent"]}, 10, []
+    for name in "distant", "further":
+        while True:
+            item = recovery(name, spec, {"until": in_seconds(AHEAD_S_MAX + margin)})
+            second.plane.apply(item)
+            if second.wait_phase(name, "Refused", "Blocked")["phase"] == "Refused":
+                break
+            margin *= 2
+        second.delete(name)
+        versions.append(item)
+    until = seconds_of(item["spec"]["run"]["until"])
+    wait("the deadlines are within a day", lambda: time.time() + AHEAD_S_MAX > until + 1, margin + 60)
+    for item in versions:
+        name = item["metadata"]["name"]
+        second.plane.apply(item)
+        status = second.wait_phase(name, "Refused", "Blocked")
+        expect("it is still refused", status["phase"] == "Refused", status)
+        second.plane.apply(recovery(name, spec, {}))
+        second.wait_phase(name, "Blocked", saying="cannot find application")
+        second.delete(name)
+
+
 def a_drill_checks_the_bytes(first, second):
     checksum = first.order()
     second.wait_point()
@@ -403,10 +428,10 @@ def the_bucket_is_lost_too(first, second):
 # Each scene, and the one that it needs. One that loses production is followed only by those that bring it back.
 SCENES = {
     bad_input_is_rejected: None, setup: None, protections_show_the_status: setup, a_plan_names_its_obstacles: setup,
-    a_drill_checks_the_bytes: setup, a_failover_undoes_a_release: setup, a_restore_runs_once: setup,
-    a_backup_is_restored_as_a_copy: setup, claims_from_git_stay_pending: setup, production_is_lost: setup,
-    production_returns: production_is_lost, the_failback_loses_nothing: production_returns,
-    old_versions_move_nothing: the_failback_loses_nothing,
+    a_refused_run_stays_refused: setup, a_drill_checks_the_bytes: setup, a_failover_undoes_a_release: setup,
+    a_restore_runs_once: setup, a_backup_is_restored_as_a_copy: setup, claims_from_git_stay_pending: setup,
+    production_is_lost: setup, production_returns: production_is_lost,
+    the_failback_loses_nothing: production_returns, old_versions_move_nothing: the_failback_loses_nothing,
     the_bucket_is_lost_too: setup}
 
 

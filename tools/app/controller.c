@@ -4,8 +4,8 @@
  *
  * Once a second it lists the objects, takes the results of finished commands, writes each status that
  * has changed, and only then starts the commands that are due.  So a run shows before it has any
- * effect.  recovery_progress.c makes the decisions.  Nothing is stored except the status, and objects
- * have no finalizers: when one is deleted, its running commands finish and nothing is undone.
+ * effect.  recovery_progress.c makes the decisions.  Nothing is stored except the status and the refused
+ * runs.  Objects have no finalizers: when one is deleted, its running commands finish and nothing is undone.
  */
 #include <signal.h>
 
@@ -13,6 +13,7 @@
 #include "tools/app/command.h"
 #include "tools/app/pairing.h"
 #include "tools/app/recovery_progress.h"
+#include "tools/app/refusals.h"
 #include "tools/app/settings.h"
 #include "tools/app/status.h"
 
@@ -28,7 +29,7 @@ struct controller {
 	const struct cluster *cluster;
 	int64_t interval_s;
 	struct batch plans, runs; /* apart, so that no dry run delays a run */
-	json_t *memory; /* by UID: {status, surveyed_s, protection_s}; the status may be unwritten */
+	json_t *memory; /* by UID: {status, screened, surveyed_s, protection_s}; the status may be unwritten */
 	char complaint[sizeof(failure.message)];
 };
 
@@ -142,6 +143,24 @@ static json_t *remember(const struct controller *c, const json_t *object)
 				      number_at(object, "metadata.generation"))
 		return memory;
 	return PACK("{sO}", "status", reconcile_begin(object, c->cluster->name, wall_s()));
+}
+
+/* Record a refused run, or refuse one that is recorded.  No command may start until this succeeds. */
+static int screen_run(const struct controller *c, const struct reconciliation *r, json_t *memory)
+{
+	const char *phase = text_at(r->status, "phase");
+	int rc;
+
+	if (has_key(memory, "screened") || !has_key(r->status, "run") || equal(phase, "Ignored"))
+		return 0;
+	rc = equal(phase, "Refused") ? refusals_add(c->cluster, r->object)
+				     : refusals_contain(c->cluster, r->object);
+	if (rc < 0)
+		return -1;
+	if (rc > 0)
+		reconcile_refuse(r->status, r->now_s);
+	json_object_set(memory, "screened", json_true());
+	return 0;
 }
 
 /* A run survives a change of the generation, and a plan does not. */
@@ -286,12 +305,16 @@ static int tick(struct controller *c)
 	FOR_ITEMS(object, at(list, "items")) {
 		json_t *memory = remember(c, object);
 		const struct reconciliation r = reconciliation_of(c, object, memory);
+		bool screened;
 
 		json_object_set(memories, text_at(object, "metadata.uid"), memory);
 		take_results(&r, tasks);
-		consult_sites(c, &survey, &r, memory);
-		reconcile_summarize(&r);
-		if (write_status(c, &r) < 0) {
+		screened = screen_run(c, &r, memory) == 0;
+		if (screened) {
+			consult_sites(c, &survey, &r, memory);
+			reconcile_summarize(&r);
+		}
+		if (write_status(c, &r) < 0 || !screened) {
 			complain(c);
 			complained = true;
 		} else if (!is_terminating(object)) {

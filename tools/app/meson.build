@@ -12,5 +12,5 @@ app_lib = static_library('ts_app', app_parsing_sources,
 app_dep = declare_dependency(link_with: app_lib, dependencies: app_deps)
 app_exe = executable('twinshore-app',
   files('agent.c', 'agent_job.c', 'cmd_protect.c', 'cmd_recover.c', 'cmd_status.c', 'cmd_undelete.c', 'command.c', 'controller.c', 'main.c',
-        'publish.c'), kube_metrics_sources,
+        'publish.c', 'refusals.c'), kube_metrics_sources,
   c_args: admin_c_args, install: true, dependencies: [app_dep, crash_log_dep, dep_microhttpd, dep_threads])

@@ -82,6 +82,14 @@ static void set_phase(json_t *status, const char *phase, bool reconciling, const
 		      now_s);
 }
 
+void reconcile_refuse(json_t *status, int64_t now_s)
+{
+	set_phase(
+		status, "Refused", false,
+		"cannot start: spec.run.until was more than a day ahead when it was first applied. " NEW_RUN_HINT,
+		now_s);
+}
+
 json_t *reconcile_begin(const json_t *object, const char *cluster, int64_t now_s)
 {
 	const char *id = spec_run_id(object);
@@ -112,9 +120,7 @@ json_t *reconcile_begin(const json_t *object, const char *cluster, int64_t now_s
 				 cluster),
 			  now_s);
 	else if (is_set(id) && spec_until_s(object) > now_s + ONCE_AHEAD_S_MAX)
-		set_phase(status, "Refused", false,
-			  "cannot start: spec.run.until is more than a day ahead. " NEW_RUN_HINT,
-			  now_s);
+		reconcile_refuse(status, now_s);
 	else
 		set_phase(status, is_set(id) ? "Running" : "Checking", true, "", now_s);
 	return status;

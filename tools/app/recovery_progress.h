@@ -16,6 +16,8 @@ struct reconciliation {
 
 /* The status with which to begin or resume the object's present generation. */
 json_t *reconcile_begin(const json_t *object, const char *cluster, int64_t now_s);
+/* End a run whose deadline is too far ahead, or once was. */
+void reconcile_refuse(json_t *status, int64_t now_s);
 
 /* Whether reconcile_select still has an effect. */
 bool reconcile_needs_survey(const struct reconciliation *r);
