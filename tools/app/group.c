@@ -299,6 +299,18 @@ int group_check_located(const struct app_group *g)
 				 "%s", g->lookup_error);
 }
 
+/* One lookup that times out at a busy site must not end a recovery. */
+static int await_location(struct app_group *g)
+{
+	struct backoff backoff = {deadline_after(TAKEOVER_MS)};
+
+	while (g->lookup_error != NULL && backoff_wait(&backoff))
+		if (group_refresh(g) == 0 && !is_application(g->labels, g->name, NULL))
+			return fail("not_found", "group %s no longer holds an application",
+				    g->name);
+	return group_check_located(g);
+}
+
 struct app_group *group_find(struct cluster *c, const char *namespace, const char *name)
 {
 	struct app_group *all, *found = NULL;
@@ -326,7 +338,7 @@ struct app_group *group_find(struct cluster *c, const char *namespace, const cha
 		return fail_null("ambiguous", "Select one with --group.",
 				 "cannot choose among the groups of %s: %s", namespace,
 				 summarize(matches));
-	return group_check_located(found) == 0 ? found : NULL;
+	return await_location(found) == 0 ? found : NULL;
 }
 
 int group_refresh(struct app_group *g)
