@@ -9,7 +9,9 @@ import itertools
 import json
 import os
 import secrets
+import signal
 import subprocess
+import tempfile
 
 import pytest
 
@@ -31,9 +33,14 @@ class PairedBed(Bed):
     def make_pools(self):
         return {name: self.make_pool("main", sites=("east", "west", "north"), size="1GiB") for name in "ab"}
 
+    def start(self):
+        """The bucket must outlive the pools, which keep writing to it."""
+        self.bucket = self.enter_context(tempfile.TemporaryDirectory(prefix="ts-")) + "/bucket"
+        super().start()
+
     def deploy(self, side):
         pool = side.pool = self.pools[side.name]
-        self.bucket, self.key_file = f"{self.a.dir}/bucket", write(f"{self.a.dir}/bucket.key", self.key)
+        self.key_file = write(f"{self.a.dir}/bucket.key", self.key)
         ctl(side, "backup", "target", "add", "dr", self.bucket, "--key-file", self.key_file, "--cluster")
         ctl(side, "policy", "default", "set", "often", "--every=4s", "--keep=3", "--backup=dr",
             "--selector=csi/schedule=often")
@@ -167,6 +174,26 @@ def test_a_failover_gives_the_group_the_copies_of_its_class(bed):
     assert b.pool.group(primary, group)["min_isr"] == 2
     with site_lost(b, next(site for site in b.pool.sites if site != primary)):
         fill(b, b.handle(name), 7)
+
+
+def test_a_drill_follows_a_standby_that_replaces_its_snapshot(bed):
+    a, b = bed.a, bed.b
+    name, group = new_application(a, "paired")
+    a.app("protect", name)
+    standby_of(bed, name)
+    with subprocess.Popen(b.command("drill", name, "--progress"), stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                          text=True, env={**os.environ, "TMPDIR": b.dir}) as p:
+        assert any("checking for conflicts" in line for line in p.stderr)
+        p.send_signal(signal.SIGSTOP)
+        try:
+            for _ in range(2):  # the previous snapshot is deleted after the new point is published
+                point = b.status(name)["recovery_point"]
+                standby_of(bed, name, lambda entry, point=point: entry["recovery_point"] > point)
+            stop_backups(bed, group)
+        finally:
+            p.send_signal(signal.SIGCONT)
+        report = json.loads(p.communicate()[0])
+    assert "error" not in report and report["passed"]
 
 
 def back_up(side, group):

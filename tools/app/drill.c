@@ -13,13 +13,15 @@
 #include "tools/common/rehearsal.h"
 
 #define ARRIVAL_MS 60000u
+#define ATTEMPTS_MAX 5 /* to clone a standby's snapshot before the next one replaces it */
 
 struct drill {
 	struct rehearsal steps; /* whose errors are in `failure` */
 	struct recovery *request;
 	const char *check;
-	bool keep, has_origin;
+	bool keep, may_repeat, has_origin, repeats;
 	struct origin origin;
+	const char *standby_snapshot; /* the origin, if it is a standby's current snapshot */
 };
 
 static const char *snapshot_name(const struct recovery *r)
@@ -88,12 +90,15 @@ int recovery_drill_cleanup(struct recovery *r)
 }
 
 /* A standby is drilled at its recovery point, which is older than the snapshot that holds it. */
-static int origin_of_standby(struct recovery *r, struct app_group *g, struct origin *ret)
+static int origin_of_standby(struct drill *d, struct app_group *g)
 {
 	struct standby_state state = pairing_state(g);
+	const char *name = d->request->snapshot;
+	struct origin *ret = &d->origin;
 
-	if (origin_of_snapshot(g, g->home, or_else(r->snapshot, format("%s", state.snapshot)),
-			       ret) < 0)
+	if (name == NULL)
+		name = d->standby_snapshot = format("%s", state.snapshot);
+	if (origin_of_snapshot(g, g->home, name, ret) < 0)
 		return -1;
 	if (equal(ret->point, state.snapshot))
 		ret->time_s = state.point_s;
@@ -101,8 +106,11 @@ static int origin_of_standby(struct recovery *r, struct app_group *g, struct ori
 }
 
 /* A streaming replica gets a fresh snapshot.  Any other is drilled with the newest that it has. */
-static int choose_origin(struct recovery *r, struct origin *ret)
+static int choose_origin(struct rehearsal *steps, struct ts_error *error)
 {
+	struct drill *d = container_of(steps, struct drill, steps);
+	struct recovery *r = d->request;
+	struct origin *ret = &d->origin;
 	struct backoff backoff = {deadline_after(ARRIVAL_MS)};
 	struct app_group *g = recovery_find(r);
 	const Adm__Group *status = g != NULL ? group_status(g, g->home) : NULL;
@@ -112,7 +120,7 @@ static int choose_origin(struct recovery *r, struct origin *ret)
 	if (status == NULL)
 		return -1;
 	if (pairing_is_standby(g))
-		return origin_of_standby(r, g, ret);
+		return origin_of_standby(d, g);
 	if (!g->home->local && g->cluster->options.site == NULL)
 		return fail_hint(
 			"unreachable",
@@ -144,13 +152,6 @@ static int choose_origin(struct recovery *r, struct origin *ret)
 		if (equal(status->peers[i]->recovery_site, g->home->name))
 			ret->time_s -= (int64_t)status->peers[i]->recovery_age_seconds;
 	return 0;
-}
-
-static int choose_snapshot(struct rehearsal *steps, struct ts_error *error)
-{
-	struct drill *d = container_of(steps, struct drill, steps);
-
-	return choose_origin(d->request, &d->origin);
 }
 
 static int recover(struct rehearsal *steps, struct ts_error *error)
@@ -216,11 +217,25 @@ static int check_namespace(const struct recovery *r)
 	return namespace != NULL ? 0 : -1;
 }
 
+/* A standby deletes its snapshot when it has applied the next backup, unless the clone exists by then. */
+static bool has_lost_origin(const struct drill *d, const struct ts_error *cause)
+{
+	const struct app_group *g;
+
+	if (d->standby_snapshot == NULL || d->request->plan.group != NULL ||
+	    is_among(cause->code, "conflict permission"))
+		return false;
+	g = recovery_find(d->request);
+	return g != NULL && pairing_is_standby(g) &&
+	       !equal(format("%s", pairing_state(g).snapshot), d->standby_snapshot);
+}
+
 static int finish(struct rehearsal *steps, const struct ts_error *cause, struct ts_error *error)
 {
-	const struct drill *d = container_of(steps, struct drill, steps);
+	struct drill *d = container_of(steps, struct drill, steps);
 
-	if (d->request->dry_run || !d->has_origin)
+	d->repeats = cause != NULL && d->may_repeat && has_lost_origin(d, cause);
+	if (d->repeats || d->request->dry_run || !d->has_origin)
 		return 0;
 	record(d->request, cause == NULL, steps);
 	if (!d->keep)
@@ -232,14 +247,20 @@ static int finish(struct rehearsal *steps, const struct ts_error *cause, struct 
 
 int recovery_drill(struct recovery *r, const char *check, bool keep)
 {
-	struct drill d = {
-		{r->backup.location == NULL ? choose_snapshot : NULL, recover, run_check, finish},
-		r,
-		check,
-		keep};
+	const struct rehearsal steps = {r->backup.location == NULL ? choose_origin : NULL, recover,
+					run_check, finish};
 
-	if ((!r->dry_run && recovery_drill_cleanup(r) < 0) || check_namespace(r) < 0)
-		return -1;
 	r->plan.mapping.drill = true;
-	return rehearsal_run(&d.steps, &failure);
+	for (int attempt = 1;; attempt++) {
+		struct drill d = {steps, r, check, keep, attempt < ATTEMPTS_MAX};
+		int rc;
+
+		if ((!r->dry_run && recovery_drill_cleanup(r) < 0) || check_namespace(r) < 0)
+			return -1;
+		rc = rehearsal_run(&d.steps, &failure);
+		if (!d.repeats)
+			return rc;
+		ctl_note("%s: its standby has a newer recovery point; starting again",
+			 r->namespace);
+	}
 }
