@@ -406,7 +406,7 @@ def old_versions_move_nothing(first, second):
                     side.delete(name)
     first.has_orders(checksum)
     expect("the database was never stopped", first.read("-nshop", "pod/db-0")["metadata"]["uid"] == pod)
-    expect("and never started elsewhere", not second.read("-nshop", "pods")["items"])
+    expect("and never started elsewhere", not second.plane.items("/api/v1/namespaces/shop/pods"))
     return f"{len(versions)} versions"
 
 
