@@ -342,9 +342,9 @@ def test_a_failover_without_the_bucket_is_named_and_works(bed):
     os.rename(bed.bucket, bed.bucket + ".lost")
     try:
         for consent in (), CONSENT:
-            hint = b.command("failover", name, *consent, *bed.as_admin("b"))
-            hint = json.loads(subprocess.run(hint, capture_output=True, check=False).stdout)["error"]["hint"]
-            assert "--without-target --fenced a --accept-loss unknown" in hint
+            command = b.command("failover", name, *consent, *bed.as_admin("b"))
+            error = json.loads(subprocess.run(command, capture_output=True, check=False).stdout)["error"]
+            assert "--without-target --fenced a --accept-loss unknown" in error["hint"], error
         until("the owner's pairing fails", lambda: "protect/standby/error" in str(ctl(a, "label", "list", group)))
         a.refuses("failed", "its pairing is failing", "release", name, "--dry-run")
         b.refuses("refused", "without consent", "failover", name, "--without-target", status=3)
