@@ -5,11 +5,15 @@ This covers kubeconfigs, and faults that a real API server does not produce on d
 has the scenes with real control planes.
 """
 import base64
+import contextlib
 import http.server
 import json
 import os
 import pathlib
 import secrets
+import select
+import socket
+import socketserver
 import ssl
 import subprocess
 import threading
@@ -214,6 +218,48 @@ def test_one_failover_takes_all_applications_and_reports_each():
         report = a.app("failover", "--all", "--overwrite")
         assert [[r["namespace"] for r in report[key]] for key in ("applications", "skipped")] == [["blog"], ["shop"]]
         assert a.app("status", "shop")["applications"][0]["state"] == "deleted"
+
+
+@contextlib.contextmanager
+def failing_lookups(api, group):
+    """The sites list their groups, but the next `failures` requests that name this one lose their connection."""
+    class Session(socketserver.BaseRequestHandler):
+        def handle(self):
+            with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as site:
+                site.connect(api.sites.path("east", "admin"))
+                other = {self.request: site, site: self.request}
+                while data := (source := select.select(other, [], [])[0][0]).recv(65536):
+                    if source is self.request and group.encode() in data and relay.failures > 0:
+                        relay.failures -= 1
+                        return
+                    other[source].sendall(data)
+
+    with socketserver.ThreadingUnixStreamServer(api.sites.path(api.name, "relay"), Session) as relay:
+        relay.daemon_threads, relay.failures = True, 0
+        config = json.loads(pathlib.Path(api.config).read_text())
+        config["pools"][0]["sites"][0]["admin"] = f"unix:{relay.server_address}"
+        api.write("csi", config)
+        threading.Thread(target=relay.serve_forever).start()
+        try:
+            yield relay
+        finally:
+            relay.shutdown()
+
+
+def test_a_group_whose_lookup_fails_is_named_and_looked_up_again():
+    with Protected(sites=("east",), quorum=None, tls=True) as sites:
+        sites.ctl("east", "group", "create", "orders")
+        sites.wait_serving("east", "orders")
+        a = Api(sites, "a", "east")
+        a.log_in({"token": TOKEN})
+        a.answer("POST", "/api/v1/namespaces", {"kind": "Namespace", "metadata": {"name": "shop"}})
+        a.app("protect", "shop", "--group=orders")
+        with failing_lookups(a, "orders") as relay:
+            relay.failures = 1 << 30
+            assert [(s["namespace"], s["state"]) for s in a.app("status")["applications"]] == [("shop", "unknown")]
+            relay.failures = (1 << 30) - relay.failures  # as many as one survey makes
+            a.app("failover", "shop", "--dry-run")
+            assert relay.failures == 0
 
 
 def test_a_former_primary_in_snapshot_mode_recovers_from_the_current_history():
