@@ -15,6 +15,7 @@
 #include "engine/node/seal.h"
 #include "engine/node/shard_threads.h"
 #include "engine/port/clock.h"
+#include "engine/quorum/authority.h"
 #include "engine/settings/site_settings.h"
 #include "engine/uring/rebind.h"
 

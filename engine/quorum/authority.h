@@ -22,14 +22,13 @@
 #include "engine/port/mailbox.h"
 #include "engine/quorum/faults.h"
 #include "engine/quorum/heads.h"
+#include "engine/quorum/members_ask.h"
 #include "engine/quorum/roster.h"
 #include "engine/quorum/view.h"
 
 struct env;
 struct roster_seed;
 struct authority;
-
-#define QUORUM_MEMBERS_MAX 7u
 
 struct authority_member {
 	uint32_t id; /* its site id; for a witness, a number that no site has */
@@ -45,46 +44,6 @@ struct authority_member {
 	struct mono_ns heard; /* last frame of it; 0: none since this member started */
 	char address[128];
 	char note[160]; /* why there is no session, when one was refused; "" */
-};
-
-/* Operators change the members one at a time (authority_members). */
-enum members_ask_kind {
-	MEMBERS_ADD = 1,
-	MEMBERS_REMOVE,
-	MEMBERS_REPLACE,
-	MEMBERS_RESIZE,
-	MEMBERS_RECOVER,
-	/* These change the roster, and also work with etcd and at a site without a vote. */
-	MEMBERS_SITE_ADD,
-	MEMBERS_SITE_REMOVE,
-};
-
-struct members_ask {
-	uint64_t ticket; /* set by authority_members */
-	enum members_ask_kind kind;
-	char name[SITE_NAME_BYTES_MAX + 1];
-	char address[128]; /* "": as it is (REPLACE).  SITE_ADD: for replication */
-	uint32_t timeout_ms;
-	uint32_t voters; /* RESIZE */
-	/* SITE_ADD */
-	char quorum_address[128]; /* required with the built-in quorum, ignored with etcd */
-	char zone[SITE_NAME_BYTES_MAX + 1]; /* optional; the site publishes that of its own file */
-	bool async;
-	bool update; /* change the addresses of an existing site, instead of refusing */
-	/* RECOVER */
-	bool accept_loss;
-	bool force; /* replace a quorum that is working */
-	uint32_t fenced_count;
-	char fenced[CLUSTER_SITES_MAX + QUORUM_MEMBERS_MAX][SITE_NAME_BYTES_MAX + 1];
-};
-
-struct members_answer {
-	uint64_t ticket; /* 0: nothing was asked yet */
-	bool done;	 /* else it is under way */
-	int rc;
-	char text[240]; /* rc < 0: a sentence */
-	uint32_t site;	/* SITE_ADD, SITE_REMOVE: the site's id */
-	bool unchanged; /* it had been added or removed before */
 };
 
 /* A site that follows the log of the built-in quorum without a vote. */

@@ -8,8 +8,8 @@
 #ifndef TS_QUORUM_ROSTER_CHANGE_H
 #define TS_QUORUM_ROSTER_CHANGE_H
 
-#include "engine/quorum/authority.h"
 #include "engine/quorum/fsm.h"
+#include "engine/quorum/members_ask.h"
 
 /* What a site knows about the cluster's sites without asking the quorum. */
 struct roster_seed {

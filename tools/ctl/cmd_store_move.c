@@ -15,6 +15,7 @@
 #include "tools/ctl/commands.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/status_query.h"
+#include "tools/ctl/store_move_show.h"
 
 #define POLL_MS 100u
 #define BLOCKED_MS 12000u /* longer than it takes a group to get back in sync after a restart */

@@ -20,8 +20,4 @@ bool store_move_is_running(const struct ctl *ctl, const char *group);
 /* The configured path of a store that may be named by a relative one (cmd_change.c). */
 int store_resolve(const struct ctl *ctl, const char *path, char ret[PATH_MAX]);
 
-struct json;
-void store_move_json(struct json *j, const Adm__StoreMoveState *m);
-void store_move_print(FILE *out, const Adm__StoreMoveState *m); /* one line */
-
 #endif

@@ -3,7 +3,7 @@
  * tools/ctl/show.c
  * Purpose.     What programs read: the JSON documents, whose fields are a contract.
  */
-#include "tools/ctl/cmd_store_move.h"
+#include "tools/ctl/store_move_show.h"
 #include "tools/ctl/show.h"
 
 #include <string.h>

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "engine/base/size.h"
-#include "tools/ctl/cmd_store_move.h"
 #include "tools/ctl/json.h"
+#include "tools/ctl/store_move_show.h"
 
 void store_move_json(struct json *j, const Adm__StoreMoveState *m)
 {

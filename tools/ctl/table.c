@@ -10,7 +10,7 @@
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
 #include "tools/client/twinshore.h"
-#include "tools/ctl/cmd_store_move.h"
+#include "tools/ctl/store_move_show.h"
 #include "tools/ctl/columns.h"
 #include "tools/ctl/json.h"
 #include "tools/ctl/show.h"
