@@ -14,9 +14,9 @@
 #include "engine/port/clock.h"
 #include "engine/port/disk.h"
 #include "engine/port/net.h"
-#include "engine/uring/disk.h"
-#include "engine/uring/loop.h"
-#include "engine/uring/net.h"
+#include "engine/os/uring/disk.h"
+#include "engine/os/uring/loop.h"
+#include "engine/os/uring/net.h"
 
 #define TRIPS 20000u
 #define WRITES 2000u

@@ -13,8 +13,8 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/uring/disk.h"
-#include "engine/uring/loop.h"
+#include "engine/os/uring/disk.h"
+#include "engine/os/uring/loop.h"
 #include "proto/record_snap.h"
 
 #define BIT_WAIT 1u

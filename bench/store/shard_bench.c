@@ -16,12 +16,12 @@
 #include <unistd.h>
 
 #include "engine/node/log_stderr.h"
+#include "engine/os/uring/call.h"
+#include "engine/os/uring/mailbox.h"
+#include "engine/os/uring/thread.h"
 #include "engine/quorum/member.h"
 #include "engine/site/directory.h"
 #include "engine/site/shard_set.h"
-#include "engine/uring/call.h"
-#include "engine/uring/mailbox.h"
-#include "engine/uring/thread.h"
 #include "engine/volume/volume.h"
 #include "tests/lib/requests.h"
 

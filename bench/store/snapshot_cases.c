@@ -14,7 +14,7 @@
 
 #include "bench/store/cases.h"
 #include "engine/base/err.h"
-#include "engine/uring/disk.h"
+#include "engine/os/uring/disk.h"
 #include "proto/store.h"
 
 #define READS_MAX 32u

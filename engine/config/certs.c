@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/uring/file.h"
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/posix/system_clock.h"
 
 #define PEM_BYTES_MAX (16u << 20) /* system CA bundles and revocation lists are large */
 

@@ -25,8 +25,8 @@
 #include "engine/config/config_check.h"
 #include "engine/config/config_table.h"
 #include "engine/config/config_yaml.h"
-#include "engine/uring/address_input.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/address_input.h"
+#include "engine/os/posix/file.h"
 
 #define PATH_BYTES 160
 #define BARE_SECONDS_MAX 100u /* a larger timer without a unit may well be meant in ms */

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "engine/config/config_check.h"
-#include "engine/uring/address.h"
+#include "engine/os/posix/address.h"
 
 static uint32_t line_of(const struct config_notes *notes, const char *path, uint32_t index)
 {

@@ -26,8 +26,8 @@
 #include "engine/config/config_stores.h"
 #include "engine/config/socket_access.h"
 #include "engine/quorum/roster.h"
-#include "engine/uring/address.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/address.h"
+#include "engine/os/posix/file.h"
 
 static int check_places(const struct config *c, const struct config_notes *n, const char *list,
 			const struct config_place *places, uint32_t count);

@@ -14,8 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/os/posix/file.h"
 #include "engine/store/watermark.h"
-#include "engine/uring/file.h"
 
 #define BESIDE_BYTES (CONFIG_PATH_BYTES + 32)
 

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 
 #define SITE CONFIG_SITE
 #define WITNESS CONFIG_WITNESS

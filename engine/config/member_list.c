@@ -13,7 +13,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 
 #define PATH_BYTES (CONFIG_PATH_BYTES + 16)
 

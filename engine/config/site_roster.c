@@ -15,8 +15,8 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/config/config_stores.h"
-#include "engine/uring/address.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/address.h"
+#include "engine/os/posix/file.h"
 #include "proto/cursor.h"
 
 #define FILE_MAGIC 0x46525354U /* "TSRF" */

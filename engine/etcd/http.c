@@ -18,8 +18,8 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
-#include "engine/uring/http_setup.h"
-#include "engine/uring/resolver_curl.h"
+#include "engine/os/posix/http_setup.h"
+#include "engine/os/posix/resolver_curl.h"
 
 #define CONNECTIONS_MAX 32L
 #define KEEPALIVE_S 2L

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/uring/address.h"
+#include "engine/os/posix/address.h"
 
 static bool is_wildcard(const struct address *a)
 {

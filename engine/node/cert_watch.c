@@ -11,7 +11,7 @@
 
 #include "engine/base/log.h"
 #include "engine/config/cert_poll.h"
-#include "engine/uring/ticker.h"
+#include "engine/os/uring/ticker.h"
 
 #define CALL_TIMEOUT_S 5u
 

@@ -14,10 +14,10 @@
 #include "engine/node/restart_probe.h"
 #include "engine/node/seal.h"
 #include "engine/node/shard_threads.h"
+#include "engine/os/posix/rebind.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/authority.h"
 #include "engine/settings/site_settings.h"
-#include "engine/uring/rebind.h"
 
 #define SEALS (SEAL_ADMIN + 1)
 #define DAEMON_WAIT_ROSTER 0x100u

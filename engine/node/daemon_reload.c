@@ -17,7 +17,7 @@
 #include "engine/node/advertise.h"
 #include "engine/node/daemon.h"
 #include "engine/node/listen_check.h"
-#include "engine/uring/loop.h"
+#include "engine/os/uring/loop.h"
 
 #define FAIL(step, ...) (snprintf((step)->cause, sizeof((step)->cause), __VA_ARGS__), -ERR_CONFIG)
 

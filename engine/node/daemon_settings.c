@@ -8,7 +8,7 @@
 #include "engine/base/err.h"
 #include "engine/node/daemon.h"
 #include "engine/node/webhook.h"
-#include "engine/uring/loop.h"
+#include "engine/os/uring/loop.h"
 
 int daemon_set_webhook(struct daemon *d, const struct config *config, struct wall_ns since)
 {

@@ -12,7 +12,7 @@
 #include "engine/base/err.h"
 #include "engine/node/advertise.h"
 #include "engine/node/daemon.h"
-#include "engine/uring/loop.h"
+#include "engine/os/uring/loop.h"
 
 const struct config *daemon_with_sites(struct daemon *d, const struct config *config)
 {

@@ -21,7 +21,7 @@
 #include "engine/node/supervisor.h"
 #include "engine/port/net.h"
 #include "engine/tls/principal.h"
-#include "engine/uring/ticker.h"
+#include "engine/os/uring/ticker.h"
 #include "engine/web/dashboard_reports.h"
 #include "engine/web/http_server.h"
 

@@ -22,8 +22,8 @@
 #include "engine/etcd/http.h"
 #include "engine/etcd/keeper.h"
 #include "engine/config/site_roster.h"
-#include "engine/uring/file.h"
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/posix/system_clock.h"
 
 #define TRY_MS_MIN 500u /* etcd pauses for as long when it compacts */
 #define PASSWORD_BYTES_MAX 1024u

@@ -11,7 +11,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/uring/bind.h"
+#include "engine/os/posix/bind.h"
 
 /* The addresses for clients, administrators and HTTP; NULL at the end. */
 static const char *listener_at(const struct config *c, uint32_t index)

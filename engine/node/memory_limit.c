@@ -19,7 +19,7 @@
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
 #include "engine/config/config_table.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 
 #define HEADROOM_BYTES (64ULL << 20)
 #define CGROUP_PATH_BYTES (PATH_MAX - 64)

@@ -28,12 +28,12 @@
 #include "engine/port/env.h"
 #include "engine/quorum/member.h"
 #include "engine/quorum/raft_probe.h"
-#include "engine/uring/disk.h"
-#include "engine/uring/file.h"
-#include "engine/uring/loop.h"
-#include "engine/uring/mailbox.h"
-#include "engine/uring/net.h"
-#include "engine/uring/thread.h"
+#include "engine/os/uring/disk.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/uring/loop.h"
+#include "engine/os/uring/mailbox.h"
+#include "engine/os/uring/net.h"
+#include "engine/os/uring/thread.h"
 
 #define DISK_PROBE_MS 2000u
 

@@ -22,7 +22,7 @@
 #include "engine/config/certs.h"
 #include "engine/config/site_files.h"
 #include "engine/node/store_watch.h"
-#include "engine/uring/ticker.h"
+#include "engine/os/uring/ticker.h"
 
 #define INTERVAL_S 5U
 #define CONFIRM_S 1U

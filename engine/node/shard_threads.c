@@ -19,11 +19,11 @@
 #include "engine/node/log_queue.h"
 #include "engine/node/seal.h"
 #include "engine/node/watchdog.h"
-#include "engine/uring/call.h"
-#include "engine/uring/disk.h"
-#include "engine/uring/file.h"
-#include "engine/uring/mailbox.h"
-#include "engine/uring/thread.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/uring/call.h"
+#include "engine/os/uring/disk.h"
+#include "engine/os/uring/mailbox.h"
+#include "engine/os/uring/thread.h"
 
 /* A call is tried twice, because the first timeout may come from a pause of the whole process. */
 #define CALL_TIMEOUT_S 1u

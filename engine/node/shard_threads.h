@@ -4,8 +4,8 @@
 #define TS_NODE_SHARD_THREADS_H
 
 #include "engine/config/config.h"
+#include "engine/os/uring/loop.h"
 #include "engine/site/shard_set.h"
-#include "engine/uring/loop.h"
 
 struct seal;
 struct shard_threads;

@@ -28,9 +28,9 @@
 #include "engine/config/site_files.h"
 #include "engine/node/io_flusher.h"
 #include "engine/ops/objects.h"
+#include "engine/os/uring/call.h"
+#include "engine/os/uring/loop.h"
 #include "engine/store/labels.h"
-#include "engine/uring/call.h"
-#include "engine/uring/loop.h"
 #include "proto/protect.h"
 #include "proto/settings.h"
 

@@ -37,14 +37,14 @@
 #include "engine/quorum/authority.h"
 #include "engine/quorum/member.h"
 #include "engine/site/site.h"
-#include "engine/uring/disk.h"
-#include "engine/uring/file.h"
-#include "engine/uring/loop.h"
-#include "engine/uring/mailbox.h"
-#include "engine/uring/net.h"
-#include "engine/uring/notify.h"
-#include "engine/uring/rebind.h"
-#include "engine/uring/signals.h"
+#include "engine/os/uring/disk.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/uring/loop.h"
+#include "engine/os/uring/mailbox.h"
+#include "engine/os/uring/net.h"
+#include "engine/os/posix/notify.h"
+#include "engine/os/posix/rebind.h"
+#include "engine/os/uring/signals.h"
 
 /*
  * What is larger comes from the kernel, zeroed when it is touched.  The rooms count on it: each group has tables of a few

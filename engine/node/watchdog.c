@@ -26,10 +26,10 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/node/log_queue.h"
-#include "engine/uring/file.h"
-#include "engine/uring/loop.h"
-#include "engine/uring/notify.h"
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/uring/loop.h"
+#include "engine/os/posix/notify.h"
+#include "engine/os/posix/system_clock.h"
 
 #define PARTS 8u
 #define PERIOD_MS_MAX 1000u

@@ -20,10 +20,10 @@
 #include "engine/node/quorum_thread.h"
 #include "engine/node/reload_reply.h"
 #include "engine/node/restart_probe.h"
-#include "engine/uring/loop.h"
-#include "engine/uring/notify.h"
-#include "engine/uring/rebind.h"
-#include "engine/uring/signals.h"
+#include "engine/os/uring/loop.h"
+#include "engine/os/posix/notify.h"
+#include "engine/os/posix/rebind.h"
+#include "engine/os/uring/signals.h"
 
 struct witness {
 	struct op op;

@@ -17,7 +17,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "proto/cursor.h"
 
 #define FILE_MAGIC 0x31535354U /* "TSS1" */

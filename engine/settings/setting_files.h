@@ -5,7 +5,7 @@
 
 #include "engine/settings/setting_set.h"
 
-/* All return the errors of engine/uring/file.h.  This one also returns -ERR_CORRUPT. */
+/* All return the errors of engine/os/posix/file.h.  This one also returns -ERR_CORRUPT. */
 MUST_CHECK int setting_files_load(const char *path, struct setting_set *ret);
 MUST_CHECK int setting_files_save(const char *path, const struct setting_set *set);
 /* Writes the fields into the agent's state directory. */

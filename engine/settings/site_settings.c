@@ -18,11 +18,11 @@
 #include "engine/base/saturate.h"
 #include "engine/config/certs.h"
 #include "engine/config/site_files.h"
+#include "engine/os/uring/loop.h"
+#include "engine/os/uring/ticker.h"
 #include "engine/port/clock.h"
 #include "engine/settings/setting_files.h"
 #include "engine/site/directory.h"
-#include "engine/uring/loop.h"
-#include "engine/uring/ticker.h"
 #include "proto/deleted.h"
 #include "proto/standby.h"
 

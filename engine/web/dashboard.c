@@ -20,9 +20,9 @@
 #include "engine/base/hist.h"
 #include "engine/diagnosis/site.h"
 #include "engine/event/event_history.h"
+#include "engine/os/uring/call.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/member.h"
-#include "engine/uring/call.h"
 #include "engine/web/event_json.h"
 
 #define STEP_VOLUMES 64u

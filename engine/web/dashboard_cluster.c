@@ -13,7 +13,7 @@
 #include "engine/admin/shards.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_cluster.h"
-#include "engine/uring/call.h"
+#include "engine/os/uring/call.h"
 #include "engine/web/dashboard_reports.h"
 #include "engine/web/event_json.h"
 #include "proto/cluster_group.h"

@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-#include "engine/uring/ticker.h"
+#include "engine/os/uring/ticker.h"
 #include "engine/web/dashboard.h"
 
 #define INTERVAL_S 10u

@@ -12,7 +12,7 @@
 #include "engine/admin/shards.h"
 #include "engine/ops/catalog.h"
 #include "engine/ops/clients.h"
-#include "engine/uring/call.h"
+#include "engine/os/uring/call.h"
 #include "engine/web/dashboard.h"
 #include "engine/web/event_json.h"
 #include "proto/deleted.h"

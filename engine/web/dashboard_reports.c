@@ -15,8 +15,8 @@
 #include "engine/admin/frame.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
+#include "engine/os/uring/call.h"
 #include "engine/shard/bulletin.h"
-#include "engine/uring/call.h"
 #include "engine/web/event_json.h"
 
 #define ROWS_MAX 200U

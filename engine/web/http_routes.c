@@ -14,7 +14,7 @@
 
 #include "engine/admin/metrics.h"
 #include "engine/base/err.h"
-#include "engine/uring/call.h"
+#include "engine/os/uring/call.h"
 #include "engine/web/dashboard.h"
 #include "engine/web/dashboard_history.h"
 

@@ -19,11 +19,11 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/os/posix/bind.h"
+#include "engine/os/posix/system_clock.h"
+#include "engine/os/uring/call.h"
+#include "engine/os/uring/loop.h"
 #include "engine/port/env.h"
-#include "engine/uring/bind.h"
-#include "engine/uring/call.h"
-#include "engine/uring/loop.h"
-#include "engine/uring/system_clock.h"
 #include "engine/web/dashboard_history.h"
 #include "engine/web/http_routes.h"
 

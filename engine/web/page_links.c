@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "engine/config/member_list.h"
-#include "engine/uring/address.h"
+#include "engine/os/posix/address.h"
 
 static void guess(const struct config *c, const struct config_place *place, uint16_t port,
 		  struct page_links *links)

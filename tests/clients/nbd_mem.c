@@ -16,8 +16,8 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/nbd/nbd_server.h"
-#include "engine/uring/loop.h"
-#include "engine/uring/signals.h"
+#include "engine/os/uring/loop.h"
+#include "engine/os/uring/signals.h"
 #include "tests/unit/nbd/fake_volume.h"
 
 #define WAIT_SIGNAL 1u

@@ -13,7 +13,7 @@
 #include "tools/app/slots.h"
 
 #include "engine/base/size.h"
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/app/archive.h"
 #include "tools/backup/nbd_link.h"
 

@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 
 #define FILE_BYTES_MAX 8192u
 #define FOLDER_WAIT_MS 10000u

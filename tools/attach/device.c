@@ -31,7 +31,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/vformat.h"
-#include "engine/uring/socket.h"
+#include "engine/os/uring/socket.h"
 #include "proto/nbd.h"
 #include "tools/attach/genl.h"
 

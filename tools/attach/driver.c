@@ -30,7 +30,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/port/net.h"
-#include "engine/uring/socket.h"
+#include "engine/os/uring/socket.h"
 #include "proto/nbd.h"
 #include "tools/attach/device.h"
 #include "tools/attach/genl.h"

@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/backup/bucket.h"
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_-"

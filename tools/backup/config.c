@@ -16,7 +16,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/size.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "proto/cursor.h"
 #include "tools/backup/catalog.h"
 #include "tools/common/envelope.h"

@@ -16,8 +16,8 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "engine/uring/file.h"
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/posix/system_clock.h"
 #include "tools/backup/repo.h"
 
 #define RENEW_S 60

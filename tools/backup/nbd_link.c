@@ -9,7 +9,7 @@
 #include <libnbd.h>
 #include <sys/param.h>
 
-#include "engine/uring/address.h"
+#include "engine/os/posix/address.h"
 
 #define SILENCE_MS 120000
 #define IN_FLIGHT_MAX 64

@@ -14,7 +14,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/crc.h"
-#include "engine/uring/resolver_curl.h"
+#include "engine/os/posix/resolver_curl.h"
 #include "tools/backup/s3.h"
 #include "tools/client/host_names.h"
 #include "tools/common/http.h"

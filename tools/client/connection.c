@@ -25,10 +25,10 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/config/certs.h"
+#include "engine/os/posix/address_input.h"
 #include "engine/tls/names.h"
 #include "engine/tls/tls_words.h"
 #include "engine/tls/trust.h"
-#include "engine/uring/address_input.h"
 #include "tools/client/host_names.h"
 
 #define TLS_CHUNK_BYTES 16384

@@ -6,8 +6,8 @@
 #include <stdatomic.h>
 
 #include "engine/base/attr.h"
+#include "engine/os/posix/address.h"
 #include "engine/tls/identity.h"
-#include "engine/uring/address.h"
 #include "proto/endpoints.h"
 #include "tools/client/revocations.h"
 

@@ -11,7 +11,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 
 static _Atomic(struct resolver *) shared;
 static _Atomic(struct resolver *) inherited; /* so that a leak checker still finds it */

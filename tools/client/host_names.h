@@ -3,7 +3,7 @@
 #ifndef TS_CLIENT_HOST_NAMES_H
 #define TS_CLIENT_HOST_NAMES_H
 
-#include "engine/uring/resolver.h"
+#include "engine/os/posix/resolver.h"
 
 struct resolver *tsi_resolver(void); /* NULL without memory */
 /* For the resolver of this process and those of its children.  The store must last for ever. */

@@ -14,8 +14,8 @@ client_pic = static_library('ts_client_pic', client_sources, admin_pb, admin_com
         '../../engine/base/err.c', '../../engine/config/certs.c', '../../engine/tls/crl.c',
         '../../engine/tls/identity.c', '../../engine/tls/names.c',
         '../../engine/tls/principal.c', '../../engine/tls/tls_words.c', '../../engine/tls/trust.c',
-        '../../engine/uring/address.c', '../../engine/uring/address_input.c', '../../engine/uring/file.c',
-        '../../engine/uring/rename_lock.c', '../../engine/uring/resolver.c',
+        '../../engine/os/posix/address.c', '../../engine/os/posix/address_input.c', '../../engine/os/posix/file.c',
+        '../../engine/os/posix/rename_lock.c', '../../engine/os/posix/resolver.c',
         '../../proto/endpoints.c'),
   c_args: admin_c_args + ['-ffunction-sections', '-fdata-sections'], include_directories: root_inc, pic: true,
   dependencies: [dep_protobuf, dep_ssl])

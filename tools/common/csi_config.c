@@ -13,7 +13,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/size.h"
 #include "engine/config/config_yaml.h"
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/common/util.h"
 #include "tools/common/yaml_file.h"
 

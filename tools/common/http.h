@@ -3,7 +3,7 @@
 #ifndef TS_COMMON_HTTP_H
 #define TS_COMMON_HTTP_H
 
-#include "engine/uring/http_setup.h"
+#include "engine/os/posix/http_setup.h"
 
 /* Reset a handle.  It raises no signals, notices a dead peer and speaks only HTTP and HTTPS. */
 static inline struct http_setup http_prepare(CURL *curl, long connect_timeout_s)

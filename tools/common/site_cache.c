@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/common/util.h"
 
 #define HEADING "twinshore sites 2\n"

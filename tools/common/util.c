@@ -21,8 +21,8 @@
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
 #include "engine/base/vformat.h"
-#include "engine/uring/file.h"
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/posix/system_clock.h"
 
 void format_escaped(char *out, size_t bytes, const char *fmt, va_list ap)
 {

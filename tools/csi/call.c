@@ -7,7 +7,7 @@
  * of the call that holds them.
  */
 #include "tools/csi/call.h"
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/system_clock.h"
 
 #include <pthread.h>
 #include <stdarg.h>

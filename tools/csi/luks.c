@@ -18,7 +18,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/csi/crypt_table.h"
 #include "tools/csi/format.h"
 #include "tools/csi/id.h"

@@ -9,7 +9,7 @@
  */
 #include <sys/param.h>
 
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/system_clock.h"
 #include "tools/csi/health.h"
 #include "tools/csi/registry.h"
 #include "tools/csi/replication.pb-c.h"

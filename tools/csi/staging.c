@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/csi/id.h"
 #include "tools/csi/system.h"
 

@@ -16,7 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/attach/disconnect.h"
 #include "tools/csi/id.h"
 #include "tools/csi/pool.h"

@@ -18,7 +18,7 @@
 
 #include "engine/base/suggest.h"
 #include "engine/config/config_yaml.h"
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/common/error.h"
 #include "tools/common/yaml_file.h"
 

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"

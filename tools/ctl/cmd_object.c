@@ -7,7 +7,7 @@
 
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/system_clock.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/confirm.h"

@@ -23,7 +23,7 @@
 #include "engine/tls/names.h"
 #include "engine/tls/pki.h"
 #include "engine/tls/revocation.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/ctl/cmd_revocation.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"

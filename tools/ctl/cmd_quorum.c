@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/cmd_cluster.h"
 #include "tools/ctl/commands.h"

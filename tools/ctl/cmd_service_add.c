@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "engine/base/quantity.h"
+#include "engine/os/posix/address_input.h"
 #include "engine/tls/names.h"
-#include "engine/uring/address_input.h"
 #include "tools/common/util.h"
 #include "tools/ctl/client_config.h"
 #include "tools/ctl/commands.h"

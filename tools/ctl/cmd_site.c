@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "engine/base/size.h"
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/ctl.h"

@@ -18,8 +18,8 @@
 
 #include "engine/config/certs.h"
 #include "engine/config/config_access.h"
-#include "engine/uring/address.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/address.h"
+#include "engine/os/posix/file.h"
 #include "tools/ctl/doctor.h"
 
 #define EXPIRY_WARNING_DAYS 30

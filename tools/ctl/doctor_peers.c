@@ -17,8 +17,8 @@
 
 #include "engine/config/member_list.h"
 #include "engine/config/site_roster.h"
+#include "engine/os/posix/address.h"
 #include "engine/tls/names.h"
-#include "engine/uring/address.h"
 #include "tools/ctl/doctor.h"
 
 #define SYNC_RTT_WARNING_MS 10.0

@@ -7,8 +7,8 @@
 
 #include "engine/base/types.h"
 #include "engine/config/config.h"
+#include "engine/os/posix/address_input.h"
 #include "engine/tls/pki.h"
-#include "engine/uring/address_input.h"
 
 #define INIT_MACHINES_MAX (CLUSTER_SITES_MAX + 16u)
 #define INIT_PATH_BYTES 512u

@@ -15,7 +15,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/config/certs.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/ctl/ctl.h"
 #include "tools/ctl/init.h"
 

@@ -8,7 +8,7 @@
  */
 #include <string.h>
 
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/ctl/init.h"
 
 #define CONFIG_BYTES_MAX 16384U

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/machine.h"
 

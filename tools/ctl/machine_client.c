@@ -6,7 +6,7 @@
  * list each site uses.  A site without any list admits every certificate.  It gets none, because a first entry
  * would exclude all other clients.
  */
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/attach/remote.h"
 #include "tools/ctl/machine.h"
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/common/child.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/machine.h"

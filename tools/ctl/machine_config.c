@@ -15,7 +15,7 @@
 #include "engine/base/size.h"
 #include "engine/config/config.h"
 #include "engine/config/config_yaml.h"
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/ctl/machine.h"
 
 #define DEPTH_MAX 5U

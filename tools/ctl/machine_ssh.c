@@ -17,7 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "engine/uring/address.h"
+#include "engine/os/posix/address.h"
 #include "tools/common/child.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/client_config.h"

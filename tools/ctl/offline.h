@@ -7,8 +7,8 @@
 #include "engine/port/disk.h"
 #include "engine/port/env.h"
 #include "engine/store/store.h"
-#include "engine/uring/disk.h"
-#include "engine/uring/loop.h"
+#include "engine/os/uring/disk.h"
+#include "engine/os/uring/loop.h"
 
 struct offline {
 	struct log log;

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/system_clock.h"
 
 #define INTERVAL_MS 1000u
 

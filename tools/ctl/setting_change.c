@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/ctl/cluster_mode.h"
 #include "tools/ctl/name_list.h"
 

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 
 static bool is_within(const char *path, const char *directory)
 {

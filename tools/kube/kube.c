@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
-#include "engine/uring/resolver_curl.h"
+#include "engine/os/posix/resolver_curl.h"
 #include "tools/common/http.h"
 
 #define TRANSFERS_MAX 16u

@@ -8,7 +8,7 @@
 #ifndef TS_OPERATOR_OPERATOR_H
 #define TS_OPERATOR_OPERATOR_H
 
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/client/request.h"
 #include "tools/kube/kube.h"
 

@@ -14,7 +14,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include "engine/uring/system_clock.h"
+#include "engine/os/posix/system_clock.h"
 #include "tools/common/shared_names.h"
 #include "tools/protect/command.h"
 #include "tools/protect/default_policy.h"

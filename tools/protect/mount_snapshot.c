@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "engine/base/crc.h"
-#include "engine/uring/address_input.h"
+#include "engine/os/posix/address_input.h"
 #include "tools/common/site_cache.h"
 #include "tools/ctl/client.h"
 #include "tools/ctl/client_config.h"

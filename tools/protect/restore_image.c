@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/protect/restore.h"
 
 /* It is smaller than a sector and aligned to one, so it is written atomically. */

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "engine/base/utf8.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/protect/site_health.h"
 
 #define RESULT_BYTES_MAX 2048u

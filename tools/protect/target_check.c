@@ -19,7 +19,7 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/size.h"
-#include "engine/uring/resolver_curl.h"
+#include "engine/os/posix/resolver_curl.h"
 #include "proto/settings.h"
 #include "tools/client/host_names.h"
 #include "tools/protect/target_review.h"

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "proto/label_terms.h"
 #include "tools/common/util.h"
 #include "tools/service/address.h"

@@ -21,7 +21,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "engine/uring/file.h"
+#include "engine/os/posix/file.h"
 #include "tools/common/child.h"
 #include "tools/service/address.h"
 #include "tools/service/primary.h"

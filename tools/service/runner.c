@@ -16,7 +16,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "engine/uring/notify.h"
+#include "engine/os/posix/notify.h"
 #include "tools/client/request.h"
 #include "tools/service/address.h"
 #include "tools/service/primary.h"

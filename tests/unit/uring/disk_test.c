@@ -8,8 +8,8 @@
 
 #include "engine/base/buf.h"
 #include "engine/port/disk.h"
-#include "engine/uring/disk.h"
-#include "engine/uring/host_memory.h"
+#include "engine/os/uring/disk.h"
+#include "engine/os/uring/host_memory.h"
 
 #define MIB (1024u * 1024u)
 

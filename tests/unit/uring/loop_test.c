@@ -15,12 +15,12 @@
 #include "engine/port/mailbox.h"
 #include "engine/port/offload.h"
 #include "engine/port/random.h"
-#include "engine/uring/file.h"
-#include "engine/uring/mailbox.h"
-#include "engine/uring/notify.h"
-#include "engine/uring/signals.h"
-#include "engine/uring/step_watch.h"
-#include "engine/uring/thread.h"
+#include "engine/os/posix/file.h"
+#include "engine/os/uring/mailbox.h"
+#include "engine/os/posix/notify.h"
+#include "engine/os/uring/signals.h"
+#include "engine/os/uring/step_watch.h"
+#include "engine/os/uring/thread.h"
 
 START_TEST(loop_timers_fire_at_or_after_their_deadline_in_order)
 {

@@ -9,8 +9,8 @@
 #include <sys/un.h>
 
 #include "engine/port/net.h"
-#include "engine/uring/address.h"
-#include "engine/uring/net.h"
+#include "engine/os/posix/address.h"
+#include "engine/os/uring/net.h"
 
 enum { ACCEPT = 1, CONNECT = 2, SEND = 4, RECV = 8, SEND2 = 16, RECV2 = 32 };
 

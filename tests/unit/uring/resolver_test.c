@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
-#include "engine/uring/resolver_curl.h"
+#include "engine/os/posix/resolver_curl.h"
 
 #define NAME "west.twinshore.test"
 #define POLL_US 20000

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "engine/base/types.h"
+#include "engine/os/uring/clock.h"
+#include "engine/os/uring/spin.h"
 #include "engine/port/clock.h"
-#include "engine/uring/clock.h"
-#include "engine/uring/spin.h"
 
 #define LIMIT_NS 50000U
 

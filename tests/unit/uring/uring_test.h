@@ -14,7 +14,7 @@
 #include "engine/base/op.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
-#include "engine/uring/loop.h"
+#include "engine/os/uring/loop.h"
 
 struct world {
 	struct log log;
