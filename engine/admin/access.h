@@ -6,7 +6,7 @@
 #include "engine/admin/command_table.h"
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
-#include "engine/policy/bucket.h"
+#include "engine/sched/policy/bucket.h"
 
 #define ADMIN_REQUESTS_PER_S 5000u /* for each certificate name */
 

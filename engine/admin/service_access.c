@@ -13,8 +13,8 @@
 #include "engine/admin/session.h"
 #include "engine/admin/settings.h"
 #include "engine/admin/status.h"
-#include "engine/bdev/bdev.h"
 #include "engine/nbd/nbd_access.h"
+#include "engine/port/bdev.h"
 
 /* The session as the NBD server would see it, which also accepts a certificate's common name. */
 struct nbd_view {

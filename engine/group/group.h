@@ -15,7 +15,7 @@ struct ship_status {
 	struct wall_ns time, next;     /* when it was taken; when the next will be (0: now) */
 	uint64_t age_ns;	       /* of it; at least, where its time cannot be true */
 	bool waits;		       /* it is there and has the newest */
-	uint32_t word;		       /* enum ship_word of engine/policy/ship.h */
+	uint32_t word;		       /* enum ship_word of engine/sched/policy/ship.h */
 };
 
 /* What the name of a snapshot is made of when none is given. */

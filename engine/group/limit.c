@@ -7,7 +7,7 @@
  * Limits.      Each group and each async site has the limit for itself.
  */
 #include "engine/group/features.h"
-#include "engine/policy/hours.h"
+#include "engine/sched/policy/hours.h"
 
 static uint64_t limit_now(const struct group *g)
 {

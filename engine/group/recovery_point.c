@@ -15,7 +15,7 @@
 
 #include "engine/base/size.h"
 #include "engine/group/features.h"
-#include "engine/policy/ship.h"
+#include "engine/sched/policy/ship.h"
 
 #define CHECK_NS (250 * MS_NS)
 

@@ -33,7 +33,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
 #include "engine/group/policy_expiry.h"
-#include "engine/policy/ship.h"
+#include "engine/sched/policy/ship.h"
 #include "engine/port/random.h"
 #include "proto/record_snap.h"
 

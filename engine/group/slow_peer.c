@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "engine/group/features.h"
-#include "engine/policy/slow.h"
+#include "engine/sched/policy/slow.h"
 
 static double ms_of(uint64_t ns)
 {

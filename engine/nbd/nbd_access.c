@@ -12,7 +12,7 @@
 
 #include "engine/base/allow.h"
 #include "engine/base/err.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 
 const char *nbd_access_list(const struct volume_info *info, const char *site_allow)
 {

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 
 #define NBD_RUNS_MAX 6u /* of one piece */
 #define NBD_HOLE_BYTES_MIN \

@@ -20,7 +20,7 @@
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/port/net.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 
 #define NBD_STAGE_BYTES (128u << 10) /* what is received before it is parsed */
 #define NBD_OUT_BYTES 8192u	     /* answers of the handshake; then heads of replies */

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "engine/base/attr.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "proto/cursor.h"
 
 #define NBD_DELTAS_MAX (VOLUME_CONTEXTS_MAX - 1u) /* of one client */

@@ -15,7 +15,7 @@
 #include "engine/base/attr.h"
 #include "engine/nbd/nbd_context.h"
 #include "engine/nbd/nbd_session.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "engine/port/net.h"
 #include "proto/cursor.h"
 #include "proto/nbd.h"

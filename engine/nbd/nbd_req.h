@@ -13,7 +13,7 @@
 #include "engine/base/buf.h"
 #include "engine/base/list.h"
 #include "engine/base/op.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "proto/nbd.h"
 
 struct nbd_conn;

@@ -10,7 +10,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/op.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "engine/port/env.h"
 
 #define NBD_ADDRESSES_MAX 8u

@@ -23,7 +23,7 @@
 #include "engine/ops/redundancy.h"
 #include "engine/ops/request_object.h"
 #include "engine/ops/task_problems.h"
-#include "engine/policy/ship.h"
+#include "engine/sched/policy/ship.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/stall_report.h"
 #include "proto/protect.h"

@@ -130,7 +130,7 @@ struct rules_peer_facts {
 	bool source_ready;  /* it streams in the current session and is near the head */
 	bool source_short;  /* J3: it came back with less than commit */
 	bool source_asked;  /* ... because an operator has it rebuilt */
-	bool slow;	    /* it answers, and too slowly for too long (engine/policy/slow.h) */
+	bool slow;	    /* it answers, and too slowly for too long (engine/sched/policy/slow.h) */
 	bool sick;	    /* it does not join, because it would only be dropped again */
 	bool preferred;	    /* this site is the sick one, so the hold-down does not grow */
 	bool moves_store;   /* SM4: neither its silence nor its new disk counts against it */

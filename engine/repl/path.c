@@ -17,8 +17,8 @@
 #include "engine/repl/path.h"
 
 #include "engine/base/saturate.h"
-#include "engine/policy/health.h"
 #include "engine/repl/peer.h"
+#include "engine/sched/policy/health.h"
 
 #define SAMPLE_NS (200 * MS_NS)
 #define FULL_BYTES_PER_MS 4000U

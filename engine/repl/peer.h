@@ -10,7 +10,7 @@
 #define TS_REPL_PEER_H
 
 #include "engine/base/duplicate.h"
-#include "engine/policy/bucket.h"
+#include "engine/sched/policy/bucket.h"
 #include "engine/port/clock.h"
 #include "engine/repl/conn.h"
 #include "engine/repl/path.h"

@@ -6,9 +6,9 @@
 #define TS_STATE_GROUP_H
 
 #include "engine/base/hist.h"
-#include "engine/policy/catchup.h"
-#include "engine/policy/commit_delay.h"
-#include "engine/policy/slow.h"
+#include "engine/sched/policy/catchup.h"
+#include "engine/sched/policy/commit_delay.h"
+#include "engine/sched/policy/slow.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/authority.h"
 #include "engine/quorum/move.h"

@@ -3,8 +3,8 @@
 #ifndef TS_SHARD_ROUTE_H
 #define TS_SHARD_ROUTE_H
 
-#include "engine/policy/health.h"
 #include "engine/repl/repl.h"
+#include "engine/sched/policy/health.h"
 
 struct conductor;
 struct group;

@@ -4,10 +4,10 @@
 #define TS_STATE_SHARD_H
 
 #include "engine/event/event_log.h"
-#include "engine/policy/disk_health.h"
-#include "engine/policy/starvation.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/authority.h"
+#include "engine/sched/policy/disk_health.h"
+#include "engine/sched/policy/starvation.h"
 #include "engine/sched/store.h"
 #include "engine/state/link.h"
 #include "engine/state/options.h"

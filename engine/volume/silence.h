@@ -3,7 +3,7 @@
 #ifndef TS_VOLUME_SILENCE_H
 #define TS_VOLUME_SILENCE_H
 
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 
 struct conductor;
 struct group;

@@ -10,7 +10,7 @@
 
 #include "engine/base/list.h"
 #include "engine/base/op.h"
-#include "engine/policy/bucket.h"
+#include "engine/sched/policy/bucket.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "proto/volume_options.h"

@@ -5,7 +5,7 @@
 #ifndef TS_VOLUME_VOLUME_H
 #define TS_VOLUME_VOLUME_H
 
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 
 struct conductor; /* all groups of this site */
 

@@ -3,7 +3,7 @@
 #ifndef TS_VOLUME_WRITER_H
 #define TS_VOLUME_WRITER_H
 
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 
 /* These implement the operations of the same names in struct bdev_ops. */
 MUST_CHECK int writer_check(const struct volume *v, const struct volume_session *session,

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "engine/ops/handler.h"
 #include "tests/scenario/force.h"
 #include "tests/scenario/words.h"

@@ -4,7 +4,7 @@
 #define TS_SIM_LOAD_CLIENT_H
 
 #include "engine/base/hist.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "engine/site/site.h"
 #include "engine/volume/volume.h"
 #include "tests/sim/load_report.h"

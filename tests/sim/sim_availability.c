@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "engine/quorum/member_state.h"
 #include "engine/quorum/rules.h"
 #include "tests/sim/cluster_run.h"

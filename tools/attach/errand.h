@@ -12,7 +12,7 @@
 
 #include "engine/base/list.h"
 #include "engine/base/types.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 
 #define ERRANDS_MAX 4096u
 

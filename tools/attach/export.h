@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tools/attach/export.h: the one volume that the helper's front door serves (engine/bdev/bdev.h): a remote one.
+ * tools/attach/export.h: the one volume that the helper's front door serves (engine/port/bdev.h): a remote one.
  */
 #ifndef TS_ATTACH_EXPORT_H
 #define TS_ATTACH_EXPORT_H
 
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "tools/attach/memory.h"
 
 struct remote;

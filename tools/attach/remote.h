@@ -16,7 +16,7 @@
 #include "engine/base/op.h"
 #include "engine/base/uuid.h"
 #include "engine/port/env.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 #include "tools/attach/talk.h"
 
 #define REMOTE_SITES_MAX 8u

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/nbd/fake_volume.h: the volume room as a test wants it: exports in memory, results on
- * demand.  It implements engine/bdev/bdev.h and checks its contract with assertions.
+ * demand.  It implements engine/port/bdev.h and checks its contract with assertions.
  */
 #ifndef TS_TESTS_FAKE_VOLUME_H
 #define TS_TESTS_FAKE_VOLUME_H
 
 #include "engine/port/env.h"
-#include "engine/bdev/bdev.h"
+#include "engine/port/bdev.h"
 
 #define FAKE_VOLUMES_MAX 600u
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "engine/policy/bucket.h"
+#include "engine/sched/policy/bucket.h"
 
 #include <check.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "engine/policy/commit_delay.h"
+#include "engine/sched/policy/commit_delay.h"
 
 #include <check.h>
 

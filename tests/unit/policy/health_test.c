@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Telling sick disks, paths and sites from busy ones. */
-#include "engine/policy/health.h"
+#include "engine/sched/policy/health.h"
 
 #include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/loss.h"
-#include "engine/policy/disk_health.h"
+#include "engine/sched/policy/disk_health.h"
 
 #define TICK_MS 100U
 #define BOUND_MS 300U

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "engine/policy/hours.h"
+#include "engine/sched/policy/hours.h"
 
 #include <check.h>
 

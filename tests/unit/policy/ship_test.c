@@ -2,7 +2,7 @@
 #include <check.h>
 #include <stdlib.h>
 
-#include "engine/policy/ship.h"
+#include "engine/sched/policy/ship.h"
 
 #define MIN 60ull
 

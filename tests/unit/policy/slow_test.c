@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "engine/policy/slow.h"
+#include "engine/sched/policy/slow.h"
 
 #include <check.h>
 #include <stdlib.h>

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/policy/bucket.c
+ * engine/sched/policy/bucket.c
  * Purpose.     A limit of bytes per second.
  * Invariants.  BK1 Over any time t at one rate at most rate * (t + the credit) and one piece are taken.
  *              BK2 Whoever waits as long as it is told may take something then: no rate is so low that
  *                  nothing goes for ever.
  */
-#include "engine/policy/bucket.h"
+#include "engine/sched/policy/bucket.h"
 
 #include "engine/base/assert.h"
 

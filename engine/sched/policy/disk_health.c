@@ -10,7 +10,7 @@
  * A disk is sick once its stalls take a fifth of the window and are spread over more than half of it.
  * It is well again after half a window without a stall, or at once if there was only one.
  */
-#include "engine/policy/disk_health.h"
+#include "engine/sched/policy/disk_health.h"
 
 #include "engine/base/saturate.h"
 

@@ -7,7 +7,7 @@
  * does.  A fault that follows the role, such as one caused by the clients, would still move it back and
  * forth.  A store that gives way again is therefore no target for a time, which doubles with each relapse.
  */
-#include "engine/policy/health.h"
+#include "engine/sched/policy/health.h"
 
 #include "engine/base/saturate.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/policy/ship.h: when a snapshot is sent to a distant site, and which of those sent are kept. */
+/* engine/sched/policy/ship.h: when a snapshot is sent to a distant site, and which of those sent are kept. */
 #ifndef TS_POLICY_SHIP_H
 #define TS_POLICY_SHIP_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/policy/slow.h: is a peer that answers so slow that the group is better off without it? */
+/* engine/sched/policy/slow.h: is a peer that answers so slow that the group is better off without it? */
 #ifndef TS_POLICY_SLOW_H
 #define TS_POLICY_SLOW_H
 

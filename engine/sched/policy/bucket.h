@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/policy/bucket.h: a limit of bytes, or of anything that is counted, per second, kept by asking before and telling
+ * engine/sched/policy/bucket.h: a limit of bytes, or of anything that is counted, per second, kept by asking before and telling
  * afterwards.
  *
  * What was taken puts the next moment off by its time at the rate; what was not used is kept for

@@ -8,7 +8,7 @@
  * acknowledged, but only for a fraction of the time that a commit takes.  Small batches start no
  * delay, and a client that does not respond this way turns it off for a while.
  */
-#include "engine/policy/commit_delay.h"
+#include "engine/sched/policy/commit_delay.h"
 
 #include "engine/base/saturate.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/policy/hours.h: a limit that holds at some hours of the day. */
+/* engine/sched/policy/hours.h: a limit that holds at some hours of the day. */
 #ifndef TS_POLICY_HOURS_H
 #define TS_POLICY_HOURS_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/policy/ship.c
+ * engine/sched/policy/ship.c
  * Purpose.     The deadline of snapshots for a distant site, and what is kept of them.
  * Invariants.  PS1 A copy taken at t is there at t + took.  So that the one before, taken at n, is no older than the RPO
  *                  until then, t is at most n + rpo - took.
@@ -10,7 +10,7 @@
  *                  way.  What a silent site has is among the oldest, if it was silent before, too; else among the
  *                  newest of those.
  */
-#include "engine/policy/ship.h"
+#include "engine/sched/policy/ship.h"
 
 #define SITES_LEAVE 6u /* PS3: three sites, two each */
 

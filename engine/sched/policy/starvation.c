@@ -10,7 +10,7 @@
  * work for both.  It therefore keeps its sessions, and waits longer for a silent primary.  It still waits
  * for a minute after it has recovered, because it may have recovered only by losing its groups.
  */
-#include "engine/policy/starvation.h"
+#include "engine/sched/policy/starvation.h"
 
 #include "engine/base/saturate.h"
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/policy/slow.c
+ * engine/sched/policy/slow.c
  * Purpose.     A peer that is alive and slow makes every write slow: when that lasts, the group goes on without it.
  * Invariants.  SL1 A peer within the absolute bound is never slow, however fast the own journal is.
  *              SL2 One window within the bounds, and the time begins anew.
  */
-#include "engine/policy/slow.h"
+#include "engine/sched/policy/slow.h"
 
 #include "engine/base/assert.h"
 #include "engine/base/saturate.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/policy/hours.c: 22:00 to 06:00 is night, and both ends of it are on different days. */
-#include "engine/policy/hours.h"
+/* engine/sched/policy/hours.c: 22:00 to 06:00 is night, and both ends of it are on different days. */
+#include "engine/sched/policy/hours.h"
 
 #include "engine/base/assert.h"
 

@@ -7,7 +7,7 @@
  * repeated later with half the rate.  The same applies to a peer whose backlog fills the journal and
  * thereby holds the clients below that rate.
  */
-#include "engine/policy/catchup.h"
+#include "engine/sched/policy/catchup.h"
 #include "engine/base/saturate.h"
 
 #define LAG_BYTES_MIN (1ull << 20)
