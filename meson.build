@@ -48,7 +48,7 @@ root_inc = include_directories('.')
 
 raft_is_usable = dep_raft.found()
 if raft_is_usable and meson.can_run_host_binaries()
-  raft_probe = cc.run('#include "engine/quorum/raft_probe.c"\nint main(void) { return !raft_probe_is_compatible(); }',
+  raft_probe = cc.run('#include "engine/quorum/raft/raft_probe.c"\nint main(void) { return !raft_probe_is_compatible(); }',
                       include_directories: root_inc, dependencies: dep_raft, name: 'raft memory ownership')
   raft_is_usable = raft_probe.compiled() and raft_probe.returncode() == 0
 endif

@@ -32,7 +32,7 @@ enum quorum_frame_type {
 	QUORUM_PROPOSE = 4, /* payload: a batch of commands (fsm_batch_encode) */
 	QUORUM_RAFT = 5,
 	QUORUM_HEADS =
-		6, /* to a member with QUORUM_FEATURE_HEADS; payload: engine/quorum/heads.h */
+		6, /* to a member with QUORUM_FEATURE_HEADS; payload: engine/quorum/fsm/heads.h */
 	QUORUM_INVITE =
 		7, /* in the place of HELLO: who are you, or: take part; answered by HELLO */
 	QUORUM_LEAD =
@@ -126,7 +126,7 @@ MUST_CHECK int quorum_renew_decode(const void *data, uint32_t bytes, struct quor
 #define QUORUM_RELAY_BYTES 64u
 
 struct quorum_report {
-	uint8_t disk_fault, restart_fault;	 /* engine/quorum/faults.h */
+	uint8_t disk_fault, restart_fault;	 /* engine/quorum/fsm/faults.h */
 	uint32_t sessions[QUORUM_PEERS_MAX + 1]; /* the sender's numbers, by raft id; 0: none */
 };
 

@@ -111,7 +111,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_VIEWS 256ull      /* link messages VIEW and VIEW_ASK */
 #define REPL_FEATURE_TENURE 8192ull    /* the cfg of a PONG may become `joined` before it streams */
 #define REPL_FEATURE_OPTIONS 1024ull   /* FULL with options of volumes */
-#define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/move.h */
+#define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/rules/move.h */
 #define REPL_FEATURE_TOMBSTONES 4096ull	  /* SNAPS_DELETED; a follower lists and sends snapshots */
 #define REPL_FEATURE_RESERVE (1ull << 19) /* RESERVE, and reserved blocks in COMPARE_TOLD */
 #define REPL_FEATURE_PROBE (1ull << 22) /* this HELLO only asks whether its sender is a duplicate */

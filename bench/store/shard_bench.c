@@ -19,7 +19,7 @@
 #include "engine/os/uring/call.h"
 #include "engine/os/uring/mailbox.h"
 #include "engine/os/uring/thread.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/member/member.h"
 #include "engine/site/directory.h"
 #include "engine/site/shard_set.h"
 #include "engine/volume/volume.h"

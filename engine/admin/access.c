@@ -21,7 +21,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/size.h"
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 
 #define HELLO_BYTES_MAX 4096u
 #define VIEWER_BYTES_MAX 65536u

@@ -12,7 +12,7 @@
 #include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/size.h"
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 
 #define LINES_MAX 32u
 

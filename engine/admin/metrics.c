@@ -24,8 +24,8 @@
 #include "engine/nbd/nbd_server.h"
 #include "engine/ops/command.h"
 #include "engine/ops/service.h"
-#include "engine/quorum/authority.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/authority/authority.h"
+#include "engine/quorum/member/member.h"
 #include "proto/protect.h"
 
 enum metric_id {

@@ -10,7 +10,7 @@
 #include "engine/admin/forward.h"
 #include "engine/admin/server_state.h"
 #include "engine/ops/handler.h"
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 #include "proto/admin.pb-c.h"
 
 #define SESSION_WAIT_REQUEST CHANNEL_WAIT_OWNER

@@ -22,7 +22,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/ops/service.h"
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 
 #define DAY_NS (86400 * SEC_NS)
 

@@ -15,7 +15,7 @@
 #include "engine/admin/session.h"
 #include "engine/admin/shards.h"
 #include "engine/ops/clients.h"
-#include "engine/quorum/move.h"
+#include "engine/quorum/rules/move.h"
 
 #define STATUS_ROWS_MAX 64u
 #define ROWS_MAX 1000u /* of the longest kind, they fit a frame */

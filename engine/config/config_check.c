@@ -25,7 +25,7 @@
 #include "engine/config/config_access.h"
 #include "engine/config/config_stores.h"
 #include "engine/config/socket_access.h"
-#include "engine/quorum/roster.h"
+#include "engine/quorum/fsm/roster.h"
 #include "engine/os/posix/address.h"
 #include "engine/os/posix/file.h"
 

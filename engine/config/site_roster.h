@@ -4,7 +4,7 @@
 #define TS_CONFIG_SITE_ROSTER_H
 
 #include "engine/config/site_files.h"
-#include "engine/quorum/roster_change.h"
+#include "engine/quorum/fsm/roster_change.h"
 
 struct site_roster {
 	struct roster_seed seed;

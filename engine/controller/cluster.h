@@ -47,7 +47,7 @@ struct store_offer {
 	bool asked; /* for a newer one */
 	enum site_mode mode;
 	bool accepts;
-	uint8_t restart_fault; /* engine/quorum/faults.h */
+	uint8_t restart_fault; /* engine/quorum/fsm/faults.h */
 	uint64_t writable_bytes, reclaimable_bytes;
 	uint64_t host; /* as by net_host_digest; 0: unknown */
 	char zone[SITE_NAME_BYTES_MAX + 1];

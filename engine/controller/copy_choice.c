@@ -4,7 +4,7 @@
  *
  * While a site can neither follow a group's primary nor take over, it keeps searching the cluster
  * for copies, so that `status` and `explain` can name the best one without waiting.  Synchronous,
- * asynchronous, distant and former replicas all take part, and quorum/copy_rank.h orders them.
+ * asynchronous, distant and former replicas all take part, and quorum/rules/copy_rank.h orders them.
  */
 #include "engine/controller/copy_search.h"
 #include "engine/controller/group_recovery.h"

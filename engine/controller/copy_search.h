@@ -4,7 +4,7 @@
 #define TS_CONTROLLER_COPY_SEARCH_H
 
 #include "engine/controller/cluster.h"
-#include "engine/quorum/recovery.h"
+#include "engine/quorum/rules/recovery.h"
 
 /* These values are sent (proto/repl.md). */
 enum copy_flag {

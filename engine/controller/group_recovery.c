@@ -2,7 +2,7 @@
 /*
  * Registering groups with a recovered quorum.
  *
- * Every site that remembers a group searches the cluster for its copies, and quorum/recovery.c tells
+ * Every site that remembers a group searches the cluster for its copies, and quorum/rules/recovery.c tells
  * it whether it has the one to resume from.  That site proposes a view, which the quorum accepts only
  * while it has none.  Nothing is stored meanwhile, so a restart merely repeats the search.
  */
@@ -13,8 +13,8 @@
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/controller/copy_search.h"
-#include "engine/quorum/fsm.h"
-#include "engine/quorum/heads.h"
+#include "engine/quorum/fsm/fsm.h"
+#include "engine/quorum/fsm/heads.h"
 
 #define PROPOSE_NS (500 * MS_NS)
 #define RIVAL_SEARCH_NS (5 * SEC_NS)

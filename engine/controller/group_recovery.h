@@ -5,8 +5,8 @@
 
 #include "engine/controller/cluster.h"
 #include "engine/diagnosis/cluster.h"
-#include "engine/quorum/recovery.h"
-#include "engine/quorum/registration.h"
+#include "engine/quorum/rules/recovery.h"
+#include "engine/quorum/rules/registration.h"
 
 /* What this store has of a group, for the sites that ask. */
 struct recovery_copy group_recovery_copy(struct conductor *c, const struct uuid *group);

@@ -4,7 +4,7 @@
 #define TS_DIAGNOSIS_GROUP_H
 
 #include "engine/diagnosis/diagnosis.h"
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 #include "engine/state/status.h"
 
 #define VOTERS_TEXT_BYTES 160U

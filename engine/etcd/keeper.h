@@ -2,7 +2,7 @@
 /*
  * engine/etcd/keeper.h: an etcd cluster in the place of this site's quorum member.
  *
- * It talks to the engine as a member does: the same two mailboxes and mails (quorum/authority_mail.h), so authority_open
+ * It talks to the engine as a member does: the same two mailboxes and mails (quorum/authority/authority_mail.h), so authority_open
  * is what the engine sees.  Requests leave through a struct http_port; whoever runs it calls keeper_run when something may
  * be due, and gives back each call that ended.  All in one thread; nothing here blocks, or reads a clock.
  */

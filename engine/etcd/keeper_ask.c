@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/etcd/keeper_ask.c
- * Purpose.     A command becomes a transaction: the rules of the state machine (quorum/fsm.c) are evaluated here on what was
+ * Purpose.     A command becomes a transaction: the rules of the state machine (quorum/fsm/fsm.c) are evaluated here on what was
  *              read, and etcd writes the result only if that is still what it has.
  * Invariants.  T1  The condition is the key's revision and its whole value: revisions are used again after etcd was
  *                  restored from a copy, and then the value decides.

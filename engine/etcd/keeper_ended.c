@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/etcd/keeper_ended.c
- * Purpose.     Documents of deleted groups stay, so that a late retry cannot create them again (F5 of quorum/fsm.c); but not for ever:
+ * Purpose.     Documents of deleted groups stay, so that a late retry cannot create them again (F5 of quorum/fsm/fsm.c); but not for ever:
  *              whoever drills every night makes and deletes a group every night.
  * Invariants.  D1  Only a document that still says "deleted" goes: the condition is its whole value.
  * Limits.      The newest ENDED_KEEP stay; one goes at a time, and after a failure the next attempt is TIDY_MS later.

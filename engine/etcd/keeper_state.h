@@ -6,8 +6,8 @@
 #include "engine/base/loss.h"
 #include "engine/etcd/keeper.h"
 #include "engine/etcd/wire.h"
-#include "engine/quorum/authority_mail.h"
-#include "engine/quorum/roster_change.h"
+#include "engine/quorum/authority/authority_mail.h"
+#include "engine/quorum/fsm/roster_change.h"
 
 #define KEEPER_CALLS_MAX 16u /* transactions on their way */
 #define KEEPER_BUCKETS 256u

@@ -10,7 +10,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/etcd/base64.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 
 #define COMMANDS_MAX 65535
 

@@ -13,8 +13,8 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
-#include "engine/quorum/roster.h"
-#include "engine/quorum/view.h"
+#include "engine/quorum/fsm/roster.h"
+#include "engine/quorum/fsm/view.h"
 
 /* A site that decides: every one but those that only follow. */
 struct value_site {

@@ -3,7 +3,7 @@
 #ifndef TS_GROUP_EXCHANGE_H
 #define TS_GROUP_EXCHANGE_H
 
-#include "engine/quorum/rules.h"
+#include "engine/quorum/rules/rules.h"
 
 struct group;
 

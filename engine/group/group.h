@@ -3,8 +3,8 @@
 #ifndef TS_GROUP_GROUP_H
 #define TS_GROUP_GROUP_H
 
-#include "engine/quorum/copy_rank.h"
-#include "engine/quorum/promotion.h"
+#include "engine/quorum/rules/copy_rank.h"
+#include "engine/quorum/rules/promotion.h"
 #include "engine/state/sickness.h"
 #include "engine/store/snapshot.h"
 #include "engine/volume/group_io.h"

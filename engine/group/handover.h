@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "engine/base/attr.h"
-#include "engine/quorum/move.h"
+#include "engine/quorum/rules/move.h"
 
 struct group;
 

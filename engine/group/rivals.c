@@ -11,7 +11,7 @@
  * its intent in every answer to a survey, and only then asks its rivals, so that of two such sites at
  * least one sees the other.  The intent needs no disk: it ends with the command, or becomes a view.
  *
- * The decisions are in engine/quorum/promotion.c.  This file gathers their facts and repeats the questions.
+ * The decisions are in engine/quorum/rules/promotion.c.  This file gathers their facts and repeats the questions.
  */
 #include "engine/group/rivals.h"
 

@@ -4,7 +4,7 @@
 #define TS_VOLUME_SURVEY_H
 
 #include "engine/base/site_set.h"
-#include "engine/quorum/copy_rank.h"
+#include "engine/quorum/rules/copy_rank.h"
 #include "engine/repl/repl.h"
 
 struct group;

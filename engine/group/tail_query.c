@@ -3,7 +3,7 @@
  * Comparing journals before a claim (rules J4 and T2 to T4).
  *
  * A claimant asks each other member for the end of its journal, and fetches what that one has more of
- * the same history.  quorum/claim.c judges the answers.
+ * the same history.  quorum/rules/claim.c judges the answers.
  *
  * With three members, an answer can also keep its sender in the in-sync set.  Question and answer then
  * name their configuration, and the question is repeated until the claim, because the other member may be
@@ -11,7 +11,7 @@
  */
 #include "engine/base/err.h"
 #include "engine/group/features.h"
-#include "engine/quorum/copy_rank.h"
+#include "engine/quorum/rules/copy_rank.h"
 
 #define AGAIN_NS (50 * MS_NS)
 

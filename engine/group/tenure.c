@@ -20,7 +20,7 @@
  * A claim without the peer (peer_wait.c) counts as forced: a peer that returns with more keeps it as
  * a branch.  For a primary that succeeds itself, the table of epochs shows this (repl/source.c).
  *
- * The decisions are in engine/quorum/membership.c.  This file keeps their state and makes the proposals.
+ * The decisions are in engine/quorum/rules/membership.c.  This file keeps their state and makes the proposals.
  */
 #include "engine/group/tenure.h"
 
@@ -31,7 +31,7 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/group/features.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 #include "engine/store/watermark.h"
 
 #define RETRY_NS (REQUEST_AGAIN_MS * MS_NS)

@@ -8,7 +8,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
-#include "engine/quorum/membership.h"
+#include "engine/quorum/rules/membership.h"
 
 struct group;
 struct rules_facts;

@@ -16,7 +16,7 @@
 #include "engine/node/shard_threads.h"
 #include "engine/os/posix/rebind.h"
 #include "engine/port/clock.h"
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 #include "engine/settings/site_settings.h"
 
 #define SEALS (SEAL_ADMIN + 1)

@@ -9,7 +9,7 @@
 #include "engine/base/attr.h"
 #include "engine/config/config.h"
 #include "engine/port/mailbox.h"
-#include "engine/quorum/faults.h"
+#include "engine/quorum/fsm/faults.h"
 
 struct identity;
 struct quorum_thread;

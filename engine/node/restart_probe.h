@@ -4,7 +4,7 @@
 #define TS_NODE_RESTART_PROBE_H
 
 #include "engine/node/reload.h"
-#include "engine/quorum/faults.h"
+#include "engine/quorum/fsm/faults.h"
 
 struct restart_probe;
 struct uring_loop;

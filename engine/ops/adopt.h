@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 #include "engine/base/attr.h"
-#include "engine/quorum/view.h"
+#include "engine/quorum/fsm/view.h"
 
 struct conductor_request;
 struct group;

@@ -22,7 +22,7 @@
 #include "engine/ops/former_copy.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/unregistered.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 
 #define RECONNECT_S 5U
 #define SEARCH_NS (3 * SEC_NS)

@@ -22,7 +22,7 @@
 #include "engine/ops/request_store.h"
 #include "engine/ops/standby_admit.h"
 #include "engine/port/random.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 
 /* Its caller must not take a group that has gone to another store for a deleted one. */
 static bool group_has_left(struct conductor_request *r)

@@ -20,7 +20,7 @@
 #include "engine/ops/request_cluster.h"
 #include "engine/ops/stop_check.h"
 #include "engine/ops/unique_data.h"
-#include "engine/quorum/roster.h"
+#include "engine/quorum/fsm/roster.h"
 #include "proto/deleted.h"
 
 #define REPLY_BYTES_MAX (1000u << 10)

@@ -11,7 +11,7 @@
 #include "engine/controller/cluster.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_group.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 #include "proto/repl.h"
 
 #define REPORTS_NS (3 * SEC_NS)

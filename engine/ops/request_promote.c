@@ -2,7 +2,7 @@
 /*
  * The commands `demote` and `promote`: a planned move in two durable steps (see handover.c).
  *
- * engine/quorum/promotion.c decides whether a site may promote; this file words the refusals.
+ * engine/quorum/rules/promotion.c decides whether a site may promote; this file words the refusals.
  */
 #include <string.h>
 
@@ -10,7 +10,7 @@
 #include "engine/ops/handler.h"
 #include "engine/ops/request.h"
 #include "engine/ops/request_role.h"
-#include "engine/quorum/promotion.h"
+#include "engine/quorum/rules/promotion.h"
 #include "proto/repl.h"
 
 #define NEWS_NS SEC_NS /* for a demotion that was just answered to arrive here */

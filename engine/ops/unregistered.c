@@ -4,7 +4,7 @@
  *
  * Two paths register such a group without a command: adopt.c for one that has no other member, and
  * shard/forgotten.c for the rest.  Both ask here first.  We gather the facts from the quorum and
- * from a search of the cluster, and quorum/registration.c decides (R18).
+ * from a search of the cluster, and quorum/rules/registration.c decides (R18).
  */
 #include "engine/ops/unregistered.h"
 
@@ -12,7 +12,7 @@
 
 #include "engine/controller/copy_search.h"
 #include "engine/controller/group_recovery.h"
-#include "engine/quorum/registration.h"
+#include "engine/quorum/rules/registration.h"
 #include "proto/repl.h"
 
 #define CONNECT_NS (3 * SEC_NS) /* that a former standalone site waits for the others */

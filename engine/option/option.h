@@ -11,7 +11,7 @@
 #include <stddef.h>
 
 #include "engine/base/role.h"
-#include "engine/quorum/view.h"
+#include "engine/quorum/fsm/view.h"
 #include "proto/volume_options.h"
 
 #define OPTION_TEXT_BYTES (ALLOW_BYTES_MAX + 1)

@@ -10,7 +10,7 @@
 
 #include <stddef.h>
 
-#include "engine/quorum/view.h"
+#include "engine/quorum/fsm/view.h"
 
 #define PLAN_COPIES_AT_ONCE 2u /* from one store, and to one store (PL4) */
 #define PLAN_PARTNERS 6u     /* other sites with which one shares groups, before it prefers those */

@@ -8,7 +8,7 @@
  */
 #include "engine/base/seeded_bug.h"
 #include "engine/plan/plan.h"
-#include "engine/quorum/move.h"
+#include "engine/quorum/rules/move.h"
 
 static bool has_all_copies(const struct plan_retired *r)
 {

@@ -12,7 +12,7 @@
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/plan/plan.h"
-#include "engine/quorum/move.h"
+#include "engine/quorum/rules/move.h"
 
 #define ARRIVAL_MS 5000u
 #define STALL_MIN_MS 20000U

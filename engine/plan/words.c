@@ -7,7 +7,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/size.h"
 #include "engine/plan/plan.h"
-#include "engine/quorum/move.h"
+#include "engine/quorum/rules/move.h"
 
 PRINTF_LIKE(3, 4)
 static void append(char *text, size_t bytes, const char *format, ...)

@@ -208,7 +208,7 @@ struct link_msg {
 	uint32_t group_count;
 	struct link_group groups[LINK_GROUPS_MAX];
 	uint32_t
-		view_bytes; /* VIEW, TAKEN, VERIFY_*, SNAPS_*: 1.., opaque here (engine/quorum/fsm.h) */
+		view_bytes; /* VIEW, TAKEN, VERIFY_*, SNAPS_*: 1.., opaque here (engine/quorum/fsm/fsm.h) */
 	uint8_t view[LINK_LARGE_VIEW_BYTES_MAX];
 	struct link_room room;
 	/* TAIL_TOLD and TAIL_ASK: valid until the next take; borrowed by send. */

@@ -25,7 +25,7 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 #include "engine/shard/private.h"
 
 bool group_is_unknown(const struct group *g)

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/deleted.h"
 

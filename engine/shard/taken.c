@@ -28,7 +28,7 @@
 #include "engine/base/log.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 #include "engine/shard/private.h"
 
 #define LOOK_NS (100 * MS_NS)

@@ -12,7 +12,7 @@
  * it and that primary no longer has it, and no other site adopts its outdated view meanwhile.
  */
 
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 #include "engine/shard/private.h"
 #include "proto/repl.h"
 

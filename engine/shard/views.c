@@ -14,7 +14,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 #include "engine/shard/private.h"
 
 #define ASK_NS SEC_NS

@@ -13,7 +13,7 @@
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
 #include "engine/controller/capacity.h"
-#include "engine/quorum/move.h"
+#include "engine/quorum/rules/move.h"
 #include "engine/site/shard_state.h"
 
 #define DRAIN_PASS_NS SEC_NS

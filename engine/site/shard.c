@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "engine/base/seeded_bug.h"
-#include "engine/quorum/rules.h"
+#include "engine/quorum/rules/rules.h"
 #include "engine/site/disk_probe.h"
 #include "engine/site/shard_state.h"
 #include "engine/store/admission.h"

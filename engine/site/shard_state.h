@@ -5,7 +5,7 @@
 
 #include "engine/port/clock.h"
 #include "engine/port/mailbox.h"
-#include "engine/quorum/authority_mirror.h"
+#include "engine/quorum/authority/authority_mirror.h"
 #include "engine/sched/share.h"
 #include "engine/site/directory.h"
 #include "engine/site/move_state.h"

@@ -20,7 +20,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 #include "engine/site/shard_state.h"
 
 enum stop_step { STOP_SHARDS, STOP_NBD, STOP_ACCEPTOR, STOP_AUTHORITY, STOP_FORMER, STOP_DONE };

@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "engine/base/site_set.h"
-#include "engine/quorum/view.h"
+#include "engine/quorum/fsm/view.h"
 
 /* The sites of a view, and two that have left it or are about to join. */
 #define GROUP_PEERS_MAX (SITES_MAX + 2u)

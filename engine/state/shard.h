@@ -5,7 +5,7 @@
 
 #include "engine/event/event_log.h"
 #include "engine/port/clock.h"
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 #include "engine/sched/policy/disk_health.h"
 #include "engine/sched/policy/starvation.h"
 #include "engine/sched/store.h"

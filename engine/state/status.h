@@ -5,7 +5,7 @@
 
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
-#include "engine/quorum/view.h"
+#include "engine/quorum/fsm/view.h"
 #include "engine/state/limit.h"
 #include "engine/state/sickness.h"
 #include "proto/volume_options.h"

@@ -22,7 +22,7 @@
 #include "engine/event/event_history.h"
 #include "engine/os/uring/call.h"
 #include "engine/port/clock.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/member/member.h"
 #include "engine/web/event_json.h"
 
 #define STEP_VOLUMES 64u

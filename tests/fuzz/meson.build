@@ -27,17 +27,17 @@ executable('archive_fuzz', 'archive_fuzz.c', fuzz_extension, files('../../proto/
 executable('repl_fuzz', 'repl_fuzz.c', files('../../proto/repl.c', '../../proto/block_version.c', '../../proto/volume_options.c', '../../engine/repl/link.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-fuzz_tables = files('../../engine/quorum/fsm_table.c', '../../engine/quorum/roster.c')
+fuzz_tables = files('../../engine/quorum/fsm/fsm_table.c', '../../engine/quorum/fsm/roster.c')
 executable('quorum_fuzz', 'quorum_fuzz.c', fuzz_tables,
-           files('../../proto/quorum.c', '../../engine/quorum/consensus.c', '../../engine/quorum/consensus_members.c',
-                 '../../engine/quorum/raft_conf.c', '../../engine/quorum/fsm.c',
-                 '../../engine/quorum/heads.c', '../../engine/quorum/member_seats.c', '../../engine/quorum/member_summary.c',
-                 '../../engine/quorum/fsm_codec.c', '../../engine/quorum/memlog.c'), link_with: fuzz_base,
+           files('../../proto/quorum.c', '../../engine/quorum/raft/consensus.c', '../../engine/quorum/raft/consensus_members.c',
+                 '../../engine/quorum/raft/raft_conf.c', '../../engine/quorum/fsm/fsm.c',
+                 '../../engine/quorum/fsm/heads.c', '../../engine/quorum/member/member_seats.c', '../../engine/quorum/member/member_summary.c',
+                 '../../engine/quorum/fsm/fsm_codec.c', '../../engine/quorum/raft/memlog.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: quorum_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('etcd_fuzz', 'etcd_fuzz.c', fuzz_tables,
            files('../../engine/etcd/base64.c', '../../engine/etcd/value.c', '../../engine/etcd/wire.c',
-                 '../../engine/quorum/fsm.c', '../../engine/quorum/fsm_codec.c'), link_with: fuzz_base,
+                 '../../engine/quorum/fsm/fsm.c', '../../engine/quorum/fsm/fsm_codec.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: etcd_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('store_fuzz', 'store_fuzz.c', files('../../proto/store.c', '../../engine/store/checkpoint/root_codec.c'), link_with: fuzz_base,

@@ -9,9 +9,9 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
-#include "engine/quorum/consensus.h"
-#include "engine/quorum/fsm.h"
-#include "engine/quorum/member_summary.h"
+#include "engine/quorum/raft/consensus.h"
+#include "engine/quorum/fsm/fsm.h"
+#include "engine/quorum/member/member_summary.h"
 #include "proto/quorum.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member/member_state.h"
 #include "tests/sim/auth_sim.h"
 
 #define AGAIN_NS (200 * MS_NS)

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member/member_state.h"
 #include "tests/sim/auth_sim.h"
 
 static bool is_settled(void *ctx)

@@ -15,7 +15,7 @@
 #ifndef TS_SIM_AUTH_SIM_H
 #define TS_SIM_AUTH_SIM_H
 
-#include "engine/quorum/rules.h"
+#include "engine/quorum/rules/rules.h"
 #include "tests/unit/quorum/cluster.h"
 
 #define AUTH_SITES 2u

@@ -14,8 +14,8 @@
 
 #include "engine/base/err.h"
 #include "engine/port/bdev.h"
-#include "engine/quorum/member_state.h"
-#include "engine/quorum/rules.h"
+#include "engine/quorum/member/member_state.h"
+#include "engine/quorum/rules/rules.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/lasting_fault.h"
 #include "tests/sim/runner.h"

@@ -12,8 +12,8 @@
 
 #include "engine/base/err.h"
 #include "engine/ops/request_cluster.h"
-#include "engine/quorum/fsm.h"
-#include "engine/quorum/registration.h"
+#include "engine/quorum/fsm/fsm.h"
+#include "engine/quorum/rules/registration.h"
 #include "tests/sim/copies_run.h"
 #include "tests/sim/runner.h"
 

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/quorum/move.h"
+#include "engine/quorum/rules/move.h"
 #include "engine/store/snapshot.h"
 #include "proto/record_snap.h"
 #include "proto/store.h"

@@ -18,9 +18,9 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/member_state.h"
-#include "engine/quorum/membership.h"
-#include "engine/quorum/recovery.h"
+#include "engine/quorum/member/member_state.h"
+#include "engine/quorum/rules/membership.h"
+#include "engine/quorum/rules/recovery.h"
 #include "tests/sim/client.h"
 #include "tests/sim/pool_world.h"
 #include "tests/sim/runner.h"

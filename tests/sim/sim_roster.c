@@ -18,7 +18,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/vformat.h"
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member/member_state.h"
 #include "tests/sim/runner.h"
 #include "tests/unit/quorum/cluster.h"
 

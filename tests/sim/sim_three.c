@@ -10,8 +10,8 @@
 
 #include "engine/ops/request_role.h"
 #include "engine/ops/request_store.h"
-#include "engine/quorum/membership.h"
-#include "engine/quorum/rules.h"
+#include "engine/quorum/rules/membership.h"
+#include "engine/quorum/rules/rules.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/site_etcd.h"

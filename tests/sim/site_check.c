@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/quorum/move.h"
+#include "engine/quorum/rules/move.h"
 #include "engine/store/watermark.h"
 #include "tests/sim/site_sim.h"
 

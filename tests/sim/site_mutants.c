@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/sim/site_mutants.c: rules_mutant 1.., then repl_mutant 1.., then store_mutant 1.., then member_mutant 1.. */
-#include "engine/quorum/rules.h"
+#include "engine/quorum/rules/rules.h"
 #include "tests/sim/site_sim.h"
 
 const char *const sim_mutant_names[] = {"none",

@@ -16,8 +16,8 @@
 #ifndef TS_SIM_SITE_SIM_H
 #define TS_SIM_SITE_SIM_H
 
-#include "engine/quorum/authority.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/authority/authority.h"
+#include "engine/quorum/member/member.h"
 #include "engine/site/shard_set.h"
 #include "tests/lib/requests.h"
 #include "tests/sim/client.h"

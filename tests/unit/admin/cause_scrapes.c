@@ -14,7 +14,7 @@
 #include "engine/base/err.h"
 #include "engine/ops/handler.h"
 #include "engine/ops/request_cluster.h"
-#include "engine/quorum/faults.h"
+#include "engine/quorum/fsm/faults.h"
 #include "proto/standby.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/admin/fake_rooms.h"

@@ -8,8 +8,8 @@
 
 #include "engine/base/hist.h"
 #include "engine/ops/command.h"
-#include "engine/quorum/authority.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/authority/authority.h"
+#include "engine/quorum/member/member.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/store.h"
 

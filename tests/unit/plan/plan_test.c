@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/quorum/fsm.h"
-#include "engine/quorum/move.h"
+#include "engine/quorum/fsm/fsm.h"
+#include "engine/quorum/rules/move.h"
 
 #define SITES 12u
 #define GIB (1ull << 30)

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/authority.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/authority/authority.h"
+#include "engine/quorum/member/member.h"
 #include "tests/lib/fakes.h"
 
 struct watcher {

@@ -8,7 +8,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member/member_state.h"
 
 static void check(struct world *w, void *ctx);
 static void check_member(struct cluster *c, struct cluster_node *n);

@@ -6,8 +6,8 @@
 #ifndef TS_TESTS_QUORUM_CLUSTER_H
 #define TS_TESTS_QUORUM_CLUSTER_H
 
-#include "engine/quorum/authority.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/authority/authority.h"
+#include "engine/quorum/member/member.h"
 #include "tests/sim/sim_disk.h"
 #include "tests/sim/world.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member/member_state.h"
 #include "tests/unit/quorum/cluster.h"
 
 static bool leads(void *ctx)

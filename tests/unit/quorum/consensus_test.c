@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/consensus.h"
+#include "engine/quorum/raft/consensus.h"
 
 #define TERM 5u
 

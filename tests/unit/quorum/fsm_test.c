@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 #include "tests/sim/prng.h"
 
 /* There is padding between the members after `copies`. */

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/heads.h"
+#include "engine/quorum/fsm/heads.h"
 
 static struct head head_of(uint8_t x, uint64_t epoch, uint64_t lsn, uint64_t told)
 {

@@ -6,8 +6,8 @@
 #include <check.h>
 
 #include "engine/base/seeded_bug.h"
-#include "engine/quorum/membership.h"
-#include "engine/quorum/promotion.h"
+#include "engine/quorum/rules/membership.h"
+#include "engine/quorum/rules/promotion.h"
 #include "tests/unit/quorum/rules_fixture.h"
 
 #define SITE(id) (1u << ((id)-1)) /* its index in `three` */

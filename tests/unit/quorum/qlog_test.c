@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/qlog.h"
-#include "engine/quorum/qlog_state.h"
+#include "engine/quorum/raft/qlog.h"
+#include "engine/quorum/raft/qlog_state.h"
 #include "tests/sim/prng.h"
 
 #define SECTOR 512u

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/move.h"
-#include "engine/quorum/roster_change.h"
-#include "engine/quorum/voters.h"
+#include "engine/quorum/fsm/roster_change.h"
+#include "engine/quorum/fsm/voters.h"
+#include "engine/quorum/rules/move.h"
 #include "tests/unit/quorum/cluster.h"
 
 static struct roster_seed seed;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the tests of engine/quorum/rules.c start from: a group of two sites in sync, site 1 primary. */
+/* What the tests of engine/quorum/rules/rules.c start from: a group of two sites in sync, site 1 primary. */
 #ifndef TS_TESTS_RULES_FIXTURE_H
 #define TS_TESTS_RULES_FIXTURE_H
 
-#include "engine/quorum/rules.h"
+#include "engine/quorum/rules/rules.h"
 
 #define MS(n) ((n)*MS_NS)
 

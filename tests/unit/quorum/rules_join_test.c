@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Facts about engine/quorum/rules.c: who comes into the in-sync set, when, and with which disk. */
+/* Facts about engine/quorum/rules/rules.c: who comes into the in-sync set, when, and with which disk. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

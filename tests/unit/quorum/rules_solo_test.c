@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Facts about engine/quorum/rules.c: R11, --solo lease; a primary whose partner changes. */
+/* Facts about engine/quorum/rules/rules.c: R11, --solo lease; a primary whose partner changes. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/quorum/rules.h"
+#include "engine/quorum/rules/rules.h"
 
 #define MS(n) ((n)*MS_NS)
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Facts about engine/quorum/rules.c: who may propose, grant, acknowledge, and when. */
+/* Facts about engine/quorum/rules/rules.c: who may propose, grant, acknowledge, and when. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 /* Transitions, and those rules for three copies whose races the simulator rarely meets. */
 #include <check.h>
 
-#include "engine/quorum/fsm.h"
+#include "engine/quorum/fsm/fsm.h"
 #include "tests/unit/quorum/rules_fixture.h"
 
 static void setup_three(uint32_t self)

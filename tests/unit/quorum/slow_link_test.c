@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "engine/quorum/member_state.h"
+#include "engine/quorum/member/member_state.h"
 #include "tests/unit/quorum/cluster.h"
 
 #define WITNESS 2u

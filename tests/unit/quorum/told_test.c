@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/authority.h"
-#include "engine/quorum/fsm.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/authority/authority.h"
+#include "engine/quorum/fsm/fsm.h"
+#include "engine/quorum/member/member.h"
 #include "tests/lib/fakes.h"
 
 static struct vg_view view_of(uint8_t x, uint64_t epoch, uint64_t cfg)

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/quorum/member.h"
+#include "engine/quorum/member/member.h"
 
 static void nothing_step(struct op *op)
 {

@@ -6,7 +6,7 @@
 #ifndef TS_TESTS_VOLUME_BENCH_H
 #define TS_TESTS_VOLUME_BENCH_H
 
-#include "engine/quorum/authority.h"
+#include "engine/quorum/authority/authority.h"
 #include "engine/store/store.h"
 #include "engine/volume/volume.h"
 #include "tests/lib/fakes.h"
