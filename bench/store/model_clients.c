@@ -2,7 +2,7 @@
 /*
  * The clients of store_model.
  *
- * Writes are admitted, batched into records and delayed as in engine/volume.  Reads go straight to the
+ * Writes are admitted, batched into records and delayed as in engine/shard/volume.  Reads go straight to the
  * replica.  There is no NBD, no peer, and no window for client requests.
  */
 #include <stdlib.h>

@@ -20,7 +20,7 @@
 #define BIT_WAIT 1u
 #define BIT_SPACE 2u
 #define BIT_PACE 4u
-#define SEAL_EAGER_FLIGHTS 2u /* as in engine/volume */
+#define SEAL_EAGER_FLIGHTS 2u /* as in engine/shard/volume */
 #define SEAL_EAGER_BLOCKS 64u
 
 static void rig_step(struct op *op);
@@ -367,7 +367,7 @@ static bool may_seal(const struct rig *g)
 	return g->count < SEAL_EAGER_FLIGHTS || waiting * g->load->blocks >= SEAL_EAGER_BLOCKS;
 }
 
-/* Writers are slowed down while the journal fills, as in engine/volume. */
+/* Writers are slowed down while the journal fills, as in engine/shard/volume. */
 static bool is_paced(struct rig *g)
 {
 	uint64_t now = rig_now(g);

@@ -20,9 +20,9 @@
 #include "engine/os/uring/mailbox.h"
 #include "engine/os/uring/thread.h"
 #include "engine/quorum/member/member.h"
+#include "engine/shard/volume/volume.h"
 #include "engine/site/directory.h"
 #include "engine/site/shard_set.h"
-#include "engine/volume/volume.h"
 #include "tests/lib/requests.h"
 
 #define STORE_BYTES (512ull << 20)

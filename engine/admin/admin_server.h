@@ -13,7 +13,7 @@
 #include "engine/base/op.h"
 #include "engine/base/role.h"
 #include "engine/base/types.h"
-#include "engine/diagnosis/diagnosis.h"
+#include "engine/shard/diagnosis/diagnosis.h"
 #include "engine/port/env.h"
 
 #define ADMIN_SESSIONS_MAX 64u /* on the Unix socket, and for each certificate name */

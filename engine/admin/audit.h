@@ -4,7 +4,7 @@
 #define TS_ADMIN_AUDIT_H
 
 #include "engine/admin/command_table.h"
-#include "engine/ops/command.h"
+#include "engine/shard/ops/command.h"
 
 struct session;
 

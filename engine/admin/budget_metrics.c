@@ -11,7 +11,7 @@
 
 #include "engine/admin/shards.h"
 #include "engine/port/clock.h"
-#include "engine/shard/budgets.h"
+#include "engine/shard/core/budgets.h"
 
 struct collection {
 	const char *const *names;

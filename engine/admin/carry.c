@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/admin/carry.c
- * Purpose.     Archives of snapshots between a client and engine/backup: parts out, parts in.
+ * Purpose.     Archives of snapshots between a client and engine/shard/archive: parts out, parts in.
  * Invariants.  CA1 One part is in memory for the client, one is being made: a slow client holds nothing else up.
  *              CA2 An import belongs to its connection: when that ends before the last part, nothing of it stays,
- *                  unless it is resumable (engine/backup/archive_resume.c).
+ *                  unless it is resumable (engine/shard/archive/archive_resume.c).
  * States.      export: ARCHIVE until the last part is sent.  import: ARCHIVE while a part is taken, IDLE between.
  * Ownership.   The session's; a part that came is copied, because its message goes at once.
- * Failure.     Told in the words of engine/backup; an import is then over, whatever else comes.
+ * Failure.     Told in the words of engine/shard/archive; an import is then over, whatever else comes.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,9 +15,9 @@
 
 #include "engine/admin/frame.h"
 #include "engine/admin/session.h"
-#include "engine/backup/archive_read.h"
-#include "engine/backup/archive_resume.h"
-#include "engine/backup/archive_write.h"
+#include "engine/shard/archive/archive_read.h"
+#include "engine/shard/archive/archive_resume.h"
+#include "engine/shard/archive/archive_write.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/size.h"

@@ -10,7 +10,7 @@
 #include "engine/admin/frame.h"
 #include "engine/admin/session.h"
 #include "engine/admin/shards.h"
-#include "engine/ops/clients.h"
+#include "engine/shard/ops/clients.h"
 
 #define PAGE_ROWS 2000u /* of the longest kind, they fit a frame */
 

@@ -2,7 +2,7 @@
 /*
  * engine/admin/command.c
  * Purpose.     What each request of the admin protocol does.
- * Failure.     The handlers in engine/ops refuse bad arguments; the conductor says the rest.
+ * Failure.     The handlers in engine/shard/ops refuse bad arguments; the conductor says the rest.
  * Limits.      A change waits TIMEOUT_MS_MAX at most; a scrub or growth as long as the client asks.
  */
 #include <stdio.h>
@@ -18,7 +18,7 @@
 #include "engine/admin/status.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
-#include "engine/ops/request_role.h"
+#include "engine/shard/ops/request_role.h"
 
 #define TIMEOUT_MS_DEFAULT 30000u
 #define TIMEOUT_MS_MAX 600000u

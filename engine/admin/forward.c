@@ -15,7 +15,7 @@
 #include "engine/admin/server_state.h"
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
-#include "engine/backup/archive_resume.h"
+#include "engine/shard/archive/archive_resume.h"
 #include "proto/archive.h"
 
 #define STATUS_HINT "Run 'twinshore status' to see the stores."

@@ -4,7 +4,7 @@
 #define TS_ADMIN_FORWARD_H
 
 #include "engine/admin/frame.h"
-#include "engine/ops/request_store.h"
+#include "engine/shard/ops/request_store.h"
 
 struct session;
 

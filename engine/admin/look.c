@@ -2,11 +2,11 @@
 /*
  * The commands `snapshot list` and `diff`.
  *
- * engine/ops/snapshot_walk.c produces the parts, and each becomes one response.  The next is taken only when
+ * engine/shard/ops/snapshot_walk.c produces the parts, and each becomes one response.  The next is taken only when
  * that has been sent, so a slow client holds one part in memory.
  */
 #include "engine/admin/session.h"
-#include "engine/ops/snapshot_walk.h"
+#include "engine/shard/ops/snapshot_walk.h"
 
 static void begin(struct session *s, struct walk_spec spec)
 {

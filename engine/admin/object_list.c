@@ -16,8 +16,8 @@
 #include "engine/admin/status.h"
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
-#include "engine/ops/catalog.h"
-#include "engine/ops/request_label.h"
+#include "engine/shard/ops/catalog.h"
+#include "engine/shard/ops/request_label.h"
 #include "proto/deleted.h"
 #include "proto/holders.h"
 

@@ -11,8 +11,8 @@
 #include "engine/admin/frame.h"
 #include "engine/admin/problems.h"
 #include "engine/admin/shards.h"
-#include "engine/ops/handler.h"
-#include "engine/ops/request_cluster.h"
+#include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/request_cluster.h"
 
 struct cluster_samples {
 	struct reply reply;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Between the admin server and engine/diagnosis.
+ * Between the admin server and engine/shard/diagnosis.
  *
  * The server collects the facts that belong to the whole site, and copies the findings into its replies.
  */

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The findings of engine/diagnosis for this site, and their messages. */
+/* The findings of engine/shard/diagnosis for this site, and their messages. */
 #ifndef TS_ADMIN_PROBLEMS_H
 #define TS_ADMIN_PROBLEMS_H
 
 #include "engine/admin/status.h"
 #include "engine/admin/text.h"
-#include "engine/diagnosis/group.h"
-#include "engine/diagnosis/site.h"
+#include "engine/shard/diagnosis/group.h"
+#include "engine/shard/diagnosis/site.h"
 
 /* The result borrows both arguments. */
 struct group_facts admin_group_facts(const struct admin_server *s, const struct group_status *g);

@@ -7,7 +7,7 @@
 #include "engine/admin/protect.h"
 #include "engine/admin/session.h"
 #include "engine/base/err.h"
-#include "engine/ops/relay.h"
+#include "engine/shard/ops/relay.h"
 
 static bool require_local(struct session *s)
 {

@@ -9,7 +9,7 @@
 #include "engine/admin/channel.h"
 #include "engine/admin/forward.h"
 #include "engine/admin/server_state.h"
-#include "engine/ops/handler.h"
+#include "engine/shard/ops/handler.h"
 #include "engine/quorum/authority/authority.h"
 #include "proto/admin.pb-c.h"
 

@@ -12,7 +12,7 @@
 #include "engine/admin/server_state.h"
 #include "engine/admin/settings.h"
 #include "engine/nbd/nbd_server.h"
-#include "engine/ops/clients.h"
+#include "engine/shard/ops/clients.h"
 
 struct visit {
 	const struct admin_server *server;

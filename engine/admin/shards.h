@@ -5,7 +5,7 @@
 
 #include "engine/admin/admin_server.h"
 #include "engine/base/counters.h"
-#include "engine/ops/store_report.h"
+#include "engine/shard/ops/store_report.h"
 #include "engine/site/directory.h"
 
 /* `shard` looks like the server of a site with that one store.  Copy whatever is needed afterwards. */

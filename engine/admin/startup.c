@@ -4,7 +4,7 @@
  *
  * The admin socket opens before the site has read its groups and has had them confirmed by the
  * quorum.  An answer in that interval would omit groups or call them missing, so requests wait until
- * it ends.  Without a quorum it ends after a few seconds (engine/shard/currency.c).  A request waits
+ * it ends.  Without a quorum it ends after a few seconds (engine/shard/core/currency.c).  A request waits
  * for at most half of its timeout, and one that does not concern groups is answered at once.
  */
 #include "engine/admin/startup.h"

@@ -21,7 +21,7 @@
 #include "engine/admin/shards.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
-#include "engine/ops/service.h"
+#include "engine/shard/ops/service.h"
 #include "engine/quorum/authority/authority.h"
 
 #define DAY_NS (86400 * SEC_NS)

@@ -5,8 +5,8 @@
 
 #include "engine/admin/admin_server.h"
 #include "engine/admin/arena.h"
-#include "engine/ops/command.h"
-#include "engine/option/message.h"
+#include "engine/shard/ops/command.h"
+#include "engine/shard/option/message.h"
 #include "proto/admin.pb-c.h"
 
 #define STATUS_GROUPS_PER_PART 4u /* 256 volumes each fit a frame */

@@ -6,7 +6,7 @@
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/admin/store_moves.h"
-#include "engine/diagnosis/site.h"
+#include "engine/shard/diagnosis/site.h"
 
 static Adm__Store *store_message(struct arena *a, const struct store_report *r, const char *path,
 				 const char *state)

@@ -14,8 +14,8 @@
 #include "engine/admin/frame.h"
 #include "engine/admin/session.h"
 #include "engine/admin/shards.h"
-#include "engine/ops/clients.h"
 #include "engine/quorum/rules/move.h"
+#include "engine/shard/ops/clients.h"
 
 #define STATUS_ROWS_MAX 64u
 #define ROWS_MAX 1000u /* of the longest kind, they fit a frame */

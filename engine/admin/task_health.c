@@ -15,7 +15,7 @@
 #include "engine/admin/problems.h"
 #include "engine/admin/protect.h"
 #include "engine/admin/server_state.h"
-#include "engine/ops/task_problems.h"
+#include "engine/shard/ops/task_problems.h"
 #include "engine/site/directory.h"
 
 struct publication {

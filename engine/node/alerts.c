@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/event/event_history.h"
+#include "engine/shard/event/event_history.h"
 #include "engine/web/event_json.h"
 
 #define REPEAT_S 60

@@ -6,7 +6,7 @@
 #include <jansson.h>
 #include <time.h>
 
-#include "engine/event/event.h"
+#include "engine/shard/event/event.h"
 
 /* Starts zeroed.  Each set is a JSON object of problems, or NULL. */
 struct alerts {

@@ -6,7 +6,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/version.h"
 #include "engine/config/config.h"
-#include "engine/diagnosis/diagnosis.h"
+#include "engine/shard/diagnosis/diagnosis.h"
 #include "engine/site/directory.h"
 #include "engine/site/site.h"
 

@@ -24,8 +24,8 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/log.h"
-#include "engine/event/event_history.h"
 #include "engine/os/posix/system_clock.h"
+#include "engine/shard/event/event_history.h"
 #include "engine/web/event_json.h"
 
 #define LINE_BYTES 8192u

@@ -4,7 +4,7 @@
 #define TS_NODE_RELOAD_H
 
 #include "engine/config/config_table.h"
-#include "engine/diagnosis/diagnosis.h"
+#include "engine/shard/diagnosis/diagnosis.h"
 
 /* `twinshore doctor` recognizes the warnings of earlier versions by these phrases. */
 #define RELOAD_FAILED "cannot reload"

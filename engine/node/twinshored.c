@@ -19,7 +19,7 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
-#include "engine/event/event_history.h"
+#include "engine/shard/event/event_history.h"
 #include "engine/node/advertise.h"
 #include "engine/node/cert_watch.h"
 #include "engine/config/certs.h"

@@ -142,19 +142,19 @@ enum link_kind {
 	LINK_VIEW_ASK, /* that site: what it knows, wants to know better, and of what else */
 	LINK_TAKEN,    /* a group was taken without the quorum: its view, to everybody */
 	LINK_VERIFY_ASK =
-		12, /* about the content of a snapshot; opaque here (engine/ops/verify.h) */
+		12, /* about the content of a snapshot; opaque here (engine/shard/ops/verify.h) */
 	LINK_VERIFY_TOLD = 13,
 	LINK_ROOM,		 /* follower -> primary: has its store room for the group? */
 	LINK_ROOM_NEEDED,	 /* the answer: what the group takes at the primary */
 	LINK_SNAPS_ASK = 20,	 /* follower -> primary: which snapshots are there? */
-	LINK_SNAPS_TOLD = 21,	 /* both opaque here (engine/group/earlier.h) */
+	LINK_SNAPS_TOLD = 21,	 /* both opaque here (engine/shard/group/earlier.h) */
 	LINK_SNAPS_DELETED = 24, /* these snapshots of the receiver's list were deleted */
-	LINK_TOMBSTONES = 25,	 /* opaque here (engine/group/tombstone_sync.c) */
-	LINK_ROUTES = 44,	 /* which shard has which group (engine/group/route.c) */
-	LINK_ENDPOINTS = 55,	 /* the sender's client addresses (engine/shard/endpoints.c) */
-	LINK_SETTINGS = 61,	 /* opaque here (engine/shard/settings_exchange.c) */
-	LINK_RELAY = 40,	 /* replica -> primary; opaque here (engine/ops/relay.h) */
-	LINK_CLUSTER = 48,	 /* placement; opaque here (engine/controller/cluster_report.c) */
+	LINK_TOMBSTONES = 25,	 /* opaque here (engine/shard/group/tombstone_sync.c) */
+	LINK_ROUTES = 44,	 /* which shard has which group (engine/shard/group/route.c) */
+	LINK_ENDPOINTS = 55,	 /* the sender's client addresses (engine/shard/core/endpoints.c) */
+	LINK_SETTINGS = 61,	 /* opaque here (engine/shard/core/settings_exchange.c) */
+	LINK_RELAY = 40,	 /* replica -> primary; opaque here (engine/shard/ops/relay.h) */
+	LINK_CLUSTER = 48,	 /* placement; opaque here (engine/shard/controller/cluster_report.c) */
 };
 
 #define LINK_VIEW_BYTES_MAX 512u

@@ -4,7 +4,7 @@
 #define TS_SETTINGS_ALLOW_LIST_H
 
 #include "engine/config/config_access.h"
-#include "engine/shard/settings_exchange.h"
+#include "engine/shard/core/settings_exchange.h"
 #include "proto/settings.h"
 
 /* The rest of the buffer is for additions at separated sites, which merge later. */

@@ -4,7 +4,7 @@
 #define TS_SETTINGS_SETTING_SET_H
 
 #include "engine/base/attr.h"
-#include "engine/shard/settings_exchange.h"
+#include "engine/shard/core/settings_exchange.h"
 #include "engine/tls/crl.h"
 #include "proto/settings.h"
 

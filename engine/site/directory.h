@@ -3,8 +3,8 @@
 #ifndef TS_SITE_DIRECTORY_H
 #define TS_SITE_DIRECTORY_H
 
-#include "engine/event/event_log.h"
-#include "engine/ops/command.h"
+#include "engine/shard/event/event_log.h"
+#include "engine/shard/ops/command.h"
 #include "engine/site/store_moves.h"
 #include "proto/endpoints.h"
 

@@ -12,8 +12,8 @@
 #include "engine/base/plural.h"
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
-#include "engine/controller/capacity.h"
 #include "engine/quorum/rules/move.h"
+#include "engine/shard/controller/capacity.h"
 #include "engine/site/shard_state.h"
 
 #define DRAIN_PASS_NS SEC_NS

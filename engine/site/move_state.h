@@ -4,10 +4,10 @@
 #define TS_SITE_MOVE_STATE_H
 
 #include "engine/port/clock.h"
-#include "engine/shard/move.h"
+#include "engine/shard/core/move.h"
+#include "engine/shard/state/move_record.h"
 #include "engine/site/directory.h"
 #include "engine/site/store_moves.h"
-#include "engine/state/move_record.h"
 
 #define MOVES_AT_ONCE 2u /* copies that advance, and rebuilds on another store */
 

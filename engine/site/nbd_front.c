@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/shard/volume/volume.h"
 #include "engine/site/shard_state.h"
-#include "engine/volume/volume.h"
 
 struct query {
 	const char *name;

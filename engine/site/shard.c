@@ -10,11 +10,11 @@
 
 #include "engine/base/seeded_bug.h"
 #include "engine/quorum/rules/rules.h"
+#include "engine/shard/volume/volume.h"
 #include "engine/site/disk_probe.h"
 #include "engine/site/shard_state.h"
 #include "engine/store/admission.h"
 #include "engine/store/watermark.h"
-#include "engine/volume/volume.h"
 #include "proto/repl.h"
 #include "proto/store.h"
 

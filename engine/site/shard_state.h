@@ -7,10 +7,10 @@
 #include "engine/port/mailbox.h"
 #include "engine/quorum/authority/authority_mirror.h"
 #include "engine/sched/share.h"
+#include "engine/shard/state/shard_map.h"
 #include "engine/site/directory.h"
 #include "engine/site/move_state.h"
 #include "engine/site/shard_set.h"
-#include "engine/state/shard_map.h"
 
 #define SHADOWED_NAMES_MAX 4u
 #define SITE_ALLOW_BYTES (64u * ALLOW_ENTRY_BYTES)

@@ -9,7 +9,7 @@
 
 #include "engine/base/op.h"
 #include "engine/nbd/nbd_server.h"
-#include "engine/ops/command.h"
+#include "engine/shard/ops/command.h"
 #include "engine/port/disk.h"
 #include "engine/port/env.h"
 #include "engine/port/mailbox.h"

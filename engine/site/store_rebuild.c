@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rebuilding the copies of a failed store on the other stores of its site (engine/plan/README.md).
+ * Rebuilding the copies of a failed store on the other stores of its site (engine/shard/plan/README.md).
  *
  * To the primary, a site whose store has failed holds a lost copy, and is no target for the new one.  So the
  * site acts itself, shortly before the primary would: it gives the group to a working store, which is then
@@ -9,7 +9,7 @@
  */
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
-#include "engine/controller/capacity.h"
+#include "engine/shard/controller/capacity.h"
 #include "engine/site/shard_state.h"
 
 #define PASS_NS (200 * MS_NS)

@@ -11,8 +11,8 @@
 
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/shard/state/sickness.h"
 #include "engine/site/shard_state.h"
-#include "engine/state/sickness.h"
 #include "engine/store/failure.h"
 
 #define DELAY_NS_MIN SEC_NS

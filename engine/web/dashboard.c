@@ -18,11 +18,11 @@
 #include "engine/admin/status.h"
 #include "engine/base/counters.h"
 #include "engine/base/hist.h"
-#include "engine/diagnosis/site.h"
-#include "engine/event/event_history.h"
 #include "engine/os/uring/call.h"
 #include "engine/port/clock.h"
 #include "engine/quorum/member/member.h"
+#include "engine/shard/diagnosis/site.h"
+#include "engine/shard/event/event_history.h"
 #include "engine/web/event_json.h"
 
 #define STEP_VOLUMES 64u

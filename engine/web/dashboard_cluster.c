@@ -11,9 +11,9 @@
 #include <time.h>
 
 #include "engine/admin/shards.h"
-#include "engine/ops/handler.h"
-#include "engine/ops/request_cluster.h"
 #include "engine/os/uring/call.h"
+#include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/request_cluster.h"
 #include "engine/web/dashboard_reports.h"
 #include "engine/web/event_json.h"
 #include "proto/cluster_group.h"

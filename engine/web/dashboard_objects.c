@@ -10,9 +10,9 @@
 #include <string.h>
 
 #include "engine/admin/shards.h"
-#include "engine/ops/catalog.h"
-#include "engine/ops/clients.h"
 #include "engine/os/uring/call.h"
+#include "engine/shard/ops/catalog.h"
+#include "engine/shard/ops/clients.h"
 #include "engine/web/dashboard.h"
 #include "engine/web/event_json.h"
 #include "proto/deleted.h"

@@ -2,7 +2,7 @@
 /*
  * The problems and volumes of all sites, for the web page.
  *
- * Each site writes the public part of its status into a JSON bulletin, which engine/shard/bulletin.c
+ * Each site writes the public part of its status into a JSON bulletin, which engine/shard/core/bulletin.c
  * carries to the others.  The page gets the problems of all of them, and the volumes of each group as
  * the site with its newest epoch lists them.  A connected site without a bulletin is named as unknown.
  * A group that no connected site lists keeps the volumes from the last bulletin of a site that is down.
@@ -16,7 +16,7 @@
 #include "engine/admin/shards.h"
 #include "engine/admin/status.h"
 #include "engine/os/uring/call.h"
-#include "engine/shard/bulletin.h"
+#include "engine/shard/core/bulletin.h"
 #include "engine/web/event_json.h"
 
 #define ROWS_MAX 200U

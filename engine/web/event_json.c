@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "engine/base/utf8.h"
-#include "engine/ops/command.h"
+#include "engine/shard/ops/command.h"
 
 json_t *text_to_json(const char *text)
 {

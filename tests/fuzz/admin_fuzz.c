@@ -8,8 +8,8 @@
  */
 #include "engine/admin/admin_server.h"
 #include "engine/admin/frame.h"
-#include "engine/ops/service.h"
 #include "engine/port/net.h"
+#include "engine/shard/ops/service.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/admin/fake_rooms.h"
 

@@ -3,12 +3,12 @@
 #ifndef TS_TESTS_LIB_REQUESTS_H
 #define TS_TESTS_LIB_REQUESTS_H
 
-#include "engine/ops/request_group.h"
-#include "engine/ops/request_label.h"
-#include "engine/ops/request_role.h"
-#include "engine/ops/request_snap.h"
-#include "engine/ops/request_store.h"
-#include "engine/ops/request_volume.h"
+#include "engine/shard/ops/request_group.h"
+#include "engine/shard/ops/request_label.h"
+#include "engine/shard/ops/request_role.h"
+#include "engine/shard/ops/request_snap.h"
+#include "engine/shard/ops/request_store.h"
+#include "engine/shard/ops/request_volume.h"
 
 /* Give the request another kind and empty arguments.  Its names stay. */
 static inline struct conductor_request *request_reuse(struct conductor_request *r,

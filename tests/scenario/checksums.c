@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "engine/base/crc.h"
-#include "engine/ops/request_role.h"
+#include "engine/shard/ops/request_role.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/replica_fold.h"
 #include "tests/scenario/words.h"

@@ -7,7 +7,7 @@
 
 #include "engine/base/err.h"
 #include "engine/port/bdev.h"
-#include "engine/ops/handler.h"
+#include "engine/shard/ops/handler.h"
 #include "tests/scenario/force.h"
 #include "tests/scenario/words.h"
 

@@ -8,7 +8,7 @@
 #include "engine/base/err.h"
 #include "engine/repl/repl.h"
 #include "engine/store/snapshot.h"
-#include "engine/volume/volume.h"
+#include "engine/shard/volume/volume.h"
 #include "proto/record.h"
 #include "tests/scenario/force.h"
 #include "proto/repl.h"

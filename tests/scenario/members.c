@@ -8,7 +8,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
-#include "engine/state/group.h"
+#include "engine/shard/state/group.h"
 #include "tests/scenario/words.h"
 
 static const struct members_answer *answer_at(struct sim *s, uint32_t site)

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/ops/relay.h"
+#include "engine/shard/ops/relay.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "proto/protect.h"

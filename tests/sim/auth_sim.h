@@ -3,7 +3,7 @@
  * tests/sim/auth_sim.h: the authority alone: the real members, raft, state machine and rules of two sites and a witness
  * (perhaps two more members), and in the place of a store one register per group.
  *
- * auth_site.c    what engine/volume does with the rules, on registers instead of volumes
+ * auth_site.c    what engine/shard/volume does with the rules, on registers instead of volumes
  * auth_link.c    what the two sites tell each other, by messages that may be lost, late, twice or in another order
  * auth_faults.c  crashes, pauses, cuts, loss, slow disks, operators
  * auth_members.c members of the quorum lose their disks, are removed and come back

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/sim/auth_site.c: what engine/volume does with the rules of a group (group.c, group_io.c, group_repl.c), on a register.
+ * tests/sim/auth_site.c: what engine/shard/volume does with the rules of a group (group.c, group_io.c, group_repl.c), on a register.
  *
  * A site has one disk, which is written whole, one write after the other.  A write is acknowledged as in the product: durable
  * here and at everybody of the ack set.

@@ -3,7 +3,7 @@
 #ifndef TS_TESTS_SIM_CLUSTER_RUN_H
 #define TS_TESTS_SIM_CLUSTER_RUN_H
 
-#include "engine/ops/request_cluster.h"
+#include "engine/shard/ops/request_cluster.h"
 #include "tests/sim/client.h"
 #include "tests/sim/pool_world.h"
 

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "engine/base/saturate.h"
-#include "engine/group/group.h"
+#include "engine/shard/group/group.h"
 #include "engine/store/state/store_state.h"
 #include "tests/sim/site_sim.h"
 

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/controller/cluster.h"
+#include "engine/shard/controller/cluster.h"
 #include "tests/sim/cluster_run.h"
 
 #define REPLICAS_PER_SITE 16U

@@ -5,8 +5,8 @@
 
 #include "engine/base/hist.h"
 #include "engine/port/bdev.h"
+#include "engine/shard/volume/volume.h"
 #include "engine/site/site.h"
-#include "engine/volume/volume.h"
 #include "tests/sim/load_report.h"
 
 #define LOAD_DEPTH_MAX 32u

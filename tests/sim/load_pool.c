@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "engine/base/saturate.h"
-#include "engine/volume/group_io.h"
+#include "engine/shard/volume/group_io.h"
 
 #define CHECK_NS (20 * MS_NS)
 #define STARVED_NS (2 * SEC_NS)

@@ -8,7 +8,7 @@
 #include <check.h>
 #include <stdlib.h>
 
-#include "engine/state/group.h"
+#include "engine/shard/state/group.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/sim_disk.h"
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/handler.h"
+#include "engine/shard/ops/handler.h"
 #include "engine/store/snapshot.h"
 #include "proto/deleted.h"
 #include "tests/sim/operations.h"

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/shard/settings_exchange.h"
+#include "engine/shard/core/settings_exchange.h"
 #include "tests/sim/cluster_run.h"
 
 #define SITES 5U

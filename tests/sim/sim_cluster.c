@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * 32 sites in two zones (engine/plan/README.md).
+ * 32 sites in two zones (engine/shard/plan/README.md).
  *
  * Odd seeds use the built-in quorum, in which two sites and a witness vote, and even seeds use etcd.  A run
  * first goes through single events, each of which has one permitted outcome: the loss and return of a site,
@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/controller/cluster.h"
+#include "engine/shard/controller/cluster.h"
 #include "engine/store/snapshot.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"

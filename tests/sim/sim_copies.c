@@ -11,9 +11,9 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/request_cluster.h"
 #include "engine/quorum/fsm/fsm.h"
 #include "engine/quorum/rules/registration.h"
+#include "engine/shard/ops/request_cluster.h"
 #include "tests/sim/copies_run.h"
 #include "tests/sim/runner.h"
 

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 #include "engine/base/saturate.h"
-#include "engine/volume/group_io.h"
+#include "engine/shard/volume/group_io.h"
 #include "tests/sim/load_client.h"
 #include "tests/sim/load_layouts.h"
 #include "tests/sim/site_sim.h"

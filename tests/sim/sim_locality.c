@@ -10,8 +10,8 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/handler.h"
-#include "engine/ops/request_role.h"
+#include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/request_role.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/lasting_fault.h"
 #include "tests/sim/runner.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Placement, repair and moves in the simulator (engine/plan/README.md).
+ * Placement, repair and moves in the simulator (engine/shard/plan/README.md).
  *
  * Even seeds have three sites.  Odd seeds have four and a witness, and half of those two zones.  A run first
  * goes through single events, each of which has one permitted outcome: outages, moves under load, failures
@@ -13,8 +13,8 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/request_cluster.h"
-#include "engine/state/shard.h"
+#include "engine/shard/ops/request_cluster.h"
+#include "engine/shard/state/shard.h"
 #include "engine/store/snapshot.h"
 #include "tests/sim/client.h"
 #include "tests/sim/pool_world.h"

@@ -9,8 +9,8 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/handler.h"
-#include "engine/ops/service.h"
+#include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/service.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"
 #include "tools/service/decide.h"

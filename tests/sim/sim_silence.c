@@ -10,7 +10,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
-#include "engine/volume/silence.h"
+#include "engine/shard/volume/silence.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"
 

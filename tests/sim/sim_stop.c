@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/handler.h"
+#include "engine/shard/ops/handler.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/site_etcd.h"

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/state/move_record.h"
+#include "engine/shard/state/move_record.h"
 #include "engine/store/snapshot_catalog.h"
 #include "tests/sim/stores_run.h"
 

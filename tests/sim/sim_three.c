@@ -8,10 +8,10 @@
  */
 #include <stdio.h>
 
-#include "engine/ops/request_role.h"
-#include "engine/ops/request_store.h"
 #include "engine/quorum/rules/membership.h"
 #include "engine/quorum/rules/rules.h"
+#include "engine/shard/ops/request_role.h"
+#include "engine/shard/ops/request_store.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/site_etcd.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "engine/group/group.h"
+#include "engine/shard/group/group.h"
 #include "tests/sim/site_sim.h"
 
 static uint64_t counts[SIM_KINDS];

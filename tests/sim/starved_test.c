@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "engine/base/counters.h"
-#include "engine/state/sickness.h"
+#include "engine/shard/state/sickness.h"
 #include "tests/sim/cluster_run.h"
 
 #define GROUPS 4U

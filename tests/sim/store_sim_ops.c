@@ -190,7 +190,7 @@ static uint64_t uncommitted(const struct model *m)
 	return blocks;
 }
 
-/* May this many blocks be journaled?  As engine/volume/room.c: a chunk for each that is not folded. */
+/* May this many blocks be journaled?  As engine/shard/volume/room.c: a chunk for each that is not folded. */
 static bool has_room(struct ss *s, uint32_t blocks)
 {
 	struct store_status st;

@@ -172,7 +172,7 @@ static void snap_delete(struct ss *s)
 	if (snap == NULL || on_the_way(s, &snap->uuid) > 0)
 		return;
 	if (replica_snapshot_by_uuid(s->r, &snap->uuid, &info) == 0 && info.clones > 0)
-		return; /* refused with their names: engine/ops/request_snap.c */
+		return; /* refused with their names: engine/shard/ops/request_snap.c */
 	what.snap.uuid = snap->uuid;
 	bytes = record_snap_encode(&what.snap, body);
 	if (ss_append_body(s, RECORD_SNAP, body, bytes, &what))

@@ -2,7 +2,7 @@
 /* Typed wrappers around the client library's raw requests. */
 #include "tools/backup/site.h"
 
-#include "engine/option/message.h"
+#include "engine/shard/option/message.h"
 #include "proto/protect.h"
 #include "tools/backup/history.h"
 

@@ -6,7 +6,7 @@
  * backup brings up to date.  An owner sets them one by one and removes them from the label.  One that
  * it cannot set stays there, is retried, and takes precedence in the next backup.
  */
-#include "engine/option/message.h"
+#include "engine/shard/option/message.h"
 #include "proto/labels.h"
 #include "tools/backup/standby.h"
 

@@ -2,7 +2,7 @@
 /*
  * Class parameters.
  *
- * The parameters are the options of groups and volumes (engine/option/options.tbl), and those in the
+ * The parameters are the options of groups and volumes (engine/shard/option/options.tbl), and those in the
  * table below.  The key of a class is computed from the parsed values that are not 0, so two
  * spellings of a setting select the same group.  Keys are stored in labels: do not reorder the tables
  * or their words.

@@ -3,7 +3,7 @@
 #ifndef TS_COMMON_STORAGE_CLASS_H
 #define TS_COMMON_STORAGE_CLASS_H
 
-#include "engine/option/message.h"
+#include "engine/shard/option/message.h"
 #include "tools/common/csi_config.h"
 
 #define KUBERNETES_PREFIX "csi.storage.k8s.io/" /* of parameters that are not ours */

@@ -4,7 +4,7 @@
  *
  * A deletion must succeed when it is repeated, but "no reachable site has the group" does not show that
  * it was deleted: its only copy may be at the site that is down.  So we note which sites do not answer,
- * and ask the others to confirm with their quorum that none of those has it (engine/ops/request_absence.c).
+ * and ask the others to confirm with their quorum that none of those has it (engine/shard/ops/request_absence.c).
  */
 #include "tools/csi/absence.h"
 

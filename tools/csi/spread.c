@@ -2,7 +2,7 @@
 /*
  * Placement by the engine's rules.
  *
- * One site describes the cluster, and engine/plan decides on those facts, as it does for `group create
+ * One site describes the cluster, and engine/shard/plan decides on those facts, as it does for `group create
  * --copies`.  What only Kubernetes knows becomes a cost of each site: the zone of the pod, the source of a
  * clone, the other replicas of a StatefulSet.  The engine is first offered the cheapest sites alone, and
  * then more of them until it finds one, so a preference never makes a claim fail.
@@ -15,7 +15,7 @@
 #include <pthread.h>
 
 #include "engine/base/list.h"
-#include "engine/plan/plan.h"
+#include "engine/shard/plan/plan.h"
 #include "proto/cluster_group.h"
 
 #define SITES_TO_REBUILD 3u

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "engine/base/attr.h"
-#include "engine/option/option.h"
+#include "engine/shard/option/option.h"
 
 #define COLUMNS 79
 #define SUMMARY_COLUMN 20

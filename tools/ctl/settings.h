@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The options of engine/option/options.tbl on a command line.  Point ctl->settings at them before ctl_parse. */
+/* The options of engine/shard/option/options.tbl on a command line.  Point ctl->settings at them before ctl_parse. */
 #ifndef TS_CTL_SETTINGS_H
 #define TS_CTL_SETTINGS_H
 
-#include "engine/option/message.h"
+#include "engine/shard/option/message.h"
 #include "tools/ctl/ctl.h"
 
 struct settings {

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "engine/option/message.h"
+#include "engine/shard/option/message.h"
 
 /* A whole snapshot, put together from its parts. */
 struct snapshot {

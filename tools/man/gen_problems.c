@@ -3,7 +3,7 @@
 #include <ctype.h>
 #include <stdio.h>
 
-#include "engine/diagnosis/diagnosis.h"
+#include "engine/shard/diagnosis/diagnosis.h"
 
 /* Quotes become code spans, and apostrophes stay. */
 static void print_cell(const char *template)
@@ -36,7 +36,7 @@ static void print_cause(enum cause cause)
 int main(void)
 {
 	puts("# Problems and their remedies\n\n"
-	     "<!-- Generated from engine/diagnosis/causes.tbl by tools/man/gen_problems. -->\n"
+	     "<!-- Generated from engine/shard/diagnosis/causes.tbl by tools/man/gen_problems. -->\n"
 	     "These are the causes that [every report of health](../operate/monitoring.md#problems) uses. The commands fill in the words\n"
 	     "in capitals; SELF is the site that answers, and BEST the reachable site with the best copy.\n"
 	     "Only `explain` prints the last column.");
@@ -44,6 +44,6 @@ int main(void)
 	printf("\n## %s\n\n| Cause | Severity | Message | What to do | To give up data |\n|---|---|---|---|---|\n", \
 	       title);
 #define CAUSE(id, ...) print_cause(CAUSE_##id);
-#include "engine/diagnosis/causes.tbl"
+#include "engine/shard/diagnosis/causes.tbl"
 	return fflush(stdout) != 0;
 }

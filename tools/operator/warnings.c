@@ -2,7 +2,7 @@
 /*
  * Events for the problems that the sites diagnose, and for claims that lack the protection of their class.
  *
- * Each error in the table of causes (engine/diagnosis) is an event, whose reason is the cause's name.  That of a
+ * Each error in the table of causes (engine/shard/diagnosis) is an event, whose reason is the cause's name.  That of a
  * site is recorded for its pod, and that of a group for each of its claims, or for our ConfigMap if it has none, as
  * in a recovery cluster.  A class is compared with the status of the group at its primary.
  */

@@ -4,7 +4,7 @@
  *
  * An incremental backup needs a snapshot that both the site and the target have.  While the role is away,
  * a home site in snapshot mode keeps its last snapshot that was backed up, even after the primary has
- * deleted it (engine/group/policy_expiry.c).  The primary keeps the matching backup in the target.  Such a
+ * deleted it (engine/shard/group/policy_expiry.c).  The primary keeps the matching backup in the target.  Such a
  * snapshot has lost its labels, so no policy would delete it after the failback; we do that here.
  *
  * The snapshot from which a group was restored has such a name and no labels either, but it stays.

@@ -8,7 +8,7 @@
 #ifndef TS_PROTECT_POLICY_H
 #define TS_PROTECT_POLICY_H
 
-#include "engine/option/option.h"
+#include "engine/shard/option/option.h"
 #include "tools/backup/retention.h"
 #include "tools/backup/site.h"
 #include "tools/common/hooked_snapshot.h"
@@ -38,7 +38,7 @@ struct policy {
 
 enum {
 #define POLICY_OPTION(id, ...) POLICY_OPTION_##id,
-#include "engine/option/options.tbl"
+#include "engine/shard/option/options.tbl"
 };
 extern const struct option_table policy_option_table;
 

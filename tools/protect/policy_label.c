@@ -44,7 +44,7 @@ const char *label_next(json_t *labels, const char *prefix, const char *previous)
 static const struct option_row rows[] = {
 #define OPTION_VALUES struct policy
 #define POLICY_OPTION OPTION_ROW
-#include "engine/option/options.tbl"
+#include "engine/shard/option/options.tbl"
 };
 const struct option_table policy_option_table = {rows, ARRAY_COUNT(rows)};
 

@@ -78,7 +78,7 @@ enum vg_relocation_kind {
 	VG_RELOCATION_KINDS
 };
 
-/* The replica at `to` is taking the place of the one at `from` (engine/plan/README.md). */
+/* The replica at `to` is taking the place of the one at `from` (engine/shard/plan/README.md). */
 struct vg_relocation {
 	uint8_t kind;	   /* enum vg_relocation_kind */
 	uint16_t from, to; /* site ids; while `to` is not a site of the group, the move is queued */

@@ -2,7 +2,7 @@
 /*
  * Which process counts as a site's copy (rule R12), and when a restarted one may claim (rule J4).
  *
- * These are pure functions over facts.  engine/group gathers the facts and passes the results to
+ * These are pure functions over facts.  engine/shard/group gathers the facts and passes the results to
  * rules_step, which alone decides who may write.  RULES.md gives the argument, and
  * tests/model/membership.pml checks it.
  */

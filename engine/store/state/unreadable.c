@@ -3,7 +3,7 @@
  * The list of unreadable blocks.
  *
  * A block is unreadable because it does not match its checksum, and no read depends on this list.  It
- * serves status and the background repair (engine/ops/unreadable.c), which also removes the blocks that
+ * serves status and the background repair (engine/shard/ops/unreadable.c), which also removes the blocks that
  * were overwritten or deleted.  What does not fit is found again by a read or a scrub.
  *
  * The list belongs to the store, so it outlives the replacement of a replica.  A checkpoint stores each

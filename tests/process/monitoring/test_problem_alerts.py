@@ -43,7 +43,7 @@ def test_each_cause_of_the_table_reaches_the_metrics_and_alerts_by_its_severity(
 
 
 def test_the_table_names_alerts_that_exist():
-    sources = "".join((ROOT / "engine/diagnosis" / name).read_text() for name in ("causes.tbl", "phrases.h"))
+    sources = "".join((ROOT / "engine/shard/diagnosis" / name).read_text() for name in ("causes.tbl", "phrases.h"))
     named = set(" ".join(re.findall(r'(?:\.alerts =|define \w+_ALERTS)[\s\\]+"([^"]*)"', sources)).split())
     assert len(named) > 10 and named <= set(re.findall(r"alert: Twinshore(\w+)", RULES.read_text()))
 

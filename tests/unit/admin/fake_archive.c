@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/admin/fake_archive.c: engine/backup as the admin room sees it: there is never anything to export, and
+/* tests/unit/admin/fake_archive.c: engine/shard/archive as the admin room sees it: there is never anything to export, and
  * nothing that comes is an archive. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/backup/archive_read.h"
-#include "engine/backup/archive_resume.h"
-#include "engine/backup/archive_write.h"
+#include "engine/shard/archive/archive_read.h"
+#include "engine/shard/archive/archive_resume.h"
+#include "engine/shard/archive/archive_write.h"
 #include "engine/base/err.h"
 
 struct archive_read {

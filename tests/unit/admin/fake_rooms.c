@@ -8,11 +8,11 @@
 
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
-#include "engine/ops/service.h"
-#include "engine/ops/catalog.h"
-#include "engine/ops/clients.h"
-#include "engine/ops/relay.h"
-#include "engine/shard/budgets.h"
+#include "engine/shard/ops/service.h"
+#include "engine/shard/ops/catalog.h"
+#include "engine/shard/ops/clients.h"
+#include "engine/shard/ops/relay.h"
+#include "engine/shard/core/budgets.h"
 #include "engine/store/admission.h"
 #include "engine/store/labels.h"
 

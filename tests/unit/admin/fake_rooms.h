@@ -7,7 +7,7 @@
 #define TS_TESTS_FAKE_ROOMS_H
 
 #include "engine/base/hist.h"
-#include "engine/ops/command.h"
+#include "engine/shard/ops/command.h"
 #include "engine/quorum/authority/authority.h"
 #include "engine/quorum/member/member.h"
 #include "engine/store/snapshot.h"

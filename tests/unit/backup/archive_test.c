@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/backup/archive_read.h"
-#include "engine/backup/archive_resume.h"
-#include "engine/backup/archive_write.h"
+#include "engine/shard/archive/archive_read.h"
+#include "engine/shard/archive/archive_resume.h"
+#include "engine/shard/archive/archive_write.h"
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/stage_progress.h"

@@ -5,8 +5,8 @@
 
 #include <string.h>
 
-#include "engine/diagnosis/cluster.h"
-#include "engine/diagnosis/group.h"
+#include "engine/shard/diagnosis/cluster.h"
+#include "engine/shard/diagnosis/group.h"
 
 enum { EAST = 1, WEST, WITNESS };
 

@@ -3,7 +3,7 @@
  * tests/unit/nbd/fake_volume.c
  * Purpose.     Volumes over memory.  A request takes effect and completes in a later step, in order
  *              of submission unless the test holds and reverses them.
- * Invariants.  Those of engine/volume/volume.h, asserted: ranges, windows, bufs, attachment.
+ * Invariants.  Those of engine/shard/volume/volume.h, asserted: ranges, windows, bufs, attachment.
  */
 #include "tests/unit/nbd/fake_volume.h"
 

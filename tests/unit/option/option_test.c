@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/option/message.h"
+#include "engine/shard/option/message.h"
 #include "tools/common/storage_class.h"
 
 static const struct option_table *const groups = &group_option_table;

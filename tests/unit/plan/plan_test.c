@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The decisions of engine/plan, on clusters of up to twelve sites named s1, s2, ... */
-#include "engine/plan/plan.h"
+/* The decisions of engine/shard/plan, on clusters of up to twelve sites named s1, s2, ... */
+#include "engine/shard/plan/plan.h"
 
 #include <check.h>
 #include <stdlib.h>

@@ -7,7 +7,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
-#include "engine/group/earlier.h"
+#include "engine/shard/group/earlier.h"
 
 static struct earlier_one one_of(uint32_t i, uint32_t name)
 {

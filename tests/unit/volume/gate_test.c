@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Facts about engine/volume/gate.c: order among overlapping operations, against a model that looks at all pairs. */
+/* Facts about engine/shard/volume/gate.c: order among overlapping operations, against a model that looks at all pairs. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/volume/gate.h"
+#include "engine/shard/volume/gate.h"
 #include "tests/sim/prng.h"
 
 #define ENTRIES 64u

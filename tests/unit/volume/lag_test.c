@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Facts about engine/state/lag.c: never too young, bounded, fine again after a long lag. */
+/* Facts about engine/shard/state/lag.c: never too young, bounded, fine again after a long lag. */
 #include <check.h>
 #include <stdlib.h>
 
-#include "engine/state/lag.h"
+#include "engine/shard/state/lag.h"
 
 #define AT(ms) ((struct mono_ns){(ms)*MS_NS})
 #define WALL(ms) ((struct wall_ns){1000 * SEC_NS + (ms)*MS_NS})

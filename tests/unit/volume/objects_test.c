@@ -12,12 +12,12 @@
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
-#include "engine/state/shard.h"
+#include "engine/shard/state/shard.h"
+#include "engine/shard/volume/standby_lock.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/volume_create.h"
-#include "engine/volume/standby_lock.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/volume/volume_bench.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "engine/base/counters.h"
-#include "engine/ops/request_store.h"
+#include "engine/shard/ops/request_store.h"
 #include "tests/unit/volume/volume_bench.h"
 
 #define VOLUME_BYTES (32u << 20)

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/ops/verify.h"
+#include "engine/shard/ops/verify.h"
 #include "tests/unit/volume/volume_bench.h"
 
 #define STORE_BYTES (128ull << 20)

@@ -8,7 +8,7 @@
 
 #include "engine/quorum/authority/authority.h"
 #include "engine/store/store.h"
-#include "engine/volume/volume.h"
+#include "engine/shard/volume/volume.h"
 #include "tests/lib/fakes.h"
 #include "tests/lib/requests.h"
 

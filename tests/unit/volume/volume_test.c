@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Facts about engine/volume at one site: requests, the meaning of operations, closing, back-pressure. */
+/* Facts about engine/shard/volume at one site: requests, the meaning of operations, closing, back-pressure. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Where the clients of a group with `--locality client` are; see locality.c. */
+#ifndef TS_CONTROLLER_LOCALITY_H
+#define TS_CONTROLLER_LOCALITY_H
+
+#include "engine/shard/controller/cluster.h"
+
+/* At the primary, about once a second.  It updates g->cluster->locality. */
+void locality_observe(struct group *g);
+/* The peer to which the role should go at this moment, or 0. */
+uint32_t locality_target(struct group *g);
+/* The controller has asked for that switchover. */
+void locality_attempted(struct group *g, uint32_t site);
+
+#endif

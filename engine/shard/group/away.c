@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/shard/group/away.c
+ * Purpose.     The journal is kept for a sync site that is away, so that it comes back by the tail: what was folded would
+ *              else be given up at once, and a restart of a minute cost a comparison.
+ * Invariants.  AW1 At most the share of the journal that a peer nobody waits for may hold (replica_pin_quota_bytes), and
+ *                  nothing once the room was needed: then it compares, as without this.
+ *              AW2 Only while this site is primary and that one is not attached: its source holds the journal for itself.  Whoever else
+ *                  is attached, an async site, does not matter.
+ */
+#include "engine/base/saturate.h"
+#include "engine/shard/group/features.h"
+
+/* AW2.  A source that has not begun holds nothing yet. */
+static bool is_away(const struct group *g, uint32_t site)
+{
+	const struct repl_source *source = group_source(g, site);
+	struct repl_source_status ss;
+
+	if (g->open_phase != OPEN_DONE || source == NULL)
+		return g->open_phase != OPEN_NOT;
+	repl_source_status(source, &ss);
+	return ss.state == REPL_ATTACHING;
+}
+
+/*
+ * Returns false if the quota cannot cover what the site lacks.  A site that has not attached in this
+ * epoch, such as the previous primary, is at an unknown position no later than the start of the epoch.
+ */
+static bool retention_start(const struct group *g, const struct replica *r, uint32_t site,
+			    struct lsn *ret)
+{
+	struct replica_status st;
+	struct lsn oldest;
+
+	replica_status(r, &st);
+	oldest.v = max_u64(st.trim.v, sub_or_zero(st.tail.v, replica_pin_quota_bytes(r)));
+	if (group_mark(g, site, ret))
+		return ret->v >= oldest.v;
+	*ret = oldest;
+	return g->open_phase != OPEN_DONE || g->opened_at.v > oldest.v;
+}
+
+void away_keep(struct group *g)
+{
+	struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct lsn pin = {UINT64_MAX}, start;
+
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (r == NULL || !is_away(g, p->site)) {
+			p->away_lost = false;
+			continue;
+		}
+		p->away_lost = p->away_lost || replica_pin_broken(r, REPLICA_PIN_AWAY);
+		if (!p->away_lost && retention_start(g, r, p->site, &start))
+			pin = lsn_min(pin, start);
+		else
+			p->away_lost = true; /* AW1 */
+	}
+	if (r != NULL && (pin.v != UINT64_MAX || g->send.away_kept))
+		replica_pin(r, REPLICA_PIN_AWAY, pin);
+	g->send.away_kept = pin.v != UINT64_MAX;
+}

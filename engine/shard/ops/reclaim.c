@@ -1,0 +1,760 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Purging kept data (kept.c).
+ *
+ * A primary purges the entries of its groups at their deadline.  Before that, they yield to whatever claims
+ * their space with room_claim().  The store that lacks the space chooses among all entries that it has, whoever
+ * serves them, and the oldest goes first.  Only a group's serving primary purges, so the store asks it, and the
+ * primary checks the entry again.  A replica that receives no records deletes its copy once the primary has answered.
+ *
+ * A claim starts a round, which purges one entry after another until they can have freed enough.  The next round
+ * starts only when the store has stopped freeing and the space is claimed again, so no more is purged than is needed.
+ * Entries are also purged for other stores, at their deadline and by command, and those count in the same way.
+ */
+#include "engine/shard/ops/reclaim.h"
+
+#include "engine/base/err.h"
+#include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
+#include "engine/shard/ops/deleted.h"
+#include "engine/shard/ops/request_volume.h"
+#include "engine/store/snapshot_catalog.h"
+#include "proto/protect.h"
+#include "proto/repl.h"
+
+#define SURVEY_NS (500 * MS_NS)
+#define REFRESH_NS (10 * MS_NS) /* between the surveys that refusals cause */
+#define ESTIMATE_NS (900 * MS_NS)
+#define VISIT_NS 20000u /* an estimate lasts so much longer for each volume that it has visited */
+#define ASK_NS (100 * MS_NS)
+#define ANSWER_NS (5 * SEC_NS)
+#define APPLY_NS (10 * SEC_NS) /* for a purge to reach this site */
+#define EXCLUDE_NS (10 * SEC_NS)
+#define EXCLUSIONS_MAX 32u
+#define SETTLE_NS SEC_NS	  /* from a purge until the store shows that it is freeing */
+#define QUIET_NS (300 * MS_NS)	  /* longer than a claim can be out of date */
+#define BUSY_NS (5 * SEC_NS)	  /* a busy store is always freeing something */
+#define PATIENCE_NS (30 * SEC_NS) /* even if its space keeps growing, or is being recounted */
+#define CLAIM_GAP_NS (2 * SEC_NS) /* claims that are closer than this are one wait */
+#define ALMOST_FULL_NS (500 * MS_NS)
+
+#define CAUSE_SPACE "its space is needed"
+
+enum purge_answer { PURGE_DONE, PURGE_DECLINED };
+
+struct reclaim {
+	bool has_entries;
+	struct mono_ns survey_at, refresh_at;
+	/* The entry that is being purged. */
+	struct {
+		struct uuid group, id; /* nil: there is none */
+		uint64_t bytes;
+		bool absent, answered;
+		struct mono_ns ask_at, until;
+	} victim;
+	struct {
+		uint64_t wanted_bytes, purged_bytes;
+		uint64_t removed_bytes; /* of all entries that have gone since, for any reason */
+		uint64_t reclaimable_bytes; /* when it began */
+		struct mono_ns ended;
+		bool active;
+	} round;
+	struct mono_ns claimed_since, claimed_at, grew_at, almost_full_since, removed_at;
+	uint64_t writable_bytes, entry_bytes;
+	/* Entries whose primary has declined or has not answered, and whole groups. */
+	struct exclusion {
+		struct uuid id;
+		struct mono_ns until;
+	} exclusions[EXCLUSIONS_MAX];
+	uint64_t exclusion_count;
+};
+
+static uint64_t now_ns(const struct conductor *c)
+{
+	return clock_now(c->env->clock).v;
+}
+
+int reclaim_open(struct conductor *c)
+{
+	c->reclaim = calloc(1, sizeof(*c->reclaim));
+	return c->reclaim != NULL ? 0 : -ERR_NOMEM;
+}
+
+/* --- what can yield --- */
+
+static bool has_replica(const struct group *g)
+{
+	return g != NULL && g->known.view_seen && !g->known.dropped && group_replica(g) != NULL;
+}
+
+static bool site_purges(const struct group *g, uint32_t site)
+{
+	const struct peer_site *s = conductor_peer(g->c, site);
+
+	return s != NULL && (s->features & REPL_FEATURE_PURGE) != 0;
+}
+
+static bool primary_can_purge(const struct group *g)
+{
+	const struct conductor_peer *p = group_peer(g, g->view.primary);
+
+	if (g->view.primary == g->c->o.site || g->open_epoch != 0)
+		return sweep_may_write(g);
+	return p != NULL && p->up && site_purges(g, p->site) && !vg_is_demoted(&g->view) &&
+	       vg_site_index(&g->view, g->c->o.site) >= 0;
+}
+
+static bool is_excluded(const struct conductor *c, const struct uuid *id)
+{
+	const struct exclusion *all = c->reclaim->exclusions;
+
+	for (const struct exclusion *x = all; x < all + EXCLUSIONS_MAX; x++)
+		if (now_ns(c) < x->until.v && uuid_equal(&x->id, id))
+			return true;
+	return false;
+}
+
+static bool can_yield(const struct group *g, const struct kept *k)
+{
+	return !k->absent && k->obstacle == KEPT_FREE && !is_excluded(g->c, &k->id) &&
+	       !is_excluded(g->c, &g->uuid) && primary_can_purge(g);
+}
+
+static bool find_first(const struct group *g, struct kept *ret)
+{
+	struct kept k;
+
+	ret->kind = KEPT_NOTHING;
+	for (uint32_t cursor = 0; kept_next(g, &cursor, &k);)
+		if (can_yield(g, &k) &&
+		    (ret->kind == KEPT_NOTHING || kept_yields_before(&k.order, &ret->order)))
+			*ret = k;
+	return ret->kind != KEPT_NOTHING;
+}
+
+static uint64_t entry_bytes(const struct group *g)
+{
+	uint64_t bytes = 0;
+	struct kept k;
+
+	for (uint32_t cursor = 0; kept_next(g, &cursor, &k);)
+		bytes += k.absent ? 0 : kept_bytes_max(g, &k);
+	return bytes;
+}
+
+static const struct group_reclaim *survey_group(const struct group *g)
+{
+	struct group_reclaim *s = &g->ops->reclaim;
+	uint64_t version = replica_labels_version(group_replica(g));
+	struct kept k;
+
+	if (s->labels_version == version && s->cfg == g->view.cfg &&
+	    (!s->has_entries ||
+	     (s->exclusions == g->c->reclaim->exclusion_count && now_ns(g->c) < s->valid_until.v)))
+		return s;
+	*s = (struct group_reclaim){.has_entries = kept_next(g, &(uint32_t){0}, &k),
+				    .labels_version = version,
+				    .cfg = g->view.cfg,
+				    .exclusions = g->c->reclaim->exclusion_count,
+				    .noted = s->noted,
+				    .purge_cfg = s->purge_cfg};
+	s->entry_bytes = s->has_entries ? entry_bytes(g) : 0;
+	s->can_yield = s->has_entries && find_first(g, &k);
+	s->first = s->can_yield ? k.order : s->first;
+	if (s->can_yield && kept_find(g, &g->uuid, &k) && can_yield(g, &k))
+		s->group_bytes = kept_bytes_max(g, &k);
+	else if (s->can_yield)
+		s->snapshots = kept_snapshots_size(g, can_yield);
+	s->valid_until.v = now_ns(g->c) + (uint64_t)s->snapshots.visits * VISIT_NS +
+			   (s->can_yield && !s->snapshots.pending ? ESTIMATE_NS : ASK_NS);
+	return s;
+}
+
+uint64_t reclaim_group_bytes(const struct group *g)
+{
+	return has_replica(g) ? survey_group(g)->snapshots.bytes : 0;
+}
+
+/* An undelete looks like a purge, which can only delay the next one. */
+static void note_removals(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	uint64_t bytes = 0;
+
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		bytes += has_replica(g) ? survey_group(g)->entry_bytes : 0;
+	}
+	if (bytes < x->entry_bytes) {
+		x->round.removed_bytes += x->entry_bytes - bytes;
+		x->removed_at.v = now_ns(c);
+	}
+	x->entry_bytes = bytes;
+}
+
+static uint64_t round_bytes(const struct reclaim *x)
+{
+	return max_u64(x->round.purged_bytes, x->round.removed_bytes);
+}
+
+/* What a round has purged counts until it shows as writable space. */
+static void survey_store(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	uint64_t snapshots = 0, groups = 0, total;
+	struct store_status store;
+	bool pending = false;
+
+	note_removals(c);
+	x->has_entries = false;
+	x->survey_at.v = now_ns(c) + SURVEY_NS;
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+		const struct group_reclaim *s = has_replica(g) ? survey_group(g) : NULL;
+
+		if (s == NULL)
+			continue;
+		x->has_entries |= s->has_entries;
+		snapshots = add_or_max(snapshots, s->snapshots.bytes);
+		groups = add_or_max(groups, s->group_bytes);
+		pending |= s->snapshots.pending;
+		if (s->can_yield)
+			room_note_reclaimable(c);
+	}
+	store_status_brief(c->store, &store);
+	snapshots = min_u64(snapshots,
+			    pending ? sub_or_zero(store.bytes, store_writable_bytes(c->store))
+				    : store_shared_bytes(c->store));
+	total = add_or_max(snapshots, groups);
+	if (x->round.active)
+		total = max_u64(total, min_u64(add_or_max(total, round_bytes(x)),
+					       x->round.reclaimable_bytes));
+	room_set_reclaimable(c, total, pending);
+}
+
+void reclaim_refresh(struct conductor *c)
+{
+	if (c->stopping || c->store_failed || now_ns(c) < c->reclaim->refresh_at.v)
+		return;
+	c->reclaim->refresh_at.v = now_ns(c) + REFRESH_NS;
+	survey_store(c);
+}
+
+/* --- at the primary --- */
+
+/* The quorum accepts this only while the view still has the name of a deleted group. */
+static bool purge_group(struct group *g, const struct kept *k, const char *cause)
+{
+	const struct vg_cmd cmd = {
+		.kind = VG_DELETE, .vg = g->uuid, .cfg = g->view.cfg, .from = g->c->o.site};
+
+	if (!authority_may_decide(g->c->site.authority, &g->uuid) ||
+	    authority_propose(g->c->site.authority, &cmd, 1) < 0)
+		return false;
+	if (g->ops->reclaim.purge_cfg != cmd.cfg)
+		conductor_event(g->c, EVENT_STORE, g, k->name, "purged", 0, 0,
+				"purging the deleted group %s (%s): %s", k->name,
+				UUID_TEXT(&g->uuid), cause);
+	g->ops->reclaim.purge_cfg = cmd.cfg;
+	return true;
+}
+
+static void report_last_copy(struct group *g, const struct kept *k, const char *cause)
+{
+	conductor_event(g->c, EVENT_SNAPSHOT, g, k->name, "deleted", 0, 0,
+			"deleting snapshot %s@%s: it is the last copy of a deleted volume, but %s",
+			g->name, k->name, cause);
+}
+
+/* An uncommitted record could be an undelete of the entry, or an earlier purge of it. */
+static bool purge(struct group *g, const struct kept *k, const char *cause)
+{
+	if (!sweep_may_write(g) || g->catalog.volumes_at.v != UINT64_MAX)
+		return false;
+	if (k->kind == KEPT_GROUP)
+		return purge_group(g, k, cause);
+	if (!sweep_delete_snapshot(g, &k->snapshot))
+		return false;
+	op_wake(&g->op);
+	if (k->kind == KEPT_VOLUME)
+		conductor_event(g->c, EVENT_STORE, g, k->name, "purged", k->snapshot.used_bytes, 0,
+				"purging the deleted volume %s/%s: %s", g->name, k->name, cause);
+	else
+		report_last_copy(g, k, cause);
+	return true;
+}
+
+static bool purge_expired(struct group *g)
+{
+	struct kept k, oldest = {0};
+	uint32_t volumes = 0;
+
+	for (uint32_t cursor = 0; kept_next(g, &cursor, &k);) {
+		volumes += k.kind == KEPT_VOLUME && !k.absent;
+		if (k.absent || (k.obstacle != KEPT_FREE && k.kind != KEPT_GROUP))
+			continue;
+		if (k.deadline_s <= deleted_clock_s(g))
+			return purge(g, &k, "its --keep-deleted period is over") &&
+			       k.kind != KEPT_GROUP;
+		if (k.kind == KEPT_VOLUME &&
+		    (oldest.kind == KEPT_NOTHING || kept_yields_before(&k.order, &oldest.order)))
+			oldest = k;
+	}
+	return volumes > DELETED_VOLUMES_MAX && oldest.kind != KEPT_NOTHING &&
+	       purge(g, &oldest, "its group has too many deleted volumes");
+}
+
+static void send_entry(struct conductor *c, enum cluster_message type, const struct uuid *group,
+		       const struct uuid *id, enum purge_answer answer, uint32_t link)
+{
+	struct cursor out;
+
+	cluster_message_begin(c, type, &out);
+	put_bytes(&out, group->b, sizeof(group->b));
+	put_bytes(&out, id->b, sizeof(id->b));
+	if (type == CLUSTER_PURGE_ANSWER)
+		put_u8(&out, (uint8_t)answer);
+	cluster_message_send(c, &out, link);
+}
+
+/* A former primary in snapshot mode has snapshots of policies of which we have only the labels. */
+static bool is_left_at(const struct group *g, uint32_t site, const struct uuid *id)
+{
+	struct snapshot_info s;
+
+	return g->view.site[vg_site_index(&g->view, site)].mode == VG_SITE_SNAPSHOT &&
+	       replica_label(group_replica(g), id, PROTECT_OWNER) != NULL &&
+	       replica_snapshot_by_uuid(group_replica(g), id, &s) < 0;
+}
+
+/*
+ * A group that is suspended until the asking site is back can append no record.  That site may then delete its own
+ * copy, because the primary still has the entry.  A purge that is under way gets no answer until it has committed.
+ */
+static void purge_asked(struct group *g, const struct link_msg *m, const struct uuid *id)
+{
+	enum purge_answer answer = PURGE_DECLINED;
+	char cause[SITE_NAME_BYTES_MAX + 32];
+	struct kept k;
+
+	if (g->open_phase != OPEN_DONE || vg_site_index(&g->view, m->site) < 0)
+		return;
+	snprintf(cause, sizeof(cause), "%s needs its space", conductor_site_name(g->c, m->site));
+	if (!kept_find(g, id, &k) || k.absent) {
+		if (replica_tombstone(group_replica(g), id) != NULL || is_left_at(g, m->site, id))
+			answer = PURGE_DONE;
+	} else if ((k.obstacle == KEPT_FREE ||
+		    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_PURGE_UNCHECKED)) &&
+		   sweep_may_write(g)) {
+		(void)purge(g, &k, cause);
+		return;
+	} else if (k.obstacle == KEPT_FREE && k.kind != KEPT_GROUP && !g->eff.admit &&
+		   shortage_missing(g, m->site) != 0) {
+		answer = PURGE_DONE;
+	}
+	send_entry(g->c, CLUSTER_PURGE_ANSWER, &g->uuid, id, answer, repl_link(m->site, m->shard));
+}
+
+/* --- at the store that needs the space --- */
+
+/* If one purge has not reached this replica, neither would that of the group's next entry. */
+static void exclude_victim(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+
+	x->exclusions[x->exclusion_count++ % EXCLUSIONS_MAX] = (struct exclusion){
+		x->victim.answered ? x->victim.group : x->victim.id, {now_ns(c) + EXCLUDE_NS}};
+	x->victim.id = (struct uuid){0};
+}
+
+static void purge_answered(struct group *g, const struct link_msg *m, const struct uuid *id,
+			   uint8_t answer)
+{
+	struct reclaim *x = g->c->reclaim;
+	struct kept k;
+
+	if (m->site != g->view.primary || uuid_is_nil(id) || !uuid_equal(id, &x->victim.id))
+		return;
+	if (answer != PURGE_DONE) {
+		exclude_victim(g->c);
+		return;
+	}
+	if (!x->victim.answered) {
+		x->victim.until.v = now_ns(g->c) + APPLY_NS;
+		if (group_receives_snapshots(g) && kept_find(g, id, &k) &&
+		    k.kind == KEPT_LAST_COPY && !k.absent)
+			report_last_copy(g, &k, CAUSE_SPACE);
+	}
+	x->victim.answered = true;
+	shortage_forget_snapshot(g, id);
+}
+
+static void choose_victim(const struct group *g, const struct kept *k)
+{
+	struct reclaim *x = g->c->reclaim;
+
+	memset(&x->victim, 0, sizeof(x->victim));
+	x->victim.group = g->uuid;
+	x->victim.id = k->id;
+	x->victim.bytes = kept_bytes_max(g, k);
+	x->victim.absent = k->absent;
+	x->victim.until.v = now_ns(g->c) + ANSWER_NS;
+}
+
+static void victim_progress(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	struct group *g = conductor_group(c, &x->victim.group);
+	uint64_t now = now_ns(c);
+	struct kept k;
+
+	if (!has_replica(g) || !kept_find(g, &x->victim.id, &k) ||
+	    (x->victim.absent ? x->victim.answered : k.absent)) {
+		x->round.purged_bytes = add_or_max(x->round.purged_bytes, x->victim.bytes);
+		x->round.ended.v = now;
+		if (g != NULL)
+			g->ops->reclaim.valid_until.v = 0;
+		x->victim.id = (struct uuid){0};
+		room_note_reclaimed(c);
+	} else if (now >= x->victim.until.v || k.obstacle != KEPT_FREE) {
+		exclude_victim(c);
+	} else if (now >= x->victim.ask_at.v) {
+		x->victim.ask_at.v = now + ASK_NS;
+		if (g->open_epoch != 0)
+			(void)purge(g, &k, CAUSE_SPACE);
+		else
+			send_entry(c, CLUSTER_PURGE_ASK, &g->uuid, &k.id, PURGE_DONE,
+				   group_link(g, g->view.primary));
+	}
+}
+
+/* A site of 0.6.0 does not ask, and relies on the primary to notice that it is full. */
+static bool has_full_older_peer(const struct group *g)
+{
+	FOR_EACH_SYNC_PEER(p, g) {
+		const struct peer_space *s = peer_space_of(g, p->site, true);
+
+		if (s != NULL && s->writable_bytes < FULL_BYTES && vg_in_isr(&g->view, p->site) &&
+		    !site_purges(g, p->site))
+			return g->open_epoch != 0;
+	}
+	return false;
+}
+
+/* The entry of this store that yields first, and its group; NULL if none can. */
+static const struct group *find_oldest(const struct conductor *c, bool for_older_peer,
+				       struct kept *ret)
+{
+	const struct group *best = NULL;
+
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		if (has_replica(g) && survey_group(g)->can_yield &&
+		    (!for_older_peer || has_full_older_peer(g)) &&
+		    (best == NULL ||
+		     kept_yields_before(&g->ops->reclaim.first, &best->ops->reclaim.first)))
+			best = g;
+	}
+	return best != NULL && find_first(best, ret) ? best : NULL;
+}
+
+static void round_begin(struct conductor *c, uint64_t bytes)
+{
+	struct reclaim *x = c->reclaim;
+
+	x->round.active = true;
+	x->round.wanted_bytes = bytes;
+	x->round.purged_bytes = x->round.removed_bytes = 0;
+	x->round.reclaimable_bytes = c->room.reclaimable_bytes;
+	x->round.ended.v = 0;
+	x->claimed_since.v = now_ns(c);
+}
+
+/* Has the store stopped freeing, or has the wait for that since `since` been long enough? */
+static bool is_quiet(const struct conductor *c, struct mono_ns since)
+{
+	uint64_t now = now_ns(c);
+
+	if (now >= c->room.freeing.v + QUIET_NS && now >= c->reclaim->removed_at.v + SETTLE_NS &&
+	    !store_is_freeing(c->store))
+		return true;
+	return now >= since.v + (now < c->reclaim->grew_at.v + SETTLE_NS ? PATIENCE_NS : BUSY_NS);
+}
+
+static void round_progress(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	const struct group *g;
+	struct kept k;
+
+	if (!uuid_is_nil(&x->victim.id))
+		victim_progress(c);
+	if (!uuid_is_nil(&x->victim.id))
+		return;
+	if (x->round.wanted_bytes != 0)
+		note_removals(c);
+	g = round_bytes(x) < x->round.wanted_bytes ? find_oldest(c, false, &k) : NULL;
+	if (g != NULL) {
+		choose_victim(g, &k);
+		victim_progress(c);
+		return;
+	}
+	x->round.wanted_bytes = 0;
+	if (now_ns(c) >= x->round.ended.v + SETTLE_NS && is_quiet(c, x->round.ended)) {
+		x->round.active = false;
+		room_end_claims(c);
+		survey_store(c);
+	}
+}
+
+/* Between its snapshot and its deletion, a thick volume reserves space that it will never use. */
+static bool a_volume_is_being_deleted(const struct conductor *c)
+{
+	LIST_FOR_EACH(link, &c->requests) {
+		struct conductor_request *r = container_of(link, struct conductor_request, link);
+
+		if (r->kind == REQUEST_VOLUME_DELETE && volume_args(r)->options.reserve)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A copy gives its space back if it does not fit, and claims what it lacks when it knows that.  A drill's copy gives
+ * it back in any case.
+ */
+static bool a_copy_is_under_way(const struct conductor *c)
+{
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		if ((g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING) ||
+		    earlier_is_copying(g) || (has_replica(g) && protect_is_drill_name(g->name)))
+			return true;
+	}
+	return c->importing;
+}
+
+/* A store makes room before it is full, so that writes need not wait and replicas stay in sync. */
+static uint64_t missing_headroom(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	uint64_t missing = sub_or_zero(store_room_threshold(c->store, STORE_ROOM_LITTLE),
+				       store_writable_bytes(c->store));
+	uint64_t now = now_ns(c);
+
+	if (missing == 0 || a_copy_is_under_way(c)) {
+		x->almost_full_since.v = 0;
+		return 0;
+	}
+	if (x->almost_full_since.v == 0)
+		x->almost_full_since.v = now;
+	return now < x->almost_full_since.v + (store_is_recounting(c->store) ? PATIENCE_NS
+									     : ALMOST_FULL_NS)
+		       ? 0
+		       : missing;
+}
+
+static bool may_begin_round(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+
+	if (now_ns(c) > x->claimed_at.v + CLAIM_GAP_NS)
+		x->claimed_since.v = now_ns(c);
+	x->claimed_at.v = now_ns(c);
+	if (x->round.active || !is_quiet(c, x->claimed_since) || a_volume_is_being_deleted(c))
+		return false;
+	note_removals(c);
+	return is_quiet(c, x->claimed_since);
+}
+
+void reclaim_store_progress(struct conductor *c)
+{
+	struct reclaim *x = c->reclaim;
+	uint64_t claimed = room_take_claim(c), writable;
+
+	if (c->stopping || c->store_failed ||
+	    (!x->has_entries && !x->round.active && c->room.reclaimable_bytes == 0 && claimed == 0))
+		return;
+	writable = store_writable_bytes(c->store);
+	if (writable > x->writable_bytes)
+		x->grew_at.v = now_ns(c);
+	x->writable_bytes = writable;
+	if (now_ns(c) >= x->survey_at.v)
+		survey_store(c);
+	if (x->round.active) {
+		round_progress(c);
+		return;
+	}
+	if (now_ns(c) >= c->room.reclaimable_until.v)
+		return;
+	claimed = max_u64(claimed, missing_headroom(c));
+	if (claimed != 0 && may_begin_round(c)) {
+		round_begin(c, claimed);
+		round_progress(c);
+	}
+}
+
+/*
+ * This replica cannot copy a snapshot for lack of space.  If that snapshot is itself the entry that should yield
+ * first, purging it is what ends the wait.
+ */
+static void make_room_for_snapshot(struct group *g, const struct uuid *snapshot, uint64_t bytes)
+{
+	struct kept wanted, oldest;
+
+	if (g->open_epoch != 0 || !kept_find(g, snapshot, &wanted) ||
+	    (bytes <= g->c->room.reclaimable_bytes && find_oldest(g->c, false, &oldest) != NULL &&
+	     kept_yields_before(&oldest.order, &wanted.order))) {
+		if (!group_is_deleted(g) && room_claim(g->c, bytes) && may_begin_round(g->c)) {
+			round_begin(g->c, bytes);
+			earlier_retry_soon(g);
+		}
+	} else if (primary_can_purge(g) && !is_excluded(g->c, snapshot) && may_begin_round(g->c)) {
+		round_begin(g->c, 0);
+		choose_victim(g, &wanted);
+		earlier_retry_soon(g);
+	}
+}
+
+void reclaim_note_changes(struct group *g)
+{
+	struct group_reclaim *s = &g->ops->reclaim;
+	struct mono_ns now = clock_now(g->c->env->clock);
+
+	if (now.v < s->noted.v + ASK_NS || !has_replica(g) ||
+	    (s->labels_version == replica_labels_version(group_replica(g)) &&
+	     s->cfg == g->view.cfg))
+		return;
+	if (survey_group(g)->has_entries) {
+		g->c->reclaim->has_entries = true;
+		g->c->reclaim->survey_at.v = 0;
+	}
+	if (s->can_yield)
+		room_note_reclaimable(g->c);
+	s->noted = now;
+}
+
+bool reclaim_progress(struct group *g)
+{
+	const struct group_reclaim *s = has_replica(g) ? survey_group(g) : NULL;
+	struct conductor *c = g->c;
+	const struct group *owner;
+	struct uuid snapshot;
+	uint64_t missing;
+	struct kept k;
+
+	if (s == NULL)
+		return false;
+	c->reclaim->has_entries |= s->has_entries;
+	missing = c->reclaim->has_entries ? earlier_missing_bytes(g, &snapshot) : 0;
+	if (missing != 0)
+		make_room_for_snapshot(g, &snapshot, missing);
+	if (!s->has_entries)
+		return false;
+	if (g->open_epoch == 0 && vg_in_isr(&g->view, c->o.site) &&
+	    !site_purges(g, g->view.primary))
+		room_note_reclaimable(c); /* that primary purges when this store is full */
+	if (s->can_yield && has_full_older_peer(g) && may_begin_round(c) &&
+	    (owner = find_oldest(c, true, &k)) != NULL) {
+		round_begin(c, 0);
+		choose_victim(owner, &k);
+	}
+	return sweep_may_write(g) && purge_expired(g);
+}
+
+/* --- messages --- */
+
+void reclaim_ask_peer(struct conductor *c, const struct conductor_peer *p, uint64_t writable_bytes)
+{
+	struct cursor out;
+
+	cluster_message_begin(c, CLUSTER_SPACE_CLAIM, &out);
+	put_u64(&out, writable_bytes);
+	cluster_message_send(c, &out, p->link);
+}
+
+void reclaim_receive(struct conductor *c, const struct link_msg *m, uint8_t type, struct cursor *in)
+{
+	struct uuid group, id;
+	struct group *g;
+	uint8_t answer;
+
+	if (c->stopping || c->store_failed)
+		return;
+	if (type == CLUSTER_SPACE_CLAIM) {
+		uint64_t missing = sub_or_zero(get_u64(in), store_writable_bytes(c->store));
+
+		if (cursor_ok(in) && missing != 0)
+			(void)room_claim(c, missing);
+		return;
+	}
+	get_bytes(in, group.b, sizeof(group.b));
+	get_bytes(in, id.b, sizeof(id.b));
+	answer = type == CLUSTER_PURGE_ANSWER ? get_u8(in) : 0;
+	g = cursor_ok(in) ? conductor_group(c, &group) : NULL;
+	if (has_replica(g) && type == CLUSTER_PURGE_ASK)
+		purge_asked(g, m, &id);
+	else if (has_replica(g))
+		purge_answered(g, m, &id, answer);
+}
+
+/* --- entries that cannot yield --- */
+
+static const char *obstacle_text(const struct group *g, const struct kept *k)
+{
+	static const char *const texts[] = {[KEPT_HELD] = "its hold has ended",
+					    [KEPT_BRANCH] = "its branch is deleted",
+					    [KEPT_CLONED] = "its clones are deleted",
+					    [KEPT_IN_USE] = "it is no longer being read"};
+	const struct conductor_peer *p = group_peer(g, g->view.primary);
+
+	if (k->obstacle != KEPT_FREE)
+		return texts[k->obstacle];
+	if (vg_is_demoted(&g->view))
+		return "its group is promoted";
+	if (p != NULL && p->up && !site_purges(g, p->site))
+		return "its primary is upgraded";
+	return primary_can_purge(g) ? "its primary's purges reach this site"
+				    : "a reachable primary serves its group";
+}
+
+bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
+			       char ret[KEPT_OBSTACLE_BYTES])
+{
+	uint64_t most = 0;
+	struct kept k;
+
+	ret[0] = '\0';
+	if (!c->reclaim->has_entries)
+		return false;
+	LIST_FOR_EACH(link, &c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		if (!has_replica(g) || !g->ops->reclaim.has_entries ||
+		    vg_site_index(&g->view, site) < 0)
+			continue;
+		for (uint32_t cursor = 0; kept_next(g, &cursor, &k);) {
+			char name[2 * NAME_BYTES_MAX + 2];
+
+			if (k.absent || can_yield(g, &k) || kept_bytes_max(g, &k) <= most)
+				continue;
+			most = kept_bytes_max(g, &k);
+			snprintf(name, sizeof(name), "%s%s%s", k.kind == KEPT_GROUP ? "" : g->name,
+				 k.kind == KEPT_GROUP	 ? ""
+				 : k.kind == KEPT_VOLUME ? "/"
+							 : "@",
+				 k.name);
+			if (snprintf(
+				    ret, KEPT_OBSTACLE_BYTES,
+				    "%s is kept after a deletion, and cannot be purged ('twinshore %s %s') until %s",
+				    name,
+				    k.kind == KEPT_LAST_COPY ? "snapshot delete" : "deleted purge",
+				    name, obstacle_text(g, &k)) < 0)
+				return false;
+		}
+	}
+	return most != 0;
+}

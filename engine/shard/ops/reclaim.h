@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Purging kept data when it expires, or when its space is needed; see reclaim.c. */
+#ifndef TS_OPS_RECLAIM_H
+#define TS_OPS_RECLAIM_H
+
+#include "engine/shard/ops/kept.h"
+#include "engine/shard/state/status.h"
+#include "proto/cursor.h"
+
+struct conductor;
+struct conductor_peer;
+struct link_msg;
+
+/* What a group's entries could free in this store. */
+struct group_reclaim {
+	bool has_entries, can_yield;
+	struct kept_order first; /* with can_yield */
+	struct kept_size snapshots;
+	uint64_t group_bytes; /* if the group itself is an entry that can yield */
+	uint64_t entry_bytes; /* the sum of kept_bytes_max() over all entries */
+	uint64_t labels_version, cfg, exclusions; /* from which these were taken */
+	struct mono_ns valid_until, noted;
+	uint64_t purge_cfg; /* of the view whose deletion was announced */
+};
+
+MUST_CHECK int reclaim_open(struct conductor *c); /* 0 or -ERR_NOMEM; free conductor.reclaim */
+void reclaim_store_progress(struct conductor *c); /* in each step of the shard */
+void reclaim_note_changes(struct group *g); /* in each step of a group, so that new entries count */
+/* Bring room.reclaimable_bytes up to date.  The periodic survey can be a second behind a deletion. */
+void reclaim_refresh(struct conductor *c);
+/* Once a second, for a group with a replica here.  True if it appended a record. */
+bool reclaim_progress(struct group *g);
+/* Of the group's own snapshots, so that another copy of the group can do without it. */
+uint64_t reclaim_group_bytes(const struct group *g);
+
+/* Ask another store to make so much space writable.  The caller repeats this while it waits. */
+void reclaim_ask_peer(struct conductor *c, const struct conductor_peer *p, uint64_t writable_bytes);
+void reclaim_receive(struct conductor *c, const struct link_msg *m, uint8_t type,
+		     struct cursor *in);
+
+/*
+ * Name the largest entry in this store that cannot yield, with the cause and the remedy; false if there is none.
+ * Only groups with a replica at `site` count.
+ */
+bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
+			       char ret[KEPT_OBSTACLE_BYTES]);
+
+#endif

@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creating, changing and deleting groups.  Each request proposes its change to the quorum until the view shows it. */
+#include "engine/shard/ops/request_group.h"
+#include "engine/shard/controller/cluster_summary.h"
+
+#include <stdio.h>
+
+#include "engine/base/err.h"
+#include "engine/base/plural.h"
+#include "engine/shard/ops/clients.h"
+#include "engine/shard/ops/deleted.h"
+#include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/lost_group.h"
+#include "engine/shard/ops/request_object.h"
+
+#define SHIP_EVERY_S 900u
+/* A repeated creation must agree with the group in these, even if it does not specify them. */
+#define ALWAYS_COMPARED                                                             \
+	(OPTION_BIT(GROUP_OPTION_MIN_ISR) | OPTION_BIT(GROUP_OPTION_ACK) |          \
+	 OPTION_BIT(GROUP_OPTION_ON_PEER_LOSS) | OPTION_BIT(GROUP_OPTION_ON_FULL) | \
+	 OPTION_BIT(GROUP_OPTION_EVERY) | OPTION_BIT(GROUP_OPTION_COPIES))
+
+static struct vg_config config_wanted(const struct group_args *a, const struct vg_config *now)
+{
+	struct vg_config want = *now;
+
+	options_copy(&group_option_table, a->given, &want, &a->config);
+	if (a->mode_snapshot && want.ship_every_s == 0)
+		want.ship_every_s = SHIP_EVERY_S;
+	return want;
+}
+
+static int request_create_cmd(struct conductor_request *r, struct vg_cmd *cmd)
+{
+	const struct group_args *a = group_args(r);
+
+	*cmd = (struct vg_cmd){.kind = VG_CREATE,
+			       .vg = request_state(r)->uuid,
+			       .from = r->c->o.site,
+			       .config = config_wanted(a, &a->config)};
+	memcpy(cmd->name, r->group, sizeof(cmd->name));
+	cmd->config.min_isr = a->config.min_isr == 2 ? 2 : 1;
+	cmd->config.suspend_max_ms = (uint32_t)r->c->o.timers.suspend_max_ms;
+	if (!a->mode_snapshot)
+		cmd->config.ship_every_s = 0;
+	return request_create_sites(r, cmd);
+}
+
+static bool request_same_group(const struct group_args *a, const struct vg_view *v,
+			       const struct vg_cmd *cmd)
+{
+	uint64_t differing = options_differing(&group_option_table, &v->config, &cmd->config);
+
+	return (differing & (a->given | ALWAYS_COMPARED)) == 0 &&
+	       (v->config.copies != 0 || request_same_sites(v, cmd));
+}
+
+static int request_group_create(struct conductor_request *r)
+{
+	struct conductor *c = r->c;
+	struct request_state *s = request_state(r);
+	const struct vg_view *v = authority_view_by_name(c->site.authority, r->group);
+	struct vg_cmd cmd;
+	uint64_t now = clock_now(c->env->clock).v;
+	int rc;
+
+	if (s->phase == REQ_NEW && uuid_is_nil(&s->uuid))
+		uuid_draw(c, &s->uuid);
+	rc = v == NULL && group_args(r)->config.copies != 0 ? request_place_group(r) : 0;
+	if (rc == 0)
+		rc = request_create_cmd(r, &cmd);
+	if (rc < 0)
+		return rc;
+	if (v != NULL) {
+		struct group *g = conductor_group(c, &v->vg);
+
+		if (g != NULL && currency_awaits_primary(g))
+			return -ERR_AGAIN; /* wait: it may have been deleted while this site was down */
+		if (!request_same_group(group_args(r), v, &cmd))
+			return request_fail(r, -ERR_EXISTS,
+					    "group %s already exists with different parameters",
+					    r->group);
+		if (!shard_may_act(c, &v->vg))
+			return request_fail(
+				r, -ERR_BUSY,
+				"group %s was just created on another store; repeat the command",
+				r->group);
+		if (v->primary == c->o.site && (g == NULL || g->open_phase != OPEN_DONE))
+			return request_fail(
+				r, -ERR_AGAIN,
+				"group %s exists, but is not served; see 'twinshore explain %s'",
+				r->group, r->group);
+		if (v->config.copies != 0 && v->primary_incarnation == 0)
+			return -ERR_AGAIN; /* wait: the site that was chosen serves it */
+		if (s->phase == REQ_ASKED && summary_awaits_primary(c, v))
+			return request_fail(r, -ERR_AGAIN,
+					    "group %s was created, but %s does not serve it yet",
+					    r->group, conductor_site_name(c, v->primary));
+		return request_group_labels(r, g);
+	}
+	if (!authority_status(c->site.authority)->ready)
+		return -ERR_AGAIN;
+	rc = s->phase == REQ_NEW && !group_args(r)->placed ? room_check_new_group(r) : 0;
+	if (rc == 0)
+		rc = request_older(r, &cmd);
+	if (rc == 0 && s->phase == REQ_NEW)
+		rc = request_settle_stores(r, &cmd);
+	if (rc < 0)
+		return rc;
+	if (now >= s->again.v) {
+		rc = authority_check(c->site.authority, &cmd);
+		if (rc == -ERR_FULL)
+			return request_too_many_groups(r, r->group);
+		if (rc == -ERR_INVALID)
+			return request_fail(r, rc, "the quorum rejected the change to group %s: %s",
+					    r->group, err_text(rc));
+		s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
+		if (authority_propose(c->site.authority, &cmd, 1) == 0)
+			s->phase = REQ_ASKED;
+	}
+	return -ERR_AGAIN;
+}
+
+REQUEST_KIND(REQUEST_GROUP_CREATE, "group_args", request_group_create, .writes_record = true);
+
+/* Two sites share one field, so that an older daemon refuses them instead of ignoring the second. */
+static bool take_sync_sites(struct conductor_request *r, const char *list)
+{
+	struct group_args *a = group_args(r);
+	const char *comma = strchr(list, ',');
+	char first[SITE_NAME_BYTES_MAX + 2];
+
+	if (comma == NULL)
+		return request_take_site(r, list, a->sync_site);
+	snprintf(first, sizeof(first), "%.*s", (int)(comma - list), list);
+	return request_require(
+		       r,
+		       first[0] != '\0' && comma[1] != '\0' && strchr(comma + 1, ',') == NULL &&
+			       strcmp(first, comma + 1) != 0,
+		       "--sync takes one site, or two different ones separated by a comma") &&
+	       request_take_site(r, first, a->sync_site) &&
+	       request_take_site(r, comma + 1, a->second_sync_site);
+}
+
+bool command_group_create(struct conductor_request *r, const Adm__GroupCreate *m)
+{
+	struct group_args *a = group_args(request_of_kind(r, REQUEST_GROUP_CREATE));
+
+	a->mode_snapshot = m->mode_snapshot;
+	snprintf(a->near, sizeof(a->near), "%s", m->near);
+	a->primary_here = m->store[0] != '\0' || m->n_labels != 0;
+	return take_sync_sites(r, m->sync_site) &&
+	       request_take_site(r, m->async_site, a->async_site) &&
+	       request_take_site(r, m->primary_site, a->primary_site) &&
+	       request_take_options(r, &group_option_table, &m->base, &a->config, &a->given);
+}
+
+bool command_group_ensure(struct conductor_request *r, const Adm__GroupCreate *m)
+{
+	return command_group_create(r, m) && request_take_object(r, OBJECT_GROUP, "") &&
+	       request_take_labels(r, m->labels, m->n_labels);
+}
+
+bool command_group_create_options(struct conductor_request *r, const Adm__GroupCreate *m)
+{
+	return m->n_labels != 0 ? command_group_ensure(r, m) : command_group_create(r, m);
+}
+
+static int request_group_is_empty(struct conductor_request *r, struct group *g)
+{
+	struct replica *replica = replica_find(g->c->store, &g->uuid);
+	uint32_t snapshots = replica != NULL ? replica_snapshots(replica, NULL, 0) : 0;
+	char who[CLIENTS_TEXT_BYTES];
+	uint32_t clients = clients_describe(g, (struct client_filter){true, true}, who);
+	struct snapshot_info info;
+
+	for (uint32_t i = 0; replica != NULL && replica_snapshot_at(replica, i, &info); i++)
+		if (info.deferred && !snapshot_is_needed(&info))
+			snapshots--; /* it is about to be deleted anyway */
+	if (request_keeps_group(r, g))
+		snapshots -= deleted_volume_count(replica); /* they stay in it */
+	if (g->catalog.volume_count == 0 && snapshots == 0)
+		return 0;
+	return request_fail(r, -ERR_IN_USE,
+			    "cannot delete group %s: it has %u volume%s, %u snapshot%s and %u "
+			    "connected client%s; use --force to disconnect any clients and delete "
+			    "the data of every replica, at all sites%s%s",
+			    g->name, g->catalog.volume_count, plural(g->catalog.volume_count),
+			    snapshots, plural(snapshots), clients, plural(clients),
+			    clients != 0 ? ". Now " : "", who);
+}
+
+/* J12: whoever believes the new configuration may forget its memory. */
+static bool request_is_journaled(struct conductor_request *r, struct group *g)
+{
+	struct replica *replica = replica_find(g->c->store, &g->uuid);
+	struct replica_status st;
+
+	g->wish.journaled_until.v = request_state(r)->deadline.v +
+				    10 * SEC_NS; /* what was proposed may still be on its way */
+	op_wake(&g->op);
+	if (replica == NULL || g->eff.from_memory)
+		return false;
+	replica_status(replica, &st);
+	return st.visible.v == st.commit.v;
+}
+
+static int request_group_change(struct conductor_request *r)
+{
+	struct conductor *c = r->c;
+	struct request_state *s = request_state(r);
+	struct group *g = request_group(r);
+	struct vg_cmd cmd = {.from = c->o.site};
+	uint64_t now = clock_now(c->env->clock).v;
+	int rc;
+
+	if (s->phase == REQ_ASKED && r->kind == REQUEST_GROUP_DELETE &&
+	    (s->alone || authority_view(c->site.authority, &s->uuid) == NULL))
+		return conductor_group(c, &s->uuid) == NULL ||
+				       (s->alone && !conductor_group(c, &s->uuid)->known.dropped)
+			       ? 0
+			       : -ERR_AGAIN; /* wait: its replica is gone too */
+	rc = request_group_refusal(r, g, r->group);
+	if (rc < 0)
+		return rc;
+	if (r->kind == REQUEST_GROUP_DELETE && !r->force) {
+		rc = request_group_is_empty(r, g);
+		if (rc < 0)
+			return rc;
+	}
+	if (r->kind == REQUEST_GROUP_DELETE && s->phase == REQ_NEW && request_keeps_group(r, g))
+		return request_keep_group(r, g);
+	s->uuid = g->uuid;
+	if (r->kind == REQUEST_GROUP_SET) {
+		struct vg_config want = config_wanted(group_args(r), &g->view.config);
+
+		rc = request_check_placed(r, g, &want);
+		cmd.config = want;
+		if (rc == 0)
+			rc = request_set_sites(r, g, &cmd);
+		if (rc < 0)
+			return rc;
+		if (request_same_sites(&g->view, &cmd) &&
+		    cmd.config.three_copies == g->view.config.three_copies &&
+		    want.relocation.kind == g->view.config.relocation.kind &&
+		    options_differing(&group_option_table, &want, &g->view.config) == 0)
+			return remember_view(g) ? 0 : -ERR_AGAIN;
+		if (want.ack == VG_ACK_JOURNALED && g->view.config.ack == VG_ACK_RECEIVED &&
+		    !request_is_journaled(r, g))
+			return -ERR_AGAIN; /* wait: all that was acknowledged is durable at both */
+	}
+	if (now >= s->again.v) {
+		s->again.v = now + REQUEST_AGAIN_MS * MS_NS;
+		cmd.kind = r->kind == REQUEST_GROUP_SET ? VG_CONFIG : VG_DELETE;
+		cmd.vg = g->uuid;
+		cmd.cfg = g->view.cfg;
+		rc = request_older(r, &cmd);
+		if (rc < 0)
+			return rc;
+		if (cmd.kind == VG_CONFIG && cmd.config.solo != g->view.config.solo &&
+		    !authority_may_decide(c->site.authority, &g->uuid)) {
+			request_fail(r, -ERR_AGAIN, "cannot change --solo of group %s: no quorum",
+				     g->name);
+			return -ERR_AGAIN; /* wait: a primary that is alone would stop at once (R11) */
+		}
+		if (cmd.kind == VG_CONFIG && cmd.config.solo == VG_SOLO_LEASE) {
+			g->wish.solo_asked = cmd.cfg; /* R11: before anybody can believe it */
+			op_wake(&g->op);
+		}
+		if (authority_propose(c->site.authority, &cmd, 1) == 0)
+			s->phase = REQ_ASKED;
+	}
+	return -ERR_AGAIN;
+}
+
+REQUEST_KIND(REQUEST_GROUP_SET, "group_args", request_group_change);
+
+bool command_group_set(struct conductor_request *r, const Adm__GroupSet *m)
+{
+	struct group_args *a = group_args(request_of_kind(r, REQUEST_GROUP_SET));
+
+	a->mode_snapshot = m->mode_snapshot;
+	return take_sync_sites(r, m->sync_site) &&
+	       request_take_site(r, m->async_site, a->async_site) &&
+	       request_take_site(r, m->remove_site, a->remove_site) &&
+	       request_take_options(r, &group_option_table, &m->base, &a->config, &a->given);
+}
+
+/* Of a group, or of the copy that is here of one without this site. */
+static int request_group_delete(struct conductor_request *r)
+{
+	struct group *g = request_group(r);
+
+	if (g != NULL && !uuid_is_nil(&group_args(r)->uuid) &&
+	    !uuid_equal(&group_args(r)->uuid, &g->uuid))
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has another UUID", g->name);
+	if (request_check_holds(r, g, NULL) < 0)
+		return -ERR_IN_USE;
+	if (group_args(r)->keeps && request_state(r)->phase != REQ_NEW) {
+		g = conductor_group(r->c, &request_state(r)->uuid);
+		if (g != NULL && !g->known.dropped && group_replica(g) != NULL)
+			return request_keep_group(r, g);
+		return authority_view(r->c->site.authority, &request_state(r)->uuid) == NULL
+			       ? 0 /* it has been purged already */
+			       : -ERR_AGAIN;
+	}
+	if (request_state(r)->phase == REQ_NEW && g != NULL &&
+	    (group_is_orphan(g) || (g->open_epoch == 0 && group_is_forgotten(g))))
+		return request_orphan_delete(r, g);
+	if (g != NULL && lost_group_is_unserved(g))
+		return lost_group_delete(r, g);
+	if (g != NULL && group_is_deleted(g) && !r->purge && request_state(r)->phase == REQ_NEW)
+		return request_fail(r, -ERR_NOT_FOUND,
+				    "group %s is deleted already; see 'twinshore deleted list'",
+				    g->name);
+	return request_group_change(r);
+}
+
+REQUEST_KIND(REQUEST_GROUP_DELETE, "group_args", request_group_delete);
+
+bool command_group_delete(struct conductor_request *r, const Adm__GroupDelete *m)
+{
+	r->kind = REQUEST_GROUP_DELETE;
+	r->force = m->force;
+	r->purge = m->purge;
+	return m->uuid[0] == '\0' || uuid_parse(m->uuid, &group_args(r)->uuid) == 0 ||
+	       request_refuse(r, -ERR_INVALID, "", "'%.80s' is not a UUID", m->uuid);
+}

@@ -1,0 +1,542 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The requests of service runners and of the `service` commands.
+ *
+ * As in request_label.c, a request examines the committed labels and appends at most one LABEL record.  That
+ * record changes the service's owner together with the holds of all its volumes, so of two candidates exactly
+ * one succeeds.  The sender may have no admin role, and therefore nothing here revokes a hold or disconnects a
+ * client that is not the service's own.
+ */
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "engine/base/err.h"
+#include "engine/base/saturate.h"
+#include "engine/base/size.h"
+#include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/request_object.h"
+#include "engine/shard/ops/service.h"
+#include "engine/shard/volume/silence.h"
+#include "proto/repl.h"
+
+#define ACTION(name) ADM__SERVICE_REQUEST__ACTION__##name
+
+/* A change under construction.  A handler that wants it written describes it with announce(). */
+struct change {
+	struct conductor_request *r;
+	struct service_args *args;
+	struct group *g;
+	struct service_record service;
+	struct record_draft draft;
+	struct volume *fenced[SERVICE_VOLUMES_MAX];
+};
+
+static const struct label_set *labels_of(const struct group *g)
+{
+	return replica_labels(group_replica(g));
+}
+
+PRINTF_LIKE(3, 4)
+static int refuse(struct change *c, int rc, const char *fmt, ...)
+{
+	static const char *const verbs[] = {"find",   "report on", "take", "release", "add",
+					    "remove", "move",	   "stop", "start"};
+	char cause[REQUEST_TEXT_BYTES];
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(cause, sizeof(cause), fmt, ap);
+	va_end(ap);
+	return request_fail(c->r, rc, "cannot %s service %s/%s: %s", verbs[c->args->action],
+			    c->r->group, c->r->name, cause);
+}
+
+PRINTF_LIKE(2, 3)
+static int announce(struct change *c, const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(c->args->event, sizeof(c->args->event), fmt, ap);
+	va_end(ap);
+	return 0;
+}
+
+static bool has_service_hold(const struct volume *v, uint32_t *ret_slot, struct holder *ret)
+{
+	for (*ret_slot = 0; holders_next(labels_of(v->g), &v->uuid, ret_slot, ret);)
+		if (strcmp(ret->mode, SERVICE_HOLDER_MODE) == 0)
+			return true;
+	return false;
+}
+
+/* Gives the service and its volumes to the runner, or with NULL to nobody. */
+static int set_owner(struct change *c, const struct service_runner *runner)
+{
+	struct service_record *s = &c->service;
+	struct holder holder;
+	uint32_t slot;
+
+	snprintf(s->owner, sizeof(s->owner), "%s", runner != NULL ? runner->machine : "");
+	snprintf(s->instance, sizeof(s->instance), "%s", runner != NULL ? runner->instance : "");
+	s->since_s = clock_wall(c->g->c->env->clock).v / SEC_NS;
+	for (uint32_t i = 0; i < s->volumes.count; i++) {
+		struct volume *v = service_volume(c->g, s, i);
+
+		if (v == NULL || (runner == NULL && !has_service_hold(v, &slot, &holder)))
+			continue;
+		/* A holder that an administrator has added stays.  Ours then ends with the next takeover. */
+		if (runner == NULL && holders_count(labels_of(c->g), &v->uuid) > 1)
+			continue;
+		service_holder(s, &holder);
+		if (runner != NULL)
+			holder_issue_token(v, &holder);
+		holders_put_only(&c->draft.cursor, labels_of(c->g), &v->uuid,
+				 runner != NULL ? &holder : NULL);
+		c->fenced[i] = v;
+	}
+	return service_restart_clock(c->g, s, false);
+}
+
+static int take(struct change *c)
+{
+	struct service_record *s = &c->service;
+	const struct service_runner *runner = &c->args->runner;
+	char obstacle[FACT_TEXT_BYTES];
+	uint64_t vacant_ms;
+
+	if (service_names_find(&s->machines, runner->machine) < 0)
+		return refuse(c, -ERR_INVALID, "%s is not one of its machines", runner->machine);
+	if (s->stopped)
+		return refuse(c, -ERR_IN_USE, "it is stopped");
+	if (service_obstacle(c->g, s, obstacle))
+		return refuse(c, -ERR_IN_USE, "%s", obstacle);
+	if (s->generation != c->args->generation ||
+	    !service_is_vacant(c->g, s, c->args->after_ms, &vacant_ms))
+		return refuse(c, -ERR_IN_USE, "another machine has it");
+	if (s->owner[0] != '\0')
+		announce(c, "starts on %s; %s was silent, and is fenced", runner->machine,
+			 s->owner);
+	else
+		announce(c, "starts on %s", runner->machine);
+	s->generation++;
+	s->after_ms = c->args->after_ms;
+	s->target[0] = '\0';
+	return set_owner(c, runner);
+}
+
+static int release(struct change *c)
+{
+	struct service_record *s = &c->service;
+	struct service_failure failure = {clock_wall(c->g->c->env->clock).v / SEC_NS};
+
+	if (!service_is_owner(s, &c->args->runner) || s->generation != c->args->generation)
+		return 0;
+	announce(c, "has stopped on %s", s->owner);
+	if (c->args->restart && s->target[0] == '\0')
+		memcpy(s->target, s->owner, sizeof(s->target));
+	if (c->args->failure[0] != '\0') {
+		memcpy(failure.machine, s->owner, sizeof(failure.machine));
+		memcpy(failure.text, c->args->failure, sizeof(failure.text));
+		service_failure_put(&c->draft.cursor, c->r->name, &failure);
+		s->failures += s->failures < UINT32_MAX;
+		announce(c, "has failed on %s; 'twinshore service list' says why", s->owner);
+	}
+	return set_owner(c, NULL);
+}
+
+/* A move must not wait for its target, and surprise everybody when that returns. */
+static int report(struct change *c)
+{
+	struct service_record *s = &c->service;
+
+	if (s->target[0] != '\0' && service_runners_are_known(c->g) &&
+	    service_live_runner(c->g, s, s->target) == NULL) {
+		announce(c, "does not move to %s, which is silent", s->target);
+		s->target[0] = '\0';
+	} else if (c->args->stable && s->failures != 0 && service_is_owner(s, &c->args->runner)) {
+		announce(c, "has recovered from its failures");
+		s->failures = 0;
+	}
+	return 0;
+}
+
+static int check_volume(struct change *c, uint32_t index)
+{
+	const char *name = c->service.volumes.items[index];
+	const struct volume *v = service_volume(c->g, &c->service, index);
+	struct service_record other;
+	struct label_range csi;
+
+	if (v == NULL)
+		return refuse(c, -ERR_NOT_FOUND, "group %s has no volume %s", c->r->group, name);
+	if (service_find_by_volume(c->g, name, &other))
+		return refuse(c, -ERR_IN_USE, "volume %s belongs to service %s", name,
+			      other.volumes.items[0]);
+	csi = label_set_range(labels_of(c->g), &v->uuid, "csi/");
+	return csi.begin == csi.end
+		       ? 0
+		       : refuse(c, -ERR_IN_USE, "volume %s belongs to Kubernetes", name);
+}
+
+static int create(struct change *c)
+{
+	struct service_record *s = &c->service;
+	char obstacle[FACT_TEXT_BYTES];
+	int rc = 0;
+
+	*s = (struct service_record){
+		.group = c->g->uuid, .after_ms = c->args->after_ms, .volumes = c->args->volumes};
+	for (uint32_t i = 0; rc == 0 && i < s->volumes.count; i++)
+		rc = check_volume(c, i);
+	if (rc < 0)
+		return rc;
+	if (service_obstacle(c->g, s, obstacle))
+		return refuse(c, -ERR_IN_USE, "%s", obstacle);
+	for (uint32_t i = 0; i < c->g->view.site_count; i++)
+		if (site_lacks_feature(c->g->c, c->g->view.site[i].id, REPL_FEATURE_SERVICES))
+			return refuse(c, -ERR_VERSION,
+				      "site %s runs an older version; upgrade it first",
+				      conductor_site_name(c->g->c, c->g->view.site[i].id));
+	return service_restart_clock(c->g, s, true);
+}
+
+static int add(struct change *c)
+{
+	struct service_record *s = &c->service;
+	const struct service_runner *runner = &c->args->runner;
+	const struct service_runner *known = service_live_runner(c->g, s, runner->machine);
+
+	if (memcmp(&s->volumes, &c->args->volumes, sizeof(s->volumes)) != 0) {
+		c->r->hint =
+			"Give each machine the same volumes, in the same order. 'twinshore service list --json' shows them.";
+		return refuse(c, -ERR_EXISTS, "it has other volumes on its other machines");
+	}
+	if (known != NULL && strcmp(known->instance, runner->instance) != 0 &&
+	    service_names_find(&s->machines, runner->machine) >= 0) {
+		c->r->hint = "Choose another name with --machine.";
+		return refuse(c, -ERR_EXISTS, "another machine is already named %s",
+			      runner->machine);
+	}
+	if (service_names_find(&s->machines, runner->machine) >= 0)
+		return 0;
+	if (s->machines.count == SERVICE_MACHINES_MAX)
+		return refuse(c, -ERR_INVALID, "the limit is %u machines", SERVICE_MACHINES_MAX);
+	memcpy(s->machines.items[s->machines.count++], runner->machine, sizeof(runner->machine));
+	return announce(c, "may run on %s", runner->machine);
+}
+
+static int remove_machine(struct change *c)
+{
+	struct service_record *s = &c->service;
+	const char *machine = c->args->runner.machine;
+	int at = service_names_find(&s->machines, machine);
+	bool owns = strcmp(s->owner, machine) == 0;
+	uint64_t vacant_ms;
+
+	if (at < 0)
+		return refuse(c, -ERR_NOT_FOUND, "%s is not one of its machines", machine);
+	if (owns && !service_is_vacant(c->g, s, 0, &vacant_ms)) {
+		c->r->hint =
+			"Run 'twinshore service remove' on that machine, or move or stop the service first.";
+		return refuse(c, -ERR_IN_USE, "it runs on %s", machine);
+	}
+	s->machines.count--;
+	memmove(s->machines.items[at], s->machines.items[at + 1],
+		(s->machines.count - (uint32_t)at) * sizeof(s->machines.items[0]));
+	if (strcmp(s->target, machine) == 0)
+		s->target[0] = '\0';
+	announce(c, "may no longer run on %s", machine);
+	return owns ? set_owner(c, NULL) : 0;
+}
+
+static int move(struct change *c)
+{
+	struct service_record *s = &c->service;
+	const char *machine = c->args->runner.machine;
+	const struct service_runner *runner = service_live_runner(c->g, s, machine);
+	const char *target = runner != NULL && service_is_owner(s, runner) ? "" : machine;
+
+	c->r->hint = "See 'twinshore service list'.";
+	if (service_names_find(&s->machines, machine) < 0)
+		return refuse(c, -ERR_NOT_FOUND, "%s is not one of its machines", machine);
+	if (s->stopped)
+		return refuse(c, -ERR_INVALID,
+			      "it is stopped; run 'twinshore service start' first");
+	if (runner == NULL)
+		return refuse(c, service_runners_are_known(c->g) ? -ERR_FAILED : -ERR_AGAIN,
+			      "%s is silent", machine);
+	if (strcmp(s->target, target) == 0)
+		return 0;
+	snprintf(s->target, sizeof(s->target), "%s", target);
+	return announce(c, "is to run on %s", machine);
+}
+
+static int stop(struct change *c)
+{
+	struct service_record *s = &c->service;
+	uint64_t vacant_ms;
+	bool fences = s->owner[0] != '\0' && service_is_vacant(c->g, s, 0, &vacant_ms);
+
+	if (s->stopped && !fences)
+		return 0;
+	s->stopped = true;
+	s->target[0] = '\0';
+	if (!fences)
+		return announce(c, "is to stop");
+	announce(c, "is stopped; %s was silent, and is fenced", s->owner);
+	return set_owner(c, NULL);
+}
+
+static int start(struct change *c)
+{
+	struct service_record *s = &c->service;
+	bool was_stopped = s->stopped;
+
+	if (!was_stopped && s->failures == 0)
+		return 0;
+	s->stopped = false;
+	s->failures = 0;
+	announce(c, "is to start");
+	return was_stopped && s->owner[0] == '\0' ? service_restart_clock(c->g, s, true) : 0;
+}
+
+static int check_caller(struct change *c)
+{
+	struct volume_client client = {0};
+
+	memcpy(client.peer, c->r->peer, sizeof(client.peer));
+	if (c->r->excluded && c->r->caller.role == ADMIN_ROLE_VIEWER) {
+		c->r->hint = "Use another certificate, or the site's Unix socket.";
+		return refuse(c, -ERR_PERMISSION,
+			      "it requires the role operator, but '%s' has the role viewer",
+			      c->r->caller.name);
+	}
+	if (c->r->excluded) {
+		c->r->hint =
+			"Admit it with 'twinshore allow add', or in the group's or the site's own list.";
+		return refuse(c, -ERR_PERMISSION, "the certificate '%s' may not write to group %s",
+			      c->r->caller.name, c->r->group);
+	}
+	/* An administrator may stop or move a service from a denied address. */
+	if (fence_denies(c->g, &client) &&
+	    (c->r->caller.role < ADMIN_ROLE_OPERATOR || c->args->runner.instance[0] != '\0'))
+		return refuse(c, -ERR_PERMISSION, "this machine is in the deny list of group %s",
+			      c->r->group);
+	return 0;
+}
+
+static const struct {
+	int (*run)(struct change *c);
+} handlers[] = {
+	[ACTION(REPORT)] = {report},
+	[ACTION(TAKE)] = {take},
+	[ACTION(RELEASE)] = {release},
+	[ACTION(ADD)] = {add},
+	[ACTION(REMOVE)] = {remove_machine},
+	[ACTION(MOVE)] = {move},
+	[ACTION(STOP)] = {stop},
+	[ACTION(START)] = {start},
+};
+
+static int decide(struct change *c)
+{
+	Adm__ServiceRequest__Action action = c->args->action;
+	int rc = check_caller(c);
+
+	if (rc < 0 || action == ACTION(QUERY))
+		return rc;
+	if (!service_record_get(labels_of(c->g), &c->g->uuid, c->r->name, &c->service)) {
+		if (action == ACTION(REPORT))
+			return 0; /* the reply says so */
+		rc = action == ACTION(ADD) ? create(c)
+					   : refuse(c, -ERR_NOT_FOUND, "there is no such service");
+		if (rc < 0)
+			return rc;
+	}
+	memcpy(c->args->from, c->service.owner, sizeof(c->args->from));
+	return handlers[action].run(c);
+}
+
+static int submit(struct conductor_request *r, struct group *g)
+{
+	struct change c = {r, service_args(r), g};
+	int rc;
+
+	c.args->event[0] = '\0';
+	draft_begin(&c.draft, RECORD_LABEL, OBJECT_GROUP, NULL);
+	rc = decide(&c);
+	if (rc < 0 || c.args->event[0] == '\0')
+		return rc;
+	memcpy(c.args->to, c.service.owner, sizeof(c.args->to));
+	service_record_put(&c.draft.cursor, &c.service);
+	rc = draft_finish(r, g, &c.draft, REQ_WRITTEN);
+	for (uint32_t i = 0; i < SERVICE_VOLUMES_MAX && request_state(r)->phase == REQ_WRITTEN; i++)
+		if (c.fenced[i] != NULL)
+			fence_volume(c.fenced[i]);
+	return rc;
+}
+
+static bool is_from_runner(const struct service_args *a)
+{
+	return a->action >= ACTION(REPORT) && a->action <= ACTION(RELEASE);
+}
+
+static void grant_lease(const struct group *g, const struct service_record *s,
+			struct service_args *a)
+{
+	struct holder holds[SERVICE_VOLUMES_MAX];
+	Adm__ServiceReply *m = &a->reply;
+
+	if (!service_holds(g, s, holds))
+		return;
+	m->lease_ms = s->after_ms;
+	for (uint32_t i = 0; i < s->volumes.count; i++) {
+		memcpy(a->tokens[i], holds[i].token, sizeof(a->tokens[i]));
+		m->silent_ms = max_u64(m->silent_ms,
+				       silence_ns(service_volume(g, s, i), holds[i].token) / MS_NS);
+	}
+	m->n_tokens = s->volumes.count;
+}
+
+/* The reply is sent in a later step, so it gets its facts in this one, which renews the lease. */
+static int conclude(struct conductor_request *r, struct group *g)
+{
+	struct service_args *a = service_args(r);
+	Adm__ServiceReply *m = &a->reply;
+	char obstacle[FACT_TEXT_BYTES];
+	struct service_record s;
+
+	adm__service_reply__init(m);
+	m->epoch = g->open_epoch;
+	uuid_format(&g->uuid, a->group_uuid);
+	if (!service_record_get(labels_of(g), &g->uuid, r->name, &s) || !is_from_runner(a))
+		return 0;
+	m->generation = s.generation;
+	m->member = service_names_find(&s.machines, a->runner.machine) >= 0;
+	m->owner = service_is_owner(&s, &a->runner);
+	m->available = service_is_vacant(g, &s, a->after_ms, &m->available_ms) && !s.stopped &&
+		       !service_obstacle(g, &s, obstacle);
+	m->distant = service_is_distant(g, &a->runner);
+	m->yields = service_yields(g, &s, &a->runner);
+	if (m->owner)
+		grant_lease(g, &s, a);
+	return service_hear(g, &s, &a->runner);
+}
+
+/* No record is in flight, so the labels are the newest that any site has. */
+static bool is_settled(const struct group *g)
+{
+	return g->catalog.volumes_at.v == UINT64_MAX && group_is_current(g);
+}
+
+static int request_service(struct conductor_request *r)
+{
+	struct service_args *a = service_args(r);
+	struct group *g = request_group(r);
+	int rc;
+
+	if (request_state(r)->phase != REQ_WRITTEN) {
+		rc = request_group_refusal(r, g, r->group);
+		if (rc == 0)
+			rc = is_settled(g) ? submit(r, g) : -ERR_AGAIN;
+		return rc == 0 ? conclude(r, g) : rc;
+	}
+	rc = request_committed(r, g, "twinshore service list");
+	if (rc == 0 && a->event[0] != '\0') {
+		conductor_event(r->c, EVENT_SERVICE, g, a->from, a->to, 0, 0, "service %s %s",
+				r->name, a->event);
+		a->event[0] = '\0';
+	}
+	if (rc == 0)
+		rc = fence_progress(g) || !is_settled(g) ? -ERR_AGAIN : conclude(r, g);
+	return rc;
+}
+
+static void reply_service(struct conductor_request *r, struct reply *reply)
+{
+	struct service_args *a = service_args(r);
+	const struct group *g = request_group(r);
+	char *tokens[SERVICE_VOLUMES_MAX];
+	Adm__ServiceReply m = a->reply;
+	struct service_report report;
+
+	if (g != NULL && group_replica(g) != NULL &&
+	    service_record_get(labels_of(g), &g->uuid, r->name, &report.record)) {
+		service_report_fill(g, &report);
+		m.service = &report.message;
+	}
+	for (size_t i = 0; i < m.n_tokens; i++)
+		tokens[i] = a->tokens[i];
+	m.tokens = tokens;
+	m.group_uuid = a->group_uuid;
+	reply->send(reply, ADM__RESPONSE__BODY_SERVICE, &m.base);
+}
+
+REQUEST_KIND(REQUEST_SERVICE, "service_args", request_service, .reply = reply_service,
+	     .writes_record = true);
+
+static bool take_runner(struct conductor_request *r, const Adm__ServiceRequest *m)
+{
+	struct service_args *a = service_args(r);
+
+	snprintf(a->runner.instance, sizeof(a->runner.instance), "%s", m->instance);
+	a->runner.phase = m->phase;
+	a->after_ms = m->after_ms;
+	return request_require(r,
+			       strlen(m->instance) == SERVICE_INSTANCE_BYTES &&
+				       strspn(m->instance, "0123456789abcdef") ==
+					       SERVICE_INSTANCE_BYTES,
+			       "invalid instance: expected 12 hexadecimal digits") &&
+	       request_require(r,
+			       m->after_ms >= SERVICE_AFTER_MS_MIN &&
+				       m->after_ms <= SERVICE_AFTER_MS_MAX,
+			       "invalid time before a takeover: expected 5s to 1h") &&
+	       request_take_site(r, m->near, a->runner.near);
+}
+
+static bool take_volumes(struct conductor_request *r, const Adm__ServiceRequest *m)
+{
+	struct service_names *volumes = &service_args(r)->volumes;
+
+	if (!request_require(r, m->n_volumes < SERVICE_VOLUMES_MAX,
+			     "a service has at most 4 volumes"))
+		return false;
+	snprintf(volumes->items[volumes->count++], sizeof(volumes->items[0]), "%s", r->name);
+	for (size_t i = 0; i < m->n_volumes; i++)
+		if (!request_require(r, service_names_find(volumes, m->volumes[i]) < 0,
+				     "a volume of the service is named twice") ||
+		    !request_take_name(r, "volume", m->volumes[i],
+				       volumes->items[volumes->count++]))
+			return false;
+	return true;
+}
+
+bool command_service_change(struct conductor_request *r, const Adm__ServiceRequest *m)
+{
+	struct service_args *a = service_args(request_of_kind(r, REQUEST_SERVICE));
+	bool has_machine = m->action != ACTION(QUERY) && m->action < ACTION(STOP);
+
+	a->action = m->action;
+	a->generation = m->generation;
+	a->restart = m->restart;
+	a->stable = m->stable;
+	snprintf(a->failure, sizeof(a->failure), "%s", m->failure);
+	return request_require(r, (uint32_t)m->action <= ACTION(START),
+			       "this action on a service is not available in this version") &&
+	       request_require(r,
+			       strlen(m->failure) <= SERVICE_FAILURE_BYTES_MAX &&
+				       label_value_is_valid(m->failure),
+			       "invalid failure: use at most 255 bytes of text") &&
+	       request_take_name(r, "volume", m->volume, r->name) && take_volumes(r, m) &&
+	       (!has_machine || request_take_name(r, "machine", m->machine, a->runner.machine)) &&
+	       (!(is_from_runner(a) || m->action == ACTION(ADD)) || take_runner(r, m));
+}
+
+/* These are too frequent for the audit log, which must have all others. */
+bool command_service_report(struct conductor_request *r, const Adm__ServiceRequest *m)
+{
+	return command_service_change(r, m) &&
+	       request_require(r, m->action <= ACTION(REPORT),
+			       "this action on a service needs the request service_change");
+}

@@ -1,0 +1,376 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Quotas, and the space checks of commands that create volumes, grow them or take snapshots.
+ *
+ * A reservation must fit here and at every replica that reports its space.  It takes effect when
+ * its record commits, so we let one such record commit before we check the next.  Where kept data
+ * is in the way, the request claims its space and waits for the purge (reclaim.c).
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/base/err.h"
+#include "engine/base/saturate.h"
+#include "engine/base/size.h"
+#include "engine/shard/ops/request_label.h"
+#include "engine/shard/ops/request_object.h"
+#include "engine/shard/ops/request_snap.h"
+#include "engine/shard/ops/request_volume.h"
+#include "engine/store/volume_create.h"
+#include "proto/protect.h"
+
+#define SPACE_WAIT_NS (10 * SEC_NS)
+#define FIGURES_WAIT_NS (3 * SEC_NS) /* until every site has counted a new entry */
+#define PURGED_WAIT_NS (2 * SEC_NS)  /* until every site has reported the effect of a purge */
+#define LAST_LOOK_NS (500 * MS_NS)   /* a refusal says more than a timeout */
+#define ASK_NS (100 * MS_NS)
+
+#define HEADROOM_BYTES (4 * FULL_BYTES) /* that new groups leave for the existing ones */
+
+static int refuse(struct conductor_request *r, const char *action, uint64_t need, const char *who,
+		  uint64_t has, const char *what)
+{
+	if (r == NULL)
+		return -ERR_FULL;
+	return request_fail(r, -ERR_FULL,
+			    "cannot %s: it needs %s, but %s has only %s %s; see 'twinshore df'",
+			    action, SIZE_SHORT(need), who, SIZE_SHORT(has), what);
+}
+
+/* Add to a refusal for lack of space at `site` which kept data is in the way. */
+static void name_obstacle(struct conductor_request *r, uint32_t site)
+{
+	char text[KEPT_OBSTACLE_BYTES];
+	size_t length = strlen(r->text);
+
+	if (reclaim_describe_obstacle(r->c, site, text))
+		snprintf(r->text + length, sizeof(r->text) - length, "; %s", text);
+}
+
+/* An undelete must not cost another entry, nor may a drill or the engine's own checks. */
+static bool may_purge(struct conductor_request *r)
+{
+	return r != NULL && r->from_client && r->kind != REQUEST_VOLUME_UNDELETE &&
+	       (r->kind != REQUEST_CLONE || !protect_is_drill_name(snapshot_args(r)->clone));
+}
+
+enum space_prospect {
+	SPACE_NONE,
+	SPACE_UNKNOWN, /* a deletion may be too recent for the figures */
+	SPACE_FREEING, /* a busy store is always freeing something, so the wait is short */
+	SPACE_PURGING,
+};
+
+/* Wait for as long as the prospect justifies, and then end in the refusal `rc`. */
+static int wait_for_space(struct conductor_request *r, enum space_prospect prospect, int rc)
+{
+	struct request_state *s = request_state(r);
+	uint64_t now = clock_now(r->c->env->clock).v;
+
+	if (s->space_since.v == 0)
+		s->space_since.v = now;
+	if (prospect == SPACE_PURGING)
+		s->space_until.v = now + PURGED_WAIT_NS;
+	if (now < s->space_until.v)
+		return now + LAST_LOOK_NS < s->deadline.v ? -ERR_AGAIN : rc;
+	if (prospect == SPACE_NONE)
+		return rc;
+	return now - s->space_since.v <
+			       min_u64(prospect == SPACE_FREEING ? SPACE_WAIT_NS : FIGURES_WAIT_NS,
+				       sub_or_zero(s->deadline.v, s->space_since.v) / 2)
+		       ? -ERR_AGAIN
+		       : rc;
+}
+
+/* Only the next reports of another site can show what has just been deleted there. */
+static enum space_prospect prospect_without_purge(struct conductor_request *r, uint32_t site,
+						  bool is_freeing)
+{
+	if (r->kind == REQUEST_VOLUME_UNDELETE)
+		return SPACE_NONE; /* it has a wait of its own */
+	if (is_freeing)
+		return SPACE_FREEING;
+	return may_purge(r) && (site != r->c->o.site ||
+				clock_now(r->c->env->clock).v < r->c->room.reclaimable_until.v)
+		       ? SPACE_UNKNOWN
+		       : SPACE_NONE;
+}
+
+/* The store of one site of a group, and what a reservation lacks there. */
+struct shortfall {
+	uint32_t site;
+	uint64_t writable_bytes, missing_bytes;
+	bool can_purge; /* that much */
+};
+
+/* An undelete also leaves the space below which other entries would be purged. */
+static struct shortfall shortfall_at(struct conductor_request *r, const struct conductor *c,
+				     const struct peer_space *space, uint64_t bytes)
+{
+	struct shortfall s = {space->site, space->writable_bytes};
+
+	if (r != NULL && r->kind == REQUEST_VOLUME_UNDELETE &&
+	    (request_state(r)->phase == REQ_NEW || space->reclaimable_bytes != 0))
+		bytes = add_or_max(bytes, store_room_threshold(c->store, STORE_ROOM_LITTLE));
+	s.missing_bytes = sub_or_zero(bytes, s.writable_bytes);
+	s.can_purge = may_purge(r) && s.missing_bytes <= space->reclaimable_bytes;
+	return s;
+}
+
+/* The sites that lack space, this one first.  Returns their number. */
+static uint32_t find_shortfalls(struct conductor_request *r, const struct group *g, uint64_t bytes,
+				struct shortfall ret[SITES_MAX + 1])
+{
+	const struct conductor *c = g->c;
+	const struct peer_space own = {.site = c->o.site,
+				       .writable_bytes = store_writable_bytes(c->store),
+				       .reclaimable_bytes = c->room.reclaimable_bytes};
+	uint32_t count;
+
+	ret[0] = shortfall_at(r, c, &own, bytes);
+	count = ret[0].missing_bytes != 0;
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		const struct peer_space *p = peer_space_of(g, g->view.site[i].id, true);
+
+		if (p == NULL)
+			continue;
+		ret[count] = shortfall_at(r, c, p, bytes);
+		count += ret[count].missing_bytes != 0;
+	}
+	return count;
+}
+
+static void claim_shortfalls(struct conductor_request *r, const struct group *g,
+			     const struct shortfall *all, uint32_t count)
+{
+	struct request_state *state = request_state(r);
+	struct mono_ns now = clock_now(r->c->env->clock);
+	bool may_ask = now.v >= state->space_asked.v + ASK_NS;
+
+	for (const struct shortfall *s = all; s < all + count; s++) {
+		if (s->site == r->c->o.site)
+			(void)room_claim(r->c, s->missing_bytes);
+		else if (may_ask && !r->c->room.reclaimable_is_pending)
+			reclaim_ask_peer(r->c, group_peer(g, s->site),
+					 s->writable_bytes + s->missing_bytes);
+	}
+	if (may_ask)
+		state->space_asked = now;
+}
+
+/* Writes that are admitted already are charged with their worst case, which usually settles. */
+static int check_admitted(struct conductor_request *r, const struct group *g, uint64_t bytes,
+			  const char *action)
+{
+	struct conductor *c = g->c;
+	uint64_t left = sub_or_zero(store_writable_bytes(c->store), store_admitted_bytes(c->store));
+	int rc;
+
+	if (bytes <= left)
+		return 0;
+	rc = refuse(r, action, bytes, conductor_site_name(c, c->o.site), left, "of writable space");
+	if (r == NULL)
+		return rc;
+	if (may_purge(r) && request_state(r)->space_since.v != 0 &&
+	    clock_now(c->env->clock).v >= request_state(r)->space_since.v + SPACE_WAIT_NS / 2 &&
+	    room_claim(c, bytes - left))
+		return wait_for_space(r, SPACE_PURGING, rc);
+	return wait_for_space(r, SPACE_FREEING, rc);
+}
+
+/* Nothing is purged anywhere unless the reservation can then be made everywhere. */
+static int check_reservation(struct conductor_request *r, const struct group *g, uint64_t bytes,
+			     const char *action)
+{
+	struct shortfall all[SITES_MAX + 1];
+	struct conductor *c = g->c;
+	uint32_t count, i = 0;
+	const struct shortfall *named;
+	bool is_freeing;
+	int rc;
+
+	reclaim_refresh(c);
+	count = find_shortfalls(r, g, bytes, all);
+	if (count == 0)
+		return check_admitted(r, g, bytes, action);
+	while (i < count && all[i].can_purge)
+		i++;
+	named = &all[i < count ? i : 0];
+	rc = refuse(r, action, bytes, conductor_site_name(c, named->site), named->writable_bytes,
+		    "of writable space");
+	if (r == NULL)
+		return rc;
+	if (i == count)
+		claim_shortfalls(r, g, all, count);
+	is_freeing = named->site == c->o.site ? store_is_freeing(c->store)
+					      : room_peers_may_be_freeing(c);
+	rc = wait_for_space(
+		r, i == count ? SPACE_PURGING : prospect_without_purge(r, named->site, is_freeing),
+		rc);
+	if (rc != -ERR_AGAIN)
+		name_obstacle(r, named->site);
+	return rc;
+}
+
+/* Deleted groups count against the limit, which is not space, so they do not yield to it. */
+static void name_deleted_group(struct conductor_request *r)
+{
+	size_t length = strlen(r->text);
+	struct kept k;
+
+	LIST_FOR_EACH(link, &r->c->groups) {
+		const struct group *g = container_of(link, struct group, link);
+
+		if (group_replica(g) == NULL || !kept_find(g, &g->uuid, &k))
+			continue;
+		snprintf(
+			r->text + length, sizeof(r->text) - length,
+			"; the deleted group %s counts too, until you run 'twinshore deleted purge %s'",
+			k.name, k.name);
+		return;
+	}
+}
+
+static int check_overcommit(struct conductor_request *r, uint64_t bytes, const char *action)
+{
+	struct store_usage u;
+	uint64_t left;
+
+	store_usage(r->c->store, &u);
+	left = sub_or_zero(u.provision_limit_bytes, u.provisioned_bytes);
+	if (bytes <= left)
+		return 0;
+	(void)refuse(r, action, bytes, conductor_site_name(r->c, r->c->o.site), left,
+		     "left under its overcommit limit");
+	name_deleted_group(r);
+	return -ERR_FULL;
+}
+
+/* May the usage of the group rise by `more`? */
+static int check_usage(struct conductor_request *r, const struct group *g,
+		       const struct replica_usage *more, const char *action)
+{
+	const struct group *last = conductor_group(g->c, &g->c->last_claim);
+	bool limited = more->provisioned_bytes > 0 && store_provision_limit(g->c->store) != 0;
+	uint64_t quota = room_quota_bytes(group_replica(g));
+	struct replica_usage now;
+	int rc = 0;
+
+	replica_usage(group_replica(g), &now);
+	if (quota != 0 && more->quota_bytes > sub_or_zero(quota, now.quota_bytes))
+		return refuse(r, action, more->quota_bytes, g->name,
+			      sub_or_zero(quota, now.quota_bytes), "left under its quota");
+	if (more->reserved_bytes == 0 && !limited)
+		return 0;
+	if (last != NULL && last->eff.admit && last->catalog.volumes_at.v != UINT64_MAX)
+		return -ERR_AGAIN;
+	if (limited)
+		rc = check_overcommit(r, more->provisioned_bytes, action);
+	if (rc == 0 && more->reserved_bytes > 0)
+		rc = check_reservation(r, g, more->reserved_bytes, action);
+	if (rc == 0 && r != NULL)
+		r->text[0] = '\0';
+	if (rc == 0)
+		g->c->last_claim = g->uuid;
+	return rc;
+}
+
+int room_check_volume(struct conductor_request *r, struct group *g)
+{
+	const struct volume *v = volume_named(g, r->name, (uint32_t)strlen(r->name));
+	bool resize = r->kind == REQUEST_VOLUME_RESIZE && v != NULL;
+	uint64_t bytes = resize || v == NULL ? volume_args(r)->bytes : v->bytes;
+	bool thick = resize ? v->options.reserve : volume_args(r)->options.reserve;
+	struct replica_usage before = {0}, after;
+
+	if (v == NULL && replica_slot_choose(group_replica(g), &(uint32_t){0}) == -ERR_FULL)
+		return 0; /* it is refused for that, so nothing may be purged for it */
+	if (v != NULL)
+		replica_volume_usage(group_replica(g), v->slot, v->bytes, v->options.reserve,
+				     &before);
+	replica_volume_usage(group_replica(g), v != NULL ? v->slot : VOLUMES_MAX, bytes, thick,
+			     &after);
+	after.reserved_bytes = sub_or_zero(after.reserved_bytes, before.reserved_bytes);
+	after.provisioned_bytes = sub_or_zero(after.provisioned_bytes, before.provisioned_bytes);
+	after.quota_bytes = max_u64(sub_or_zero(after.quota_bytes, before.quota_bytes),
+				    request_state(r)->origin_used_bytes);
+	return check_usage(r, g, &after,
+			   v == NULL ? "create the volume"
+			   : resize  ? "grow the volume"
+				     : "reserve the volume");
+}
+
+int room_check_snapshot(struct conductor_request *r, const struct group *g, uint64_t bytes)
+{
+	return check_usage(r, g, &(struct replica_usage){.reserved_bytes = bytes},
+			   "take a snapshot of thick volumes");
+}
+
+int room_check_clone(struct conductor_request *r)
+{
+	const struct group *source = request_group(r);
+	struct replica_usage u;
+	int rc = room_check_new_group(r);
+
+	if (rc < 0 || source == NULL || group_replica(source) == NULL)
+		return rc;
+	replica_usage(group_replica(source), &u);
+	return check_usage(r, source,
+			   &(struct replica_usage){.provisioned_bytes = u.provisioned_bytes},
+			   "create the clone");
+}
+
+int room_set_quota(struct conductor_request *r, struct group *g)
+{
+	char text[SIZE_TEXT_BYTES];
+	struct record_draft d;
+
+	if (label_args(r)->quota_bytes == room_quota_bytes(group_replica(g)))
+		return 0;
+	snprintf(text, sizeof(text), "%" PRIu64, label_args(r)->quota_bytes);
+	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
+	draft_label(&d, LABEL_QUOTA, label_args(r)->quota_bytes != 0 ? text : NULL);
+	return draft_finish(r, g, &d, REQ_WRITTEN);
+}
+
+uint64_t conductor_reclaimable_bytes(const struct conductor *c)
+{
+	return c->room.reclaimable_bytes;
+}
+
+bool conductor_claim_space(struct conductor *c, uint64_t missing_bytes)
+{
+	return room_claim(c, missing_bytes);
+}
+
+int room_check_new_group(struct conductor_request *r)
+{
+	struct conductor *c = r->c;
+	struct store_status st;
+	uint64_t missing;
+
+	if (c->group_count >= conductor_group_limit(c)) {
+		request_fail(
+			r, -ERR_FULL,
+			"cannot create the group: the store has reached the limit of %u groups",
+			c->group_count);
+		name_deleted_group(r);
+		return -ERR_FULL;
+	}
+	store_status_brief(c->store, &st);
+	missing =
+		sub_or_zero(HEADROOM_BYTES + st.replica_cost_bytes, store_writable_bytes(c->store));
+	if (st.has_chunks_for_replica && missing == 0)
+		return 0;
+	request_fail(r, -ERR_FULL,
+		     "cannot create the group: the store has no space for another "
+		     "journal (%llu KiB); see 'twinshore df'",
+		     (unsigned long long)(st.replica_cost_bytes >> 10));
+	name_obstacle(r, c->o.site);
+	return wait_for_space(r,
+			      may_purge(r) && room_claim(c, max_u64(missing, 1))
+				      ? SPACE_PURGING
+				      : prospect_without_purge(r, c->o.site, false),
+			      -ERR_FULL);
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests that create, change and delete a volume. */
+#ifndef TS_OPS_REQUEST_VOLUME_H
+#define TS_OPS_REQUEST_VOLUME_H
+
+#include "engine/shard/ops/command.h"
+#include "engine/shard/option/option.h"
+
+struct origin_spec {
+	char group[NAME_BYTES_MAX + 1]; /* "": the new volume starts empty */
+	char volume[NAME_BYTES_MAX + 1];
+	char snapshot[NAME_BYTES_MAX + 1]; /* "": the volume as it is now */
+};
+
+/* The state of a volume when `volume delete` took its snapshot. */
+struct volume_capture {
+	uint64_t epoch, attachments, content_generation;
+};
+
+struct volume_args {
+	uint64_t bytes;
+	uint32_t block_bytes; /* 512 or 4096 */
+	struct volume_options options;
+	uint64_t given; /* set: the options to change */
+	struct origin_spec origin;
+	struct uuid source; /* create: the volume that a standby's volume mirrors, or nil */
+	char holder[HOLDER_TEXT_BYTES_MAX +
+		    1]; /* delete: a hold by this node does not prevent it */
+	struct volume_capture captured;
+	char deleted_name[NAME_BYTES_MAX + 1]; /* undelete */
+	bool reserves_later;		       /* undelete: a thick volume returns thin at first */
+	struct uuid deleted_uuid;	       /* undelete; nil: the newest of that name */
+};
+REQUEST_ARGUMENTS(volume_args);
+extern const struct request_kind REQUEST_VOLUME_CREATE[], REQUEST_VOLUME_RESIZE[],
+	REQUEST_VOLUME_SET[], REQUEST_VOLUME_DELETE[], REQUEST_VOLUME_UNDELETE[];
+
+#endif

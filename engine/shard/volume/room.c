@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Free space at a primary, and the events that report it.
+ *
+ * An operation gets an LSN only after the store has admitted it (store/admission.h), so one that
+ * fails with ENOSPC never takes effect (J13).  A group that cannot acknowledge
+ * writes without its peer is also limited by that peer's space.
+ *
+ * Whatever lacks space in a store claims it here, and waits while kept data is purged for it.
+ */
+#include <stdio.h>
+
+#include "engine/base/err.h"
+#include "engine/base/saturate.h"
+#include "engine/shard/volume/io.h"
+#include "engine/shard/volume/stall_report.h"
+#include <stdlib.h>
+#define PEER_WAIT_NS (10 * SEC_NS)
+#define PEER_FREEING_NS (2 * SEC_NS)
+#define RECLAIM_NS (3 * SEC_NS) /* longer than the interval of ops/sweep.c */
+#define CLAIM_NS (10 * SEC_NS)
+#define BETTER_NS (500 * MS_NS) /* an improvement is reported when it has lasted this long */
+#define ROOM_WORD_FULL 3u	/* after enum store_room */
+#define ROOM_WORDS 4u
+
+static const char *const room_words[ROOM_WORDS] = {"ok", "low", "little", "full"};
+
+static uint32_t room_word(const struct conductor *c);
+
+/* `stop` needs space at every peer, and --min-isr 2 at one member. */
+static struct peer_space *required_peer(const struct group *g)
+{
+	bool needs_all = g->view.config.on_peer_loss == VG_PEER_LOSS_STOP;
+	struct peer_space *found = NULL;
+
+	if (!needs_all && g->view.config.min_isr <= 1)
+		return NULL;
+	FOR_EACH_SYNC_PEER(p, g) {
+		struct peer_space *s = peer_space_of(g, p->site, true);
+
+		if (s != NULL && (vg_in_isr(&g->view, p->site) || vg_isr_count(&g->view) == 1) &&
+		    (found == NULL ||
+		     (peer_space_credit(s) < peer_space_credit(found)) == needs_all))
+			found = s;
+	}
+	return found;
+}
+
+static void charge_peers(const struct group *g, uint64_t bytes)
+{
+	FOR_EACH_SYNC_PEER(p, g) {
+		struct peer_space *s = peer_space_of(g, p->site, true);
+
+		if (s != NULL)
+			s->sent_bytes[0] += bytes;
+	}
+}
+
+static bool is_freeing(const struct conductor *c)
+{
+	return store_is_freeing(c->store) ||
+	       store_writable_bytes(c->store) > c->room.polled_bytes + FULL_BYTES;
+}
+
+bool room_peers_may_be_freeing(const struct conductor *c)
+{
+	return is_freeing(c) || clock_now(c->env->clock).v < c->room.freeing.v + PEER_FREEING_NS;
+}
+
+void room_group_usage(const struct group *g, struct group_usage *ret)
+{
+	const struct replica *r = replica_find(g->c->store, &g->uuid);
+	const struct peer_space *peer = required_peer(g);
+	struct replica_status st;
+	struct replica_usage u;
+
+	*ret = (struct group_usage){.writable_bytes = store_writable_bytes(g->c->store)};
+	if (r == NULL)
+		return;
+	replica_usage(r, &u);
+	replica_status(r, &st);
+	ret->live_bytes = u.live_bytes;
+	ret->journal_bytes = st.journal_bytes;
+	ret->reserved_bytes = u.reserved_bytes;
+	ret->provisioned_bytes = u.provisioned_bytes;
+	ret->quota_bytes = room_quota_bytes(r);
+	if (peer != NULL)
+		ret->writable_bytes = min_u64(ret->writable_bytes, peer->writable_bytes);
+	ret->store_full = room_is_full(g->c);
+	ret->peer_full = peer != NULL && peer->writable_bytes < FULL_BYTES;
+	if (ret->quota_bytes == 0)
+		return;
+	ret->writable_bytes =
+		min_u64(ret->writable_bytes, sub_or_zero(ret->quota_bytes, u.quota_bytes));
+	ret->quota_reached = sub_or_zero(ret->quota_bytes, u.quota_bytes) < IO_BYTES_MAX &&
+			     u.quota_bytes < u.provisioned_bytes;
+}
+
+/* The peer may still be settling earlier writes, or freeing what the group has just deleted. */
+static bool peer_may_admit(const struct group *g, const struct peer_space *peer,
+			   const struct admit_request *q)
+{
+	uint64_t now = clock_now(g->c->env->clock).v;
+
+	return (q->cost_bytes <= peer->writable_bytes && now < q->since.v + PEER_WAIT_NS) ||
+	       (room_peers_may_be_freeing(g->c) && now < q->since.v + PEER_FREEING_NS);
+}
+
+void room_note_reclaimable(struct conductor *c)
+{
+	c->room.reclaimable_until.v = clock_now(c->env->clock).v + RECLAIM_NS;
+}
+
+bool room_claim(struct conductor *c, uint64_t missing_bytes)
+{
+	if (missing_bytes > c->room.reclaimable_bytes)
+		c->o.ops->refresh_reclaimable(c);
+	if (missing_bytes > c->room.reclaimable_bytes)
+		return false;
+	if (!c->room.reclaimable_is_pending)
+		c->room.claimed_bytes = max_u64(c->room.claimed_bytes, missing_bytes);
+	return true;
+}
+
+bool room_claim_more(struct conductor *c)
+{
+	c->o.ops->refresh_reclaimable(c);
+	if (c->room.reclaimable_bytes == 0)
+		return false;
+	c->room.claimed_until.v = clock_now(c->env->clock).v + CLAIM_NS;
+	return true;
+}
+
+void room_set_reclaimable(struct conductor *c, uint64_t bytes, bool is_pending)
+{
+	c->room.reclaimable_bytes = bytes;
+	c->room.reclaimable_is_pending = is_pending;
+}
+
+uint64_t room_take_claim(struct conductor *c)
+{
+	uint64_t bytes = c->room.claimed_bytes;
+
+	c->room.claimed_bytes = 0;
+	return max_u64(bytes, clock_now(c->env->clock).v < c->room.claimed_until.v);
+}
+
+void room_note_reclaimed(struct conductor *c)
+{
+	c->room.reclaimed = clock_now(c->env->clock);
+}
+
+void room_end_claims(struct conductor *c)
+{
+	c->room.claimed_until.v = 0;
+}
+
+/* A full peer makes room by itself. */
+static bool may_reclaim(const struct conductor *c, const struct peer_space *full_peer,
+			const struct admit_request *q)
+{
+	uint64_t now = clock_now(c->env->clock).v;
+
+	return now < max_u64(q->since.v, c->room.reclaimed.v) + PEER_WAIT_NS &&
+	       (now < c->room.reclaimable_until.v ||
+		(full_peer != NULL && full_peer->reclaimable_bytes != 0));
+}
+
+enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, bool split)
+{
+	struct replica *r = replica_find(g->c->store, &g->uuid);
+	struct peer_space *peer = required_peer(g);
+	struct io_state *s = io_state(io);
+	struct io_piece pieces[IO_EXTENTS_MAX];
+	struct record_extent extents[IO_EXTENTS_MAX];
+	struct admit_request q = {.extents = extents, .extent_count = io_pieces(io, pieces)};
+
+	for (uint32_t i = 0; i < q.extent_count; i++)
+		extents[i] = (struct record_extent){.volume = s->v->slot,
+						    .kind = pieces[i].kind,
+						    .block = pieces[i].block,
+						    .count = pieces[i].count};
+	if (s->admit_since.v == 0)
+		s->admit_since = clock_now(g->c->env->clock);
+	if (io->kind == VOLUME_TRIM)
+		g->c->room.freeing = s->admit_since;
+	q.quota_bytes = room_quota_bytes(r);
+	q.since = s->admit_since;
+	q.split = split;
+	q.limit_bytes = behind ? 0 : peer != NULL ? peer_space_credit(peer) : UINT64_MAX;
+	switch (replica_admit(r, &q)) {
+	case ADMIT_OK:
+		if (peer != NULL)
+			charge_peers(g, q.cost_bytes);
+		return ROOM_OK;
+	case ADMIT_WAIT:
+		return ROOM_WAIT;
+	case ADMIT_LIMIT:
+		if (behind || peer_may_admit(g, peer, &q))
+			return ROOM_WAIT;
+		return may_reclaim(g->c, peer, &q) ? ROOM_WAIT : ROOM_FULL;
+	case ADMIT_QUOTA:
+		return ROOM_FULL;
+	case ADMIT_FULL:
+		break;
+	}
+	g->c->o.ops->refresh_reclaimable(g->c);
+	(void)room_claim(g->c, min_u64(FULL_BYTES, g->c->room.reclaimable_bytes));
+	return may_reclaim(g->c, NULL, &q) ? ROOM_WAIT : ROOM_FULL;
+}
+
+static const char *growth_text(int rc)
+{
+	if (rc == -ERR_RANGE)
+		return "cannot grow the store: the added space is less than one segment";
+	return rc == 0 ? "the store has grown" : err_text(rc);
+}
+
+/* Told once when it is over. */
+static void growth_poll(struct conductor *c)
+{
+	struct store_growth g;
+
+	store_growth(c->store, &g);
+	if (g.ended != c->room.growths)
+		conductor_event(c, EVENT_STORE, NULL, "growing", g.rc == 0 ? "grown" : "as before",
+				g.to, 0, "%s", growth_text(g.rc));
+	c->room.growths = g.ended;
+}
+
+/* Once per change, well before writes find no room. */
+static void room_tell(struct conductor *c)
+{
+	static const char *const says[ROOM_WORDS] = {
+		[STORE_ROOM_OK] = "free space is back to normal",
+		[STORE_ROOM_LOW] =
+			"free space is low: less than an eighth of the store is writable",
+		[STORE_ROOM_LITTLE] = "the store is almost full: less than a sixteenth is writable",
+		[ROOM_WORD_FULL] =
+			("the store is full: writes that need new space fail or wait according to "
+			 "--on-full; overwrites, trims and deletions still work")};
+	struct mono_ns now = clock_now(c->env->clock);
+	uint32_t word = room_word(c);
+
+	if (word >= c->room.told)
+		c->room.better_since = now;
+	if (word == c->room.told ||
+	    (word < c->room.told && now.v < c->room.better_since.v + BETTER_NS))
+		return;
+	while (c->room.told != word) { /* a fast writer can pass several levels between two looks */
+		uint32_t next = word > c->room.told ? c->room.told + 1 : word;
+
+		conductor_event(c, EVENT_STORE, NULL, room_words[c->room.told], room_words[next],
+				store_writable_bytes(c->store), 0, "%s", says[next]);
+		c->room.told = next;
+	}
+}
+
+void room_poll(struct conductor *c)
+{
+	growth_poll(c);
+	room_tell(c);
+	stall_report_poll(c);
+	if (room_word(c) != STORE_ROOM_OK) /* primaries refuse writes on the word of this report */
+		c->o.ops->refresh_reclaimable(c);
+	peer_space_report(c);
+	if (is_freeing(c))
+		c->room.freeing = clock_now(c->env->clock);
+	c->room.polled_bytes = store_writable_bytes(c->store);
+}
+
+bool room_is_full(const struct conductor *c)
+{
+	return store_writable_bytes(c->store) < FULL_BYTES;
+}
+
+static uint32_t room_word(const struct conductor *c)
+{
+	return room_is_full(c) ? ROOM_WORD_FULL : (uint32_t)store_room(c->store);
+}
+
+const char *room_level_word(const struct conductor *c)
+{
+	return room_words[room_word(c)];
+}
+
+uint64_t room_quota_bytes(const struct replica *replica)
+{
+	const char *text = replica_label(replica, NULL, LABEL_QUOTA);
+
+	return text != NULL ? strtoull(text, NULL, 10) : 0;
+}
