@@ -44,3 +44,4 @@ admin_pb_lib = static_library('ts_admin_pb', admin_pb, c_args: ['-w'], include_d
                               dependencies: [dep_protobuf])
 admin_pb_dep = declare_dependency(link_with: admin_pb_lib, sources: [admin_pb[1], admin_commands], include_directories: root_inc,
                                   dependencies: [dep_protobuf])
+subdir('admin')

@@ -23,7 +23,7 @@ PROGRAMS = [
     ("many-100", "", "tests/process/failover/many_test.py BUILD --groups 100"),
     ("operations", "", f"{OPERATIONS} --seeds 1 --steps 30"),
     ("failover-short", "quick disk asan tsan", f"{FAILOVER} --rounds 2 --kinds kill,switch"),
-    ("admin", "quick", "tests/process/admin/admin_test BUILD/engine/node/twinshored BUILD/tools/ctl/twinshore"),
+    ("admin", "quick", "tests/process/admin/admin_test BUILD/engine/daemon/node/twinshored BUILD/tools/ctl/twinshore"),
     ("images", "", "tests/images/images_test.py BUILD"),
     ("csi-chart", "", "tests/csi/chart_test.py BUILD"),
     ("csi-descriptor", "", "tests/csi/descriptor_test.py BUILD"),
@@ -105,7 +105,7 @@ def test_every_program_has_a_row():
 
 @pytest.mark.asan
 def test_only_a_build_with_tests_has_seeded_bugs():
-    seeded = b"seeded bug: " in Path(BUILD, "engine/node/twinshored").read_bytes()
+    seeded = b"seeded bug: " in Path(BUILD, "engine/daemon/node/twinshored").read_bytes()
     assert seeded == Path(BUILD, "tests/sim").exists()
 
 

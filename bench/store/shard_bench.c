@@ -15,14 +15,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "engine/node/log_stderr.h"
+#include "engine/daemon/node/log_stderr.h"
+#include "engine/daemon/site/directory.h"
+#include "engine/daemon/site/shard_set.h"
 #include "engine/os/uring/call.h"
 #include "engine/os/uring/mailbox.h"
 #include "engine/os/uring/thread.h"
 #include "engine/quorum/member/member.h"
 #include "engine/shard/volume/volume.h"
-#include "engine/site/directory.h"
-#include "engine/site/shard_set.h"
 #include "tests/lib/requests.h"
 
 #define STORE_BYTES (512ull << 20)

@@ -6,10 +6,10 @@
  * the input is raw bytes or messages with one-byte lengths.  A client below operator must never
  * cause a change, every change must be audited, and the server must stop cleanly afterwards.
  */
-#include "engine/admin/admin_server.h"
-#include "engine/admin/frame.h"
+#include "engine/daemon/admin/admin_server.h"
 #include "engine/port/net.h"
 #include "engine/shard/ops/service.h"
+#include "proto/admin/frame.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/admin/fake_rooms.h"
 

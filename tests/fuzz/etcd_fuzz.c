@@ -6,8 +6,8 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
-#include "engine/etcd/value.h"
-#include "engine/etcd/wire.h"
+#include "engine/daemon/etcd/value.h"
+#include "engine/daemon/etcd/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

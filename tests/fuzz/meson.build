@@ -36,7 +36,7 @@ executable('quorum_fuzz', 'quorum_fuzz.c', fuzz_tables,
            include_directories: root_inc, dependencies: quorum_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('etcd_fuzz', 'etcd_fuzz.c', fuzz_tables,
-           files('../../engine/etcd/base64.c', '../../engine/etcd/value.c', '../../engine/etcd/wire.c',
+           files('../../engine/daemon/etcd/base64.c', '../../engine/daemon/etcd/value.c', '../../engine/daemon/etcd/wire.c',
                  '../../engine/quorum/fsm/fsm.c', '../../engine/quorum/fsm/fsm_codec.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: etcd_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
@@ -52,7 +52,7 @@ executable('tls_fuzz', 'tls_fuzz.c', '../unit/tls/bench.c', tls_sources, link_wi
 executable('local_fuzz', 'local_fuzz.c', '../unit/tls/bench.c', '../../tools/attach/talk.c', tls_sources, link_with: fuzz_base,
            include_directories: root_inc, dependencies: [endpoints_dep, dep_ssl], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_rooms.c', '../unit/admin/fake_archive.c', admin_sources, ops_sources, option_sources, testlib_sources,
+executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_rooms.c', '../unit/admin/fake_archive.c', admin_sources, admin_proto_sources, ops_sources, option_sources, testlib_sources,
            link_with: fuzz_base, include_directories: root_inc, dependencies: [admin_with_fakes_dep],
            c_args: fuzz_args + admin_c_args, link_args: fuzz_args, build_by_default: true)
 executable('grpc_fuzz', 'grpc_fuzz.c', csi_framing_sources, link_with: fuzz_base, dependencies: csi_transport_dep,

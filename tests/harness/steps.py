@@ -24,7 +24,7 @@ ONLY_FULL, REUSED = "left to a longer run", "passed in an earlier run"  # reason
 
 TESTS = ["-Dbuildtype=debugoptimized", "-Dtests=true"]
 SANITIZED = ["-Doptimization=0", "-Dc_args=-g1", "-Db_lundef=false"]
-DAEMONS = ["engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore",
+DAEMONS = ["engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore",
            "tools/protect/twinshore-protect", "tests/process/ack_writer", "tests/process/wan_relay"]
 COVERAGE_HOOK = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../lib/coverage.c")
 # By directory in build/: the compiler, the options of meson, and the targets unless all are needed.

@@ -19,7 +19,7 @@ from install_test import copy_sources, fail_over  # noqa: E402
 from machine import outcome, sh  # noqa: E402
 from scenes import expect  # noqa: E402
 
-DAEMONS = ("engine/node/twinshored", "engine/node/twinshore-witness")
+DAEMONS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness")
 
 
 def fetch_source(work, to):

@@ -152,7 +152,7 @@ class Line:
 
 
 def find_bin(build, name):
-    for folder in ("engine/node", "tools/ctl", "tools", "tests/process", "usr/bin", "usr/sbin"):
+    for folder in ("engine/daemon/node", "tools/ctl", "tools", "tests/process", "usr/bin", "usr/sbin"):
         path = os.path.join(build, folder, name)
         if os.path.exists(path):
             return path

@@ -13,7 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8", "b897dd4")  # rolling upgrades from each of these must work
-PROGRAMS = ("engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore")
+PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore")
 
 
 def _succeeds(*args):

@@ -4,9 +4,9 @@
 #define TS_SIM_LOAD_CLIENT_H
 
 #include "engine/base/hist.h"
+#include "engine/daemon/site/site.h"
 #include "engine/port/bdev.h"
 #include "engine/shard/volume/volume.h"
-#include "engine/site/site.h"
 #include "tests/sim/load_report.h"
 
 #define LOAD_DEPTH_MAX 32u

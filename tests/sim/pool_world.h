@@ -3,9 +3,9 @@
 #ifndef TS_TESTS_SIM_POOL_WORLD_H
 #define TS_TESTS_SIM_POOL_WORLD_H
 
+#include "engine/daemon/site/shard_set.h"
 #include "engine/quorum/fsm/roster_change.h"
 #include "engine/quorum/member/member.h"
-#include "engine/site/shard_set.h"
 #include "tests/lib/requests.h"
 #include "tests/sim/sim_disk.h"
 #include "tests/sim/world.h"

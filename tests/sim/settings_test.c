@@ -2,7 +2,7 @@
 /*
  * The transfer of cluster settings under crashes, partitions and replaced sites.
  *
- * The test stands in for engine/settings.  An image is a set of bits that survives a crash, and a merge
+ * The test stands in for engine/daemon/settings.  An image is a set of bits that survives a crash, and a merge
  * is their union.  The site with the highest bit has the longest image.
  */
 #include <check.h>

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/etcd/keeper.h"
+#include "engine/daemon/etcd/keeper.h"
 #include "engine/port/clock.h"
 #include "tests/unit/etcd/fake_etcd.h"
 

@@ -6,7 +6,7 @@
 #ifndef TS_SIM_SITE_ETCD_H
 #define TS_SIM_SITE_ETCD_H
 
-#include "engine/etcd/keeper.h"
+#include "engine/daemon/etcd/keeper.h"
 #include "tests/sim/world.h"
 
 struct sim_etcd;

@@ -18,7 +18,7 @@
 
 #include "engine/quorum/authority/authority.h"
 #include "engine/quorum/member/member.h"
-#include "engine/site/shard_set.h"
+#include "engine/daemon/site/shard_set.h"
 #include "tests/lib/requests.h"
 #include "tests/sim/client.h"
 #include "tests/sim/runner.h"

@@ -63,7 +63,7 @@ static void nothing_step(struct op *op)
 static const struct member_peer members[SIM_MEMBERS] = {
 	{"a", "tcp:a:7100"}, {"b", "tcp:b:7100"}, {"w", "tcp:w:7100"}};
 
-/* As engine/node looks at the file: a power failure in the midst of a format leaves it blank, or whole. */
+/* As engine/daemon/node looks at the file: a power failure in the midst of a format leaves it blank, or whole. */
 static bool quorum_is_blank(struct sim_site *x)
 {
 	static const uint8_t zero[BLOCK_BYTES];

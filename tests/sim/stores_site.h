@@ -3,8 +3,8 @@
 #ifndef TS_TESTS_SIM_STORES_SITE_H
 #define TS_TESTS_SIM_STORES_SITE_H
 
-#include "engine/site/directory.h"
-#include "engine/site/shard_set.h"
+#include "engine/daemon/site/directory.h"
+#include "engine/daemon/site/shard_set.h"
 #include "tests/sim/site_sim.h"
 
 #define SIM_STORES 3u

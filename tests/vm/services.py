@@ -35,7 +35,7 @@ def install(root, build):
         with open(os.path.join(root + UNITS, os.path.basename(path)), "w", encoding="utf-8") as f:
             f.write(text)
     for name in PROGRAMS:
-        put(root, os.path.join(build, "engine/node", name))
+        put(root, os.path.join(build, "engine/daemon/node", name))
     for name, text in CONFIGS.items():
         with open(f"{root}/etc/twinshore/{name}.yaml", "w", encoding="utf-8") as f:
             f.write(text)

@@ -2,7 +2,7 @@
 /* Reading a status.  A daemon before 0.4 sends no codes, so they are then derived from its words. */
 #include <string.h>
 
-#include "engine/admin/codes.h"
+#include "proto/admin/codes.h"
 #include "tools/client/twinshore.h"
 
 #define RESOLVE(message, field, type) \

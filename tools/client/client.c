@@ -13,10 +13,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/admin/codes.h"
-#include "engine/admin/command_table.h"
-#include "engine/admin/frame.h"
 #include "engine/base/err.h"
+#include "proto/admin/codes.h"
+#include "proto/admin/command_table.h"
+#include "proto/admin/frame.h"
 #include "tools/client/router.h"
 
 #define CONNECT_MS 5000u /* for one site, while others remain to be tried */

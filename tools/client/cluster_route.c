@@ -8,7 +8,7 @@
 #include <poll.h>
 #include <string.h>
 
-#include "engine/admin/command_table.h"
+#include "proto/admin/command_table.h"
 #include "tools/client/cluster.h"
 #include "tools/client/request.h"
 

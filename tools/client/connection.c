@@ -21,7 +21,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "engine/admin/frame.h"
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/config/certs.h"
@@ -29,6 +28,7 @@
 #include "engine/tls/names.h"
 #include "engine/tls/tls_words.h"
 #include "engine/tls/trust.h"
+#include "proto/admin/frame.h"
 #include "tools/client/host_names.h"
 
 #define TLS_CHUNK_BYTES 16384

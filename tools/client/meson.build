@@ -3,14 +3,14 @@ client_sources = files('accessors.c', 'client.c', 'cluster.c', 'cluster_route.c'
                        'connection.c', 'error.c', 'groups.c', 'holders.c', 'host_names.c', 'revocations.c', 'router.c',
                        'sites.c', 'survey.c')
 client_lib = static_library('ts_client', client_sources, c_args: admin_c_args, include_directories: root_inc,
-                            dependencies: [admin_alone_dep, certs_dep, endpoints_dep])
+                            dependencies: [admin_proto_dep, proto_dep, certs_dep, endpoints_dep])
 client_dep = declare_dependency(link_with: client_lib, include_directories: root_inc,
-                                dependencies: [admin_alone_dep, certs_dep, endpoints_dep])
+                                dependencies: [admin_proto_dep, proto_dep, certs_dep, endpoints_dep])
 
 # The installed libraries compile their few engine files again as position-independent code.
 client_pic = static_library('ts_client_pic', client_sources, admin_pb, admin_commands,
-  files('../../engine/admin/codes.c', '../../engine/admin/command_table.c',
-        '../../engine/admin/frame.c', '../../engine/base/assert.c',
+  files('../../proto/admin/codes.c', '../../proto/admin/command_table.c',
+        '../../proto/admin/frame.c', '../../engine/base/assert.c',
         '../../engine/base/err.c', '../../engine/config/certs.c', '../../engine/tls/crl.c',
         '../../engine/tls/identity.c', '../../engine/tls/names.c',
         '../../engine/tls/principal.c', '../../engine/tls/tls_words.c', '../../engine/tls/trust.c',

@@ -16,9 +16,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/admin/codes.h"
-#include "engine/admin/frame.h"
 #include "engine/base/err.h"
+#include "proto/admin/codes.h"
+#include "proto/admin/frame.h"
 #include "tools/client/host_names.h"
 
 #define TIMEOUT_DEFAULT_MS 30000U

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-common_deps = [client_dep, config_dep, dep_jansson, dep_ssl, dep_yaml]
+common_deps = [client_dep, option_dep, config_dep, dep_jansson, dep_ssl, dep_yaml]
 common_lib = static_library('ts_common',
   files('child.c', 'csi_config.c', 'double_failure.c', 'envelope.c', 'hooked_snapshot.c', 'jobs.c', 'region.c', 'site_cache.c', 'rehearsal.c',
         'shared_names.c', 'storage_class.c', 'util.c', 'yaml_file.c'),

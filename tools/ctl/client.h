@@ -5,7 +5,7 @@
 
 #include <limits.h>
 
-#include "engine/admin/arena.h"
+#include "proto/admin/arena.h"
 #include "tools/client/request.h"
 #include "tools/ctl/ctl.h"
 

@@ -2,7 +2,7 @@
 /*
  * `allow add`, `allow remove` and `allow list`.
  *
- * Each client is one setting of the cluster (engine/settings/allow_list.c).  A site whose file has
+ * Each client is one setting of the cluster (engine/daemon/settings/allow_list.c).  A site whose file has
  * nbd.allow stores the list without using it, so every command names such sites.
  */
 #include <stdlib.h>

@@ -10,12 +10,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "engine/admin/codes.h"
 #include "engine/base/utf8.h"
 #include "engine/base/vformat.h"
-#include "engine/node/reload.h"
-#include "engine/node/webhook.h"
+#include "engine/daemon/node/reload.h"
+#include "engine/daemon/node/webhook.h"
 #include "engine/shard/diagnosis/site.h"
+#include "proto/admin/codes.h"
 #include "proto/protect.h"
 #include "tools/client/twinshore.h"
 #include "tools/common/double_failure.h"

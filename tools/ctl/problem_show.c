@@ -2,7 +2,7 @@
 /* Problems have the same keys in the output of every command. */
 #include "tools/ctl/problem_show.h"
 
-#include "engine/admin/codes.h"
+#include "proto/admin/codes.h"
 
 void problems_json(struct json *j, size_t count, Adm__Problem *const *list)
 {

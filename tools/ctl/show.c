@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#include "engine/admin/codes.h"
+#include "proto/admin/codes.h"
 #include "engine/base/allow.h"
 #include "tools/client/twinshore.h"
 #include "tools/ctl/json.h"

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/admin/metrics.h"
+#include "engine/daemon/admin/metrics.h"
 #include "engine/base/version.h"
 #include "engine/config/config.h"
 #include "tools/ctl/help.h"

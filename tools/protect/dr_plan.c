@@ -8,8 +8,8 @@
  */
 #include <ctype.h>
 
-#include "engine/admin/codes.h"
 #include "engine/base/size.h"
+#include "proto/admin/codes.h"
 #include "tools/protect/assess.h"
 #include "tools/protect/shared_target.h"
 #include "tools/protect/standby_jobs.h"

@@ -4,7 +4,7 @@
  *
  * Three back ends behind one header.  authority_open: the quorum member lives in another environment
  * (thread, or another one of the same simulated node) and is reached by two mailboxes; the client of
- * an etcd cluster (engine/etcd) stands in the same place.
+ * an etcd cluster (engine/daemon/etcd) stands in the same place.
  * authority_alone_open: a site without a quorum section is its own authority; entries are applied
  * when they are durable in its own small file.  authority_told_open: a site that is no member of the
  * quorum knows what sites that are tell it, and proposes nothing.

@@ -8,7 +8,7 @@
 /* A member with one of these is connected, but cannot record a decision (member_probe.c). */
 enum disk_fault { DISK_FAULT_NONE, DISK_FAULT_STALLED, DISK_FAULT_FULL, DISK_FAULT_FAILED };
 
-/* See engine/node/restart_probe.c. */
+/* See engine/daemon/node/restart_probe.c. */
 enum restart_fault {
 	RESTART_FAULT_NONE,
 	RESTART_FAULT_CONFIG,

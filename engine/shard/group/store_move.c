@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A group's part in a move between two stores of one site (rules SM2 to SM4 of engine/site/README.md).
+ * A group's part in a move between two stores of one site (rules SM2 to SM4 of engine/daemon/site/README.md).
  *
  * The group sends its replica to the other store as it would to a peer.  For the switch it pauses: a primary
  * stops admitting writes, and a secondary stops following.  Once the copy is equal, the rules propose the

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The problems of tasks, which engine/admin/task_health.c publishes. */
+/* The problems of tasks, which engine/daemon/admin/task_health.c publishes. */
 #include "engine/shard/ops/task_problems.h"
 
 #include <stdlib.h>

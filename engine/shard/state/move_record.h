@@ -5,7 +5,7 @@
 
 #include "engine/store/floors.h"
 
-/* Seeded bugs for the rules in engine/site/README.md.  They share a selector with enum rules_mutant. */
+/* Seeded bugs for the rules in engine/daemon/site/README.md.  They share a selector with enum rules_mutant. */
 enum store_move_mutant {
 	MOVE_MUTANT_FIRST = 2000,
 	MOVE_MUTANT_PARTIAL_OWNS =

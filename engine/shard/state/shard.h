@@ -114,7 +114,7 @@ struct currency {
 	struct completion floors_written;
 };
 
-/* What a shard knows of its site.  With several stores, engine/site owns the originals. */
+/* What a shard knows of its site.  With several stores, engine/daemon/site owns the originals. */
 struct site_copy {
 	struct conductor_site sites[CLUSTER_SITES_MAX];
 	struct authority *authority;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The map from groups to shards, as a sorted array.  engine/site/placement.c decides what goes in. */
+/* The map from groups to shards, as a sorted array.  engine/daemon/site/placement.c decides what goes in. */
 #include "engine/shard/state/shard_map.h"
 
 #include <stddef.h>

@@ -21,7 +21,7 @@ from releases import RELEASES, release_build
 from scenes import expect
 from test_tutorial import HERE, PRIVATE_MOUNTS, UNSHARE, namespaces  # noqa: F401
 
-PROGRAMS = ("engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore")
+PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore")
 EAST, WEST, WITNESS, SPARE, OTHER = ADDRESSES = "10.0.0.1", "10.0.1.1", "10.0.2.1", "10.0.0.2", "10.0.3.1"
 CONFIG = "/etc/twinshore/twinshored.yaml"
 INSTALLER = 'for f in "$(dirname "$0")"/apt/bin/*; do install -C -t "$HOME/../bin" "$f"; done\n'

@@ -10,7 +10,7 @@ import pytest
 from cluster import BUILD, ROOT
 
 RUNPATH = "-Wl,-rpath,/usr/lib/twinshore"
-PROGRAMS = ("engine/node/twinshored", "engine/node/twinshore-witness", "tools/ctl/twinshore", "tools/app/twinshore-app",
+PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore", "tools/app/twinshore-app",
             "tools/protect/twinshore-protect", "tools/csi/twinshore-csi", "tools/operator/twinshore-operator")
 on_debian_12 = pytest.mark.skipif(platform.freedesktop_os_release().get("VERSION_CODENAME") != "bookworm",
                                   reason="portable packages are built on Debian 12")

@@ -34,7 +34,7 @@ def test_init_supports_every_topology():
             expect("the quorum's size", sum("members:" in f.read_text() for f in configs) == members, options)
             for config in configs[:6]:
                 program = "twinshore-witness" if config.stem == "witness" else "twinshored"
-                subprocess.run([BUILD / "engine/node" / program, "--config", config, "--check"],
+                subprocess.run([BUILD / "engine/daemon/node" / program, "--config", config, "--check"],
                                stdout=subprocess.DEVNULL, check=True)
                 expect("a machine gets only its own key, which is private",
                        [key.stat().st_mode & 0o77 for key in config.parent.glob("*.key")] == [0])

@@ -8,10 +8,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "engine/admin/metrics.h"
-#include "engine/admin/protect.h"
-#include "engine/admin/shards.h"
 #include "engine/base/err.h"
+#include "engine/daemon/admin/metrics.h"
+#include "engine/daemon/admin/protect.h"
+#include "engine/daemon/admin/shards.h"
 #include "engine/quorum/fsm/faults.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/request_cluster.h"

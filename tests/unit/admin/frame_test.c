@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/admin/arena.h"
-#include "engine/admin/frame.h"
-#include "engine/admin/text.h"
+#include "proto/admin/arena.h"
+#include "proto/admin/frame.h"
+#include "engine/daemon/admin/text.h"
 #include "engine/base/err.h"
 
 START_TEST(frame_is_not_there_before_its_last_byte)

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/admin/status.h"
-#include "engine/admin/server_state.h"
+#include "engine/daemon/admin/status.h"
+#include "engine/daemon/admin/server_state.h"
 #include "tests/unit/admin/fake_rooms.h"
 
 #define SECONDARY GROUP_ROLE_SECONDARY

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/admin/access.h"
-#include "engine/admin/admin_server.h"
-#include "engine/admin/frame.h"
-#include "engine/admin/metrics.h"
+#include "engine/daemon/admin/access.h"
+#include "engine/daemon/admin/admin_server.h"
+#include "proto/admin/frame.h"
+#include "engine/daemon/admin/metrics.h"
 #include "engine/base/err.h"
 #include "tests/lib/fakes.h"
 #include "tests/lib/requests.h"

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/admin/frame.h"
-#include "engine/admin/server_state.h"
-#include "engine/admin/status.h"
+#include "proto/admin/frame.h"
+#include "engine/daemon/admin/server_state.h"
+#include "engine/daemon/admin/status.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/admin/fake_rooms.h"
 #include "tools/ctl/json.h"

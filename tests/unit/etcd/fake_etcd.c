@@ -9,7 +9,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
-#include "engine/etcd/base64.h"
+#include "engine/daemon/etcd/base64.h"
 
 static void start(struct http_port *port, struct http_call *call)
 {

@@ -3,7 +3,7 @@
 #ifndef TS_TESTS_FAKE_ETCD_H
 #define TS_TESTS_FAKE_ETCD_H
 
-#include "engine/etcd/http.h"
+#include "engine/daemon/etcd/http.h"
 #include "engine/port/mailbox.h"
 
 #define FAKE_KEYS_MAX 512u

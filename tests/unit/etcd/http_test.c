@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
-#include "engine/etcd/http.h"
+#include "engine/daemon/etcd/http.h"
 
 #define NAMES_SECONDS 6
 

@@ -7,7 +7,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
-#include "engine/etcd/keeper.h"
+#include "engine/daemon/etcd/keeper.h"
 #include "engine/quorum/authority/authority_mail.h"
 #include "engine/quorum/fsm/roster_change.h"
 #include "tests/unit/etcd/fake_etcd.h"

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "engine/etcd/base64.h"
-#include "engine/etcd/value.h"
-#include "engine/etcd/wire.h"
+#include "engine/daemon/etcd/base64.h"
+#include "engine/daemon/etcd/value.h"
+#include "engine/daemon/etcd/wire.h"
 #include "tests/sim/prng.h"
 
 #define HEADER \

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Facts about engine/node/watchdog.c: what counts as a hang. */
+/* Facts about engine/daemon/node/watchdog.c: what counts as a hang. */
 #include <check.h>
 #include <stdlib.h>
 
-#include "engine/node/watchdog.h"
+#include "engine/daemon/node/watchdog.h"
 
 #define PERIOD (100 * MS_NS)
 

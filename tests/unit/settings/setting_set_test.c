@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
-#include "engine/settings/setting_set.h"
+#include "engine/daemon/settings/setting_set.h"
 #include "engine/tls/revocation.h"
 
 #define SITES 4
