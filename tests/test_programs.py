@@ -16,14 +16,15 @@ RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
 KEPT_SPACE = "tests/process/stores/kept_space_test.py BUILD"
 SERVICE = "tests/process/services/service_model_test.py BUILD"
 PROGRAMS = [
-    ("lint", "lint", "tools/lint --build BUILD"),
+    ("lint", "lint", "tools/dev/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
     ("csi-node", "", "tests/csi/node_test.py BUILD"),
     ("failover", "root", f"{FAILOVER} --rounds 12"),
     ("many-100", "", "tests/process/failover/many_test.py BUILD --groups 100"),
     ("operations", "", f"{OPERATIONS} --seeds 1 --steps 30"),
     ("failover-short", "quick disk asan tsan", f"{FAILOVER} --rounds 2 --kinds kill,switch"),
-    ("admin", "quick", "tests/process/admin/admin_test BUILD/engine/daemon/node/twinshored BUILD/tools/ctl/twinshore"),
+    ("admin", "quick",
+     "tests/process/admin/admin_test BUILD/engine/daemon/node/twinshored BUILD/tools/cmd/ctl/twinshore"),
     ("images", "", "tests/images/images_test.py BUILD"),
     ("csi-chart", "", "tests/csi/chart_test.py BUILD"),
     ("csi-descriptor", "", "tests/csi/descriptor_test.py BUILD"),
@@ -36,7 +37,7 @@ PROGRAMS = [
     ("clients", "clients", "tests/process/attach/clients_test.py BUILD"),
     ("power-cut-20", "power-cut may_skip", "tests/process/stores/power_cut_test.py BUILD --points 20"),
 
-    ("lint-deep", "lint full", "tools/lint --build BUILD --deep"),
+    ("lint-deep", "lint full", "tools/dev/lint --build BUILD --deep"),
     ("install-source", "install full", "tests/install/install_test.py BUILD source"),
     ("power-cut-40", "power-cut may_skip full", "tests/process/stores/power_cut_test.py BUILD --points 40"),
     ("switchover", "full", f"{FAILOVER} --rounds 6 --kinds switch,switch,takeover"),

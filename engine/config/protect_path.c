@@ -15,7 +15,7 @@ void companion_path(const char *module, char ret[PATH_MAX])
 	const char *directory =
 		readlink("/proc/self/exe", self, sizeof(self) - 1) > 0 ? dirname(self) : NULL;
 
-	snprintf(in_build, sizeof(in_build), "../../../tools/%s/", module);
+	snprintf(in_build, sizeof(in_build), "../../../tools/cmd/%s/", module);
 	for (size_t i = 0; directory != NULL && i < ARRAY_COUNT(places); i++) {
 		snprintf(ret, PATH_MAX, "%s/%stwinshore-%s", directory, places[i], module);
 		if (access(ret, X_OK) == 0)

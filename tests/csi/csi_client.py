@@ -41,7 +41,7 @@ def volume_request(name, size=16 * MIB, kind="ext4", source=None, **more):
 @functools.cache
 def descriptor(name="csi"):
     with tempfile.NamedTemporaryFile() as out:
-        subprocess.run(["protoc-c", f"-I{ROOT}/tools/csi", f"-o{out.name}", f"{name}.proto"], check=True)
+        subprocess.run(["protoc-c", f"-I{ROOT}/tools/cmd/csi", f"-o{out.name}", f"{name}.proto"], check=True)
         return descriptor_pb2.FileDescriptorSet.FromString(out.read()).file[0]
 
 

@@ -14,7 +14,7 @@ from cluster import Cluster, Daemon, wait_for
 
 
 def program(build):
-    return os.path.join(build, "tools/csi/twinshore-csi")
+    return os.path.join(build, "tools/cmd/csi/twinshore-csi")
 
 
 class Pool(Cluster):

@@ -27,7 +27,7 @@ cpu_family = 'aarch64'
 cpu = 'aarch64'
 endian = 'little'
 """
-PROGRAMS = {"twinshored": "engine/daemon/node", "twinshore": "tools/ctl"}
+PROGRAMS = {"twinshored": "engine/daemon/node", "twinshore": "tools/cmd/ctl"}
 
 
 def cross_compile(folder):
@@ -41,7 +41,7 @@ def cross_compile(folder):
     trixie.inside(builder, f"{trixie.INSTALL} -o Dpkg::Options::=--force-overwrite install pkgconf:arm64 "
                            f"{' '.join(libraries)}; cd /src/twinshore; "
                            "meson setup /src/arm64 --cross-file /src/arm64.ini -Ddebug=false -Doptimization=1; "
-                           "ninja -C /src/arm64 -j$(nproc) engine/daemon/node/twinshored tools/ctl/twinshore")
+                           "ninja -C /src/arm64 -j$(nproc) engine/daemon/node/twinshored tools/cmd/ctl/twinshore")
     shutil.rmtree(scripts, ignore_errors=True)
     scripts.mkdir()
     for name, directory in PROGRAMS.items():

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What twinshore-app reads from others: the exec stream, key files, slots and Kubernetes objects. */
-#include "tools/app/archive.h"
-#include "tools/app/mapping.h"
-#include "tools/app/pod_exec.h"
+#include "tools/cmd/app/archive.h"
+#include "tools/cmd/app/mapping.h"
+#include "tools/cmd/app/pod_exec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 

@@ -8,9 +8,9 @@
  */
 #include <stdlib.h>
 
-#include "tools/csi/csi.pb-c.h"
-#include "tools/csi/grpc.h"
-#include "tools/csi/grpc_session.h"
+#include "tools/cmd/csi/csi.pb-c.h"
+#include "tools/cmd/csi/grpc.h"
+#include "tools/cmd/csi/grpc_session.h"
 
 enum { AS_MESSAGE = 1, REPLY_LATE = 2, SLOW_SOCKET = 4, NODE_SERVICE = 8 };
 

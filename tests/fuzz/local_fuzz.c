@@ -14,7 +14,7 @@
 #include "engine/tls/rendezvous.h"
 #include "proto/nbd.h"
 #include "tests/unit/tls/bench.h"
-#include "tools/attach/talk.h"
+#include "tools/lib/attach/talk.h"
 
 #define PART ((size_t)RENDEZVOUS_PART_BYTES)
 

@@ -49,7 +49,7 @@ executable('pack_fuzz', 'pack_fuzz.c', link_with: fuzz_base,
 executable('tls_fuzz', 'tls_fuzz.c', '../unit/tls/bench.c', tls_sources, link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd, dep_ssl], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('local_fuzz', 'local_fuzz.c', '../unit/tls/bench.c', '../../tools/attach/talk.c', tls_sources, link_with: fuzz_base,
+executable('local_fuzz', 'local_fuzz.c', '../unit/tls/bench.c', '../../tools/lib/attach/talk.c', tls_sources, link_with: fuzz_base,
            include_directories: root_inc, dependencies: [endpoints_dep, dep_ssl], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_rooms.c', '../unit/admin/fake_archive.c', admin_sources, admin_proto_sources, ops_sources, option_sources, testlib_sources,
@@ -58,7 +58,7 @@ executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_rooms.c', '../unit/
 executable('grpc_fuzz', 'grpc_fuzz.c', csi_framing_sources, link_with: fuzz_base, dependencies: csi_transport_dep,
            c_args: fuzz_args + csi_c_args, link_args: fuzz_args, build_by_default: true)
 executable('protect_fuzz', 'protect_fuzz.c', scheduler_sources,
-           files('../../tools/backup/block_pack.c', '../../tools/backup/metadata.c', '../../tools/backup/s3_reply.c'),
+           files('../../tools/lib/backup/block_pack.c', '../../tools/lib/backup/metadata.c', '../../tools/lib/backup/s3_reply.c'),
            link_with: fuzz_base, dependencies: repository_dep, c_args: fuzz_args + admin_c_args, link_args: fuzz_args,
            build_by_default: true)
 executable('app_fuzz', 'app_fuzz.c', app_parsing_sources, kube_parsing_sources, link_with: fuzz_base, dependencies: app_dep,

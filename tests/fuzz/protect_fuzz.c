@@ -2,10 +2,10 @@
 /* What backups and policies decode: S3 replies, the plaintext of objects, labels and schedules. */
 #include "engine/base/assert.h"
 #include "proto/protect.h"
-#include "tools/backup/block_pack.h"
-#include "tools/backup/catalog.h"
-#include "tools/backup/s3.h"
-#include "tools/protect/policy.h"
+#include "tools/cmd/protect/policy.h"
+#include "tools/lib/backup/block_pack.h"
+#include "tools/lib/backup/catalog.h"
+#include "tools/lib/backup/s3.h"
 
 #define NOW_S 1830297600
 

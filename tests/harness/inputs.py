@@ -17,7 +17,7 @@ STEERING = re.compile(r"(TS|CK)_.*|.*SAN_OPTIONS|MALLOC_PERTURB_")
 # These cannot excuse a failure, so a pass with other values still makes a test flaky.
 INCIDENTAL = {"TS_JOBS", "TS_TEST_LOG", "TS_DISK_TMPDIR", "TS_RELEASE_CACHE", "TS_KUBERNETES_CACHE", "TS_CHECK_CACHE",
               "TS_CRASH_LOG", "TS_FULL", "TS_QUICK", "CK_VERBOSITY"}
-DOCUMENT = re.compile(r"""(?<=["'/])(?:docs|bench|tools/man|README\.md)\b[\w./-]*""")
+DOCUMENT = re.compile(r"""(?<=["'/])(?:docs|bench|tools/deploy/man|README\.md)\b[\w./-]*""")
 
 
 def environment():

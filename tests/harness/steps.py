@@ -24,8 +24,8 @@ ONLY_FULL, REUSED = "left to a longer run", "passed in an earlier run"  # reason
 
 TESTS = ["-Dbuildtype=debugoptimized", "-Dtests=true"]
 SANITIZED = ["-Doptimization=0", "-Dc_args=-g1", "-Db_lundef=false"]
-DAEMONS = ["engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore",
-           "tools/protect/twinshore-protect", "tests/process/ack_writer", "tests/process/wan_relay"]
+DAEMONS = ["engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/cmd/ctl/twinshore",
+           "tools/cmd/protect/twinshore-protect", "tests/process/ack_writer", "tests/process/wan_relay"]
 COVERAGE_HOOK = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../lib/coverage.c")
 # By directory in build/: the compiler, the options of meson, and the targets unless all are needed.
 BUILDS = {
@@ -35,7 +35,7 @@ BUILDS = {
     "asan": ("clang", [*TESTS, "-Db_sanitize=address,undefined", "-Db_lundef=false", "-Dslow_asserts=true",
                        "-Dfuzz=true"], []),
     "programs-address": ("clang", [*SANITIZED, "-Db_sanitize=address,undefined"],
-                         [*DAEMONS, "tools/csi/twinshore-csi", "tools/app/twinshore-app"]),
+                         [*DAEMONS, "tools/cmd/csi/twinshore-csi", "tools/cmd/app/twinshore-app"]),
     "programs-thread": ("clang", [*SANITIZED, "-Db_sanitize=thread"], DAEMONS),
 }
 
@@ -49,8 +49,8 @@ class Reads:
 
 
 PROGRAMS = ("engine", "tools", "tests/process")
-TEST_DATA = ("proto", "tests/clients", "tests/csi", "tests/images", "tests/process", "tests/vm", "tools/completion",
-             "tools/csi", "tools/deploy", "tools/monitoring", "tools/protect", "tools/systemd")
+TEST_DATA = ("proto", "tests/clients", "tests/csi", "tests/images", "tests/process", "tests/vm", "tools/cmd/csi",
+             "tools/deploy", "tools/monitoring", "tools/protect/hooks")
 PRODUCT = ("LICENSE", "README.md", "debian", "docs", "engine", "meson.build", "meson_options.txt", "proto", "tools")
 READS = {
     **dict.fromkeys(("unit", "fault", "corpus", "sim"), Reads()),

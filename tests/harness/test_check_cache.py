@@ -15,7 +15,7 @@ from cluster import ROOT
 @pytest.fixture
 def tree(build, monkeypatch):
     with tempfile.TemporaryDirectory(dir=build) as name:
-        subprocess.run(["cp", "-r", "--parents", ".clang-format", ".clang-tidy", "tools/format", "tools/lint",
+        subprocess.run(["cp", "-r", "--parents", ".clang-format", ".clang-tidy", "tools/dev/format", "tools/dev/lint",
                         "tests/harness/check_cache.py", "tests/model", name], cwd=ROOT, check=True)
         monkeypatch.setenv("TS_CHECK_CACHE", f"{name}/cache")
         monkeypatch.chdir(name)
@@ -26,7 +26,7 @@ def tree(build, monkeypatch):
 def test_a_changed_header_is_linted_again(tree, monkeypatch):
     def lint(divisor):
         Path("a.h").write_text(f"#define DIVISOR {divisor}\n")
-        return subprocess.call(["tools/lint", "--build", ".", "a.c"]), Path("calls").read_text().count("a.c")
+        return subprocess.call(["tools/dev/lint", "--build", ".", "a.c"]), Path("calls").read_text().count("a.c")
 
     Path("clang-tidy").write_text(f'#!/bin/sh\necho "$@" >>calls\nexec {shutil.which("clang-tidy")} "$@"')
     Path("clang-tidy").chmod(0o755)

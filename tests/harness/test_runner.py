@@ -121,7 +121,7 @@ def test_a_document_discards_only_the_results_of_its_readers(project):
 
     for name, body in ("a", "open('docs/operate/a.md')"), ("b", "pass"):
         project.write(f"tests/test_{name}.py", f"import pytest\n@pytest.mark.operations\ndef test_it(): {body}")
-    edited = ("docs/operate/a.md", "tools/man/a.1", "docs/operate/a.md", "tests/process/data")
+    edited = ("docs/operate/a.md", "tools/deploy/man/a.1", "docs/operate/a.md", "tests/process/data")
     assert list(map(reused_after_editing, edited)) == ["", "2", "1", ""]
     assert reused_after_editing("unread", TS_CASE="a") == ""
 

@@ -69,7 +69,8 @@ def install(method, test_build, work):
 
 
 def inspect(t, root, test_build, is_release):
-    t.check("test builds mark seeded bugs", SEEDED_BUG_MARKER in (test_build / "engine/daemon/node/twinshored").read_bytes())
+    t.check("test builds mark seeded bugs",
+            SEEDED_BUG_MARKER in (test_build / "engine/daemon/node/twinshored").read_bytes())
     # _FORTIFY_SOURCE needs optimization, which the build for coverage turns off.
     fortified = () if os.environ.get("TS_COVERAGE") and not is_release else ("printf_chk",)
     for name in PROGRAMS:

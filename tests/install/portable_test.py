@@ -37,7 +37,7 @@ from stores.test_io import forbid_io_uring
 from volume_data import volume_data
 from webhook_endpoint import Endpoint
 
-sys.path.insert(0, str(ROOT / "tools/package"))
+sys.path.insert(0, str(ROOT / "tools/deploy/package"))
 from libraries import BUNDLED, PRIVATE_DIRECTORY, check  # noqa: E402
 from repositories import build_rpms, index_rpms  # noqa: E402
 

@@ -43,7 +43,7 @@ def run(arguments):
         (work / "raft.pc").write_text("Name: raft\nDescription: too old\nVersion: 0.22.0\nLibs: -lraft\n")
         sh(["meson", "setup", "build", "--wrap-mode=nodownload", "-Doptimization=0", "-Ddebug=false"],
            cwd=source, env={**os.environ, "PKG_CONFIG_PATH": name})
-        sh(["ninja", "-C", str(build), f"-j{os.cpu_count()}", *DAEMONS, "tools/ctl/twinshore"])
+        sh(["ninja", "-C", str(build), f"-j{os.cpu_count()}", *DAEMONS, "tools/cmd/ctl/twinshore"])
         for daemon in DAEMONS:
             expect(f"{daemon} needs no libraft", "libraft" not in sh(["readelf", "--dynamic", str(build / daemon)]))
         with Cluster(arguments[0], versions={"east": build, "witness": build}) as c:

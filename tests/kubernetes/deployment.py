@@ -67,10 +67,10 @@ def deployed(pool, node_count, values=None, cluster="test", home=None, images=()
     sites = pool.entry(home=home)["sites"]
     ports = [int(site[kind].split(":")[1]) for site in sites for kind in ("admin", "nbd")]
     programs = [program(pool.build), *map(pool.bin, ("twinshore", "twinshored", "twinshore-witness")),
-                f"{pool.build}/tools/operator/twinshore-operator",
+                f"{pool.build}/tools/cmd/operator/twinshore-operator",
                 "mkfs.ext4", "e2fsck", "resize2fs", "mkfs.xfs", "xfs_growfs"]
     if "agent" in (values or {}):
-        programs.append(f"{pool.build}/tools/app/twinshore-app")
+        programs.append(f"{pool.build}/tools/cmd/app/twinshore-app")
     files = {}
     if any("encryption" in c["parameters"] for c in (values or {}).get("storageClasses", {}).values()):
         programs.append("cryptsetup")

@@ -435,9 +435,8 @@ class Kubelets:
         """Pods of this image run the programs of that build."""
         directory = self.images[image] = self.dir / f"bin{len(self.images)}"
         directory.mkdir()
-        for path in (*(find_bin(build, name) for name in ("twinshore", "twinshored", "twinshore-witness")),
-                     *(f"{build}/tools/{name}/twinshore-{name}" for name in ("csi", "operator", "protect"))):
-            shutil.copy(path, directory)
+        for suffix in ("", "d", "-witness", "-csi", "-operator", "-protect"):
+            shutil.copy(find_bin(build, f"twinshore{suffix}"), directory)
         return directory
 
     def next_address(self):

@@ -38,7 +38,7 @@ def secret(name, data):
 class Side(Scenes):
     def install(self, name, build, s3, key, schedule):
         self.name, self.program, self.s3 = name, find_bin(build, "twinshore"), s3
-        shutil.copy(f"{build}/tools/app/twinshore-app", self.kubelets.programs)
+        shutil.copy(f"{build}/tools/cmd/app/twinshore-app", self.kubelets.programs)
         for i in 1, 2, 3:
             self.kubelets.add(f"{name}-{i}", STORAGE)
         self.plane.apply(secret("bucket", {"key": key, **s3.environment}), secret("twinshore-app-key", {"key": key}))

@@ -88,7 +88,7 @@ class Protection:
 
     def a_restored_namespace_gets_the_replicas_and_the_schedule_of_its_class(self):
         def app(*words):
-            return json.loads(sh([f"{BUILD}/tools/app/twinshore-app", *words, "--json",
+            return json.loads(sh([f"{BUILD}/tools/cmd/app/twinshore-app", *words, "--json",
                                   f"--kubeconfig={self.plane.kubeconfig}"]))
         self.put_secret("twinshore-app-key", key="a" * 32)
         app("protect", "default")

@@ -23,7 +23,7 @@ import urllib.request
 
 from cluster_config import member_keys, to_yaml
 from daemons import Daemon, DaemonFailed, check_crashes, die_with_parent, stop_sample, take_problems
-from releases import ROOT, release_build
+from releases import ROOT, program_folders, release_build
 
 BUILD = os.path.abspath(os.environ.get("TS_BUILD") or ROOT / "build/gcc")
 SITES = ("east", "west")
@@ -152,7 +152,7 @@ class Line:
 
 
 def find_bin(build, name):
-    for folder in ("engine/daemon/node", "tools/ctl", "tools", "tests/process", "usr/bin", "usr/sbin"):
+    for folder in (*program_folders(name), "tools", "tests/process", "usr/bin", "usr/sbin"):
         path = os.path.join(build, folder, name)
         if os.path.exists(path):
             return path

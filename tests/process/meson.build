@@ -7,12 +7,12 @@ if dep_nbd.found()
 endif
 if get_option('tests')
   executable('library_typed_user', 'library_typed_user.c', link_with: client_stable,
-             include_directories: include_directories('../../tools/client'))
+             include_directories: include_directories('../../tools/lib/client'))
   executable('library_user', 'library_user.c', admin_pb[1], c_args: admin_c_args, link_with: client_shared,
-             include_directories: [root_inc, '../../tools/client'], dependencies: [dep_protobuf, dep_threads])
+             include_directories: [root_inc, '../../tools/lib/client'], dependencies: [dep_protobuf, dep_threads])
   executable('library_follower', 'library_user.c', 'library_follow.c', admin_pb[1], c_args: admin_c_args,
              link_with: client_shared, link_args: '-Wl,--wrap=ts_open',
-             include_directories: [root_inc, '../../tools/client'], dependencies: [dep_protobuf, dep_threads])
+             include_directories: [root_inc, '../../tools/lib/client'], dependencies: [dep_protobuf, dep_threads])
   shared_module('clock_step', 'clock_step.c', override_options: ['b_sanitize=none'])
   shared_module('refusing_curl', 'refusing_curl.c', dependencies: dep_curl, override_options: ['b_sanitize=none'])
   shared_module('fake_nbd_driver', 'fake_nbd_driver.c', override_options: ['b_sanitize=none'])

@@ -13,7 +13,20 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8", "b897dd4")  # rolling upgrades from each of these must work
-PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore")
+PROGRAMS = ("twinshored", "twinshore-witness", "twinshore")
+
+
+def program_folders(name):
+    """Where a program is built: first today, and then in earlier releases."""
+    if name in ("twinshored", "twinshore-witness"):
+        return "engine/daemon/node", "engine/node"
+    module = name.partition("-")[2] or "ctl"
+    return f"tools/cmd/{module}", f"tools/{module}"
+
+
+def _targets(source, *names):
+    return [f"{folder}/{name}" for name in names for folder in program_folders(name)
+            if (source / folder / "meson.build").exists()]
 
 
 def _succeeds(*args):
@@ -60,13 +73,13 @@ def release_build(commit, *more_programs):
     with _cached(commit, commit) as source:
         build = source / "build"
         # An upgrade of the system's libraries can invalidate a complete build.
-        if not (source / "complete").exists() or not _succeeds(build / PROGRAMS[0], "--version"):
+        if not (source / "complete").exists() or not _succeeds(build / _targets(source, "twinshored")[0], "--version"):
             _export(commit, source)
-            agent = ["tools/protect/twinshore-protect"] if (source / "tools/protect").exists() else []
             subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false", "-Dc_args=-w"],
                            stdout=subprocess.DEVNULL, check=True)
-            subprocess.run(["ninja", "--quiet", "-C", build, *PROGRAMS, *agent], check=True)
+            targets = _targets(source, *PROGRAMS, "twinshore-protect")
+            subprocess.run(["ninja", "--quiet", "-C", build, *targets], check=True)
             (source / "complete").touch()
         if more_programs:
-            subprocess.run(["ninja", "--quiet", "-C", build, *more_programs], check=True)
+            subprocess.run(["ninja", "--quiet", "-C", build, *_targets(source, *more_programs)], check=True)
     return str(build)

@@ -2,7 +2,7 @@
 /*
  * The runners of a service through crashes, cut links, revoked holds and commands.
  *
- * Three machines follow the real decisions of tools/service against real sites.  Their addresses are only times: until
+ * Three machines follow the real decisions of tools/lib/service against real sites.  Their addresses are only times: until
  * when the kernel would keep them.  No two of those may overlap, also if a release arrives late.  A machine may lose the
  * service only after a command, or after the primary has not heard it for the whole lease.
  */
@@ -13,7 +13,7 @@
 #include "engine/shard/ops/service.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"
-#include "tools/service/decide.h"
+#include "tools/lib/service/decide.h"
 
 #define STEPS 600U
 #define MACHINES 3U

@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""tools/doc-constants notices a changed, new or removed constant."""
+"""tools/dev/doc-constants notices a changed, new or removed constant."""
 import subprocess
 import tempfile
 from pathlib import Path
 
-TOOL = Path(__file__).resolve().parents[2] / "tools/doc-constants"
+TOOL = Path(__file__).resolve().parents[2] / "tools/dev/doc-constants"
 PAGE = "<!-- every BIT_\\w+ -->\n| Size | {} | x | <!-- SIZE size -->\n| A | {} | <!-- BIT_A bit -->\n"
 
 with tempfile.TemporaryDirectory() as root:

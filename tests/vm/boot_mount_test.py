@@ -77,7 +77,7 @@ def install_client(build, root):
             shutil.copy(library, f"{root}{library}")
     for name, folder in (("twinshore-attach@.service", "systemd/system"), ("60-twinshore.rules", "udev/rules.d"),
                          ("twinshore-attach-shutdown.service", "systemd/system")):
-        text = (build / "tools/systemd" / name).read_text()
+        text = (build / "tools/deploy/systemd" / name).read_text()
         (root / "usr/lib" / folder / name).write_text(text.replace("/usr/local/bin/", "/usr/bin/"))
 
 

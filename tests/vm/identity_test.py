@@ -14,7 +14,7 @@ from machine import Machine, initramfs, kernel, outcome, put  # also finds tests
 from cluster import Cluster
 from scenes import play
 
-PACKAGE = Path(__file__).resolve().parents[2] / "tools/package"
+PACKAGE = Path(__file__).resolve().parents[2] / "tools/deploy/package"
 LONG = f"{'g' * 60}/{'v' * 60}"
 WRITABLE = "echo x >> /mnt/file && sync /mnt/file"
 

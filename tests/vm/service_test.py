@@ -80,7 +80,8 @@ class Lab(contextlib.ExitStack):
             for library in re.findall(r"(/\S+) \(0x", sh(["ldd", program])):
                 if not os.path.lexists(f"{root}{library}"):
                     shutil.copy(library, f"{root}{library}")
-        for path in [*self.build.glob("tools/systemd/*.service"), self.build / "tools/systemd/60-twinshore.rules"]:
+        for path in [*self.build.glob("tools/deploy/systemd/*.service"),
+                     self.build / "tools/deploy/systemd/60-twinshore.rules"]:
             folder = "udev/rules.d" if path.suffix == ".rules" else "systemd/system"
             (root / "usr/lib" / folder / path.name).write_text(path.read_text().replace("/usr/local/", "/usr/"))
         install_nbd_driver(self.linux, root)

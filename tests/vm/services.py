@@ -29,7 +29,7 @@ def install(root, build):
     for path in glob.glob("/lib/systemd/system/*.target") + glob.glob("/lib/systemd/system/modprobe@.service"):
         if not os.path.islink(path):
             shutil.copy(path, root + UNITS)
-    for path in glob.glob(os.path.join(build, "tools/systemd/*.service")):
+    for path in glob.glob(os.path.join(build, "tools/deploy/systemd/*.service")):
         with open(path, encoding="utf-8") as f:
             text = re.sub(r"=(-?)\S*/(twinshore\S*) ", r"=\1/bin/\2 ", f.read())
         with open(os.path.join(root + UNITS, os.path.basename(path)), "w", encoding="utf-8") as f:

@@ -2,7 +2,7 @@
 /*
  * The daemon's side of unattended protection.
  *
- * The agent (tools/protect) does the work and reports each group's tasks whenever they change.  We
+ * The agent (tools/cmd/protect) does the work and reports each group's tasks whenever they change.  We
  * keep the latest report for status and metrics.  Whether a task is overdue is decided here, when it
  * is read, so an agent that hangs does not leave its tasks looking healthy.
  */

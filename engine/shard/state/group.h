@@ -299,7 +299,7 @@ struct group_primary {
 	struct wall_ns synced; /* as primary: when the pair last was in sync; heard.c */
 };
 
-/* Any module may read a member, but only one writes it.  tools/tidy checks that. */
+/* Any module may read a member, but only one writes it.  tools/dev/tidy checks that. */
 struct group {
 	/* Written by engine/shard/group. */
 	struct op op;

@@ -122,7 +122,7 @@ struct site_copy {
 	struct event_log events;
 };
 
-/* tools/tidy checks the owners.  conductor_open initializes all lists. */
+/* tools/dev/tidy checks the owners.  conductor_open initializes all lists. */
 struct conductor {
 	struct op op; /* each module has its own wait bits */
 	/* Scratch space for any module, within one step. */

@@ -12,7 +12,7 @@ from cluster import BUILD, wait_for
 from scenes import expect
 
 ROOT = Path(__file__).resolve().parents[3]
-PROGRAM = str(Path(BUILD, "tools/ctl/twinshore").resolve())
+PROGRAM = str(Path(BUILD, "tools/cmd/ctl/twinshore").resolve())
 
 
 def typed(*args, admin="/nonexistent", want=0):
@@ -36,7 +36,7 @@ def test_mistakes_name_their_cause():
 
 def test_help_covers_every_command_and_option():
     pages = [typed("--help").stdout]
-    tables = "".join(path.read_text() for path in ROOT.glob("tools/ctl/commands*.tbl"))
+    tables = "".join(path.read_text() for path in ROOT.glob("tools/lib/cli/commands*.tbl"))
     for command in re.findall(r'^COMMAND\("(.*?)"', tables, re.M):
         pages.append(typed(*command.split(), "-h").stdout)
         expect(f"{command} has an example", f"\n  twinshore {command}" in pages[-1], pages[-1])
@@ -45,7 +45,7 @@ def test_help_covers_every_command_and_option():
             expect(f"{command} accepts {option}", "'--end-of-test'" in error, error)
     text = "".join(pages)
     expect("help fits in 80 columns", max(map(len, text.splitlines())) <= 80, max(text.splitlines(), key=len))
-    source = "".join(f.read_text() for f in (ROOT / "tools/ctl").glob("cmd_*.c"))
+    source = "".join(f.read_text() for f in (ROOT / "tools/cmd/ctl").glob("cmd_*.c"))
     aliases = {"--space", "--branch-keep"}
     for option in set(re.findall(r'\{"(--[a-z-]+)", [^{}]*false\}', source)) - aliases:
         expect(f"{option} is documented", f"\n  {option} " in text)
@@ -76,14 +76,15 @@ def test_limits_are_named():
 
 def test_manual_pages_have_the_version():
     version = typed("--version").stdout.split()[1]
-    pages = list(Path(BUILD, "tools/man").glob("twinshore*.[0-9]"))
+    pages = list(Path(BUILD, "tools/deploy/man").glob("twinshore*.[0-9]"))
     expect("every page has the version", len(pages) == 9 and
            all(f'"Twinshore {version}"' in p.read_text() for p in pages))
 
 
 def complete(admin, line):
     script = '. "$0"; COMP_LINE=$1 COMP_POINT=${#1}; _twinshore twinshore "${1##*[ =]}"; echo "${COMPREPLY[@]}"'
-    return subprocess.check_output(["bash", "-c", script, ROOT / "tools/completion/twinshore", f"{PROGRAM} {line}"],
+    return subprocess.check_output(["bash", "-c", script, ROOT / "tools/deploy/completion/twinshore",
+                                    f"{PROGRAM} {line}"],
                                    env=dict(os.environ, TWINSHORE_ADMIN=admin), text=True).strip()
 
 

@@ -88,7 +88,8 @@ switchover pg --to west"""
 
 
 def twinshore(*args):
-    p = subprocess.run([BUILD / "tools/ctl/twinshore", *args], capture_output=True, text=True, timeout=90, check=False)
+    p = subprocess.run([BUILD / "tools/cmd/ctl/twinshore", *args], capture_output=True, text=True, timeout=90,
+                       check=False)
     return p.stdout + p.stderr
 
 
@@ -107,7 +108,7 @@ def command_line():
 
 def manual_pages():
     for page, kind in (("twinshored.yaml.5", "config"), ("twinshore-witness.8", "witness"), ("twinshored.8", "daemon")):
-        text = (BUILD / "tools/man" / page).read_text().replace("\\-", "-")
+        text = (BUILD / "tools/deploy/man" / page).read_text().replace("\\-", "-")
         yield from (f"{kind} {name}" for name in re.findall(r"^\.TP\n\.B[IR]? \"?([a-z-][\w.\[\]-]*)", text, re.M))
 
 

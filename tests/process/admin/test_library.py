@@ -17,8 +17,8 @@ from cluster import wait_for
 from scenes import expect
 
 ROOT, BUILD = Path(__file__).resolve().parents[3], Path(cluster.BUILD)
-LIST, LIBRARIES = Path(__file__).with_name("library_abi.txt"), BUILD / "tools/client"
-HEADER = re.sub(r"/\*.*?\*/", "", (ROOT / "tools/client/twinshore_stable.h").read_text(), flags=re.S)
+LIST, LIBRARIES = Path(__file__).with_name("library_abi.txt"), BUILD / "tools/lib/client"
+HEADER = re.sub(r"/\*.*?\*/", "", (ROOT / "tools/lib/client/twinshore_stable.h").read_text(), flags=re.S)
 ENUMS = {name: re.findall(r"\w+", body) for name, body in re.findall(r"enum (\w+) \{(.*?)\}", HEADER, re.S)}
 RELEASED_PROGRAM = "1e1171fdc94fc97ef920ceb0849423eb227cdccc5aa8ae9f279d9a85a7e5dabc"
 
@@ -40,7 +40,7 @@ def enum_values():
     lines = "".join(f'printf("{name} %d\\n", {name});' for names in ENUMS.values() for name in names)
     with tempfile.TemporaryDirectory(dir=BUILD) as work:
         Path(work, "a.c").write_text(f"#include <stdio.h>\n#include <twinshore_stable.h>\nint main(void){{{lines}}}")
-        output("cc", "-Wall", "-Werror", f"-I{ROOT}/tools/client", f"{work}/a.c", "-o", f"{work}/a")
+        output("cc", "-Wall", "-Werror", f"-I{ROOT}/tools/lib/client", f"{work}/a.c", "-o", f"{work}/a")
         return {name: int(value) for name, value in map(str.split, output(f"{work}/a").splitlines())}
 
 

@@ -16,12 +16,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster import BUILD, wait_for
+from cluster import BUILD, find_bin, wait_for
 from releases import RELEASES, release_build
 from scenes import expect
 from test_tutorial import HERE, PRIVATE_MOUNTS, UNSHARE, namespaces  # noqa: F401
 
-PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore")
+PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/cmd/ctl/twinshore")
 EAST, WEST, WITNESS, SPARE, OTHER = ADDRESSES = "10.0.0.1", "10.0.1.1", "10.0.2.1", "10.0.0.2", "10.0.3.1"
 CONFIG = "/etc/twinshore/twinshored.yaml"
 INSTALLER = 'for f in "$(dirname "$0")"/apt/bin/*; do install -C -t "$HOME/../bin" "$f"; done\n'
@@ -385,9 +385,9 @@ def test_a_withdrawal_reaches_the_witness(bed, key):
 def test_the_last_release_is_upgraded_under_a_writer(options):
     old = release_build(RELEASES[-1])
     with machines(old) as bed:
-        bed.start(options, f"{old}/tools/ctl/twinshore")
+        bed.start(options, find_bin(old, "twinshore"))
         bed.run(f"twinshore machine add cluster --client db1={SPARE} --release release")
-        bed.on(SPARE, f"""ln -sf {old}/tools/ctl/twinshore $HOME/../bin
+        bed.on(SPARE, f"""ln -sf {find_bin(old, 'twinshore')} $HOME/../bin
             twinshore attach pg/db --socket /run/db.sock > log 2>&1
             (n=1; until test -e stop; do n=$((n % 200 + 1)); qemu-io -f raw -c "write -P $n 2M 64k" \\
                 -c "read -P $n 2M 64k" {VOLUME} || touch failed; sleep 0.3; done; touch stopped) > writer.log 2>&1 &""")

@@ -10,14 +10,15 @@ import pytest
 from cluster import BUILD, ROOT
 
 RUNPATH = "-Wl,-rpath,/usr/lib/twinshore"
-PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore", "tools/app/twinshore-app",
-            "tools/protect/twinshore-protect", "tools/csi/twinshore-csi", "tools/operator/twinshore-operator")
+PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/cmd/ctl/twinshore",
+            *(f"tools/cmd/{name}/twinshore-{name}" for name in ("app", "protect", "csi", "operator")))
 on_debian_12 = pytest.mark.skipif(platform.freedesktop_os_release().get("VERSION_CODENAME") != "bookworm",
                                   reason="portable packages are built on Debian 12")
 
 
 def libraries(*args):
-    return subprocess.run([ROOT / "tools/package/libraries.py", *args], capture_output=True, text=True, check=False)
+    return subprocess.run([ROOT / "tools/deploy/package/libraries.py", *args], capture_output=True, text=True,
+                          check=False)
 
 
 def link(directory, name, function, *options):

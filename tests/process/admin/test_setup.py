@@ -15,7 +15,8 @@ BUILD = Path(cluster.BUILD)
 
 
 def twinshore(*args):
-    p = subprocess.run([BUILD / "tools/ctl/twinshore", "--json", *args], capture_output=True, text=True, check=False)
+    p = subprocess.run([BUILD / "tools/cmd/ctl/twinshore", "--json", *args], capture_output=True, text=True,
+                       check=False)
     return p.returncode, json.loads(p.stdout)
 
 

@@ -58,7 +58,8 @@ def run(script):
     """Run a script that must succeed at every step, and return its output."""
     with tempfile.TemporaryDirectory(prefix="ts-tutorial-") as work:
         shutil.copytree(HERE / "tutorial", f"{work}/bin")
-        for program in ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/ctl/twinshore"):
+        for program in ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness",
+                        "tools/cmd/ctl/twinshore"):
             shutil.copy(Path(BUILD, program), f"{work}/bin")
         env = dict(os.environ, PATH=f"{work}/bin:{os.environ['PATH']}", MACHINES=work)
         p = subprocess.run(["timeout", "-s", "KILL", "280", *UNSHARE, "bash", "-exc",

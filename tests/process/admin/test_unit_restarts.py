@@ -12,7 +12,7 @@ from releases import ROOT
 
 
 def setting(unit, key):
-    return re.search(rf"^{key}=(.*)", (ROOT / f"tools/systemd/{unit}.service").read_text(), re.M)[1]
+    return re.search(rf"^{key}=(.*)", (ROOT / f"tools/deploy/systemd/{unit}.service").read_text(), re.M)[1]
 
 
 def test_learned_sites_outlast_a_detach_and_a_reboot(cluster):

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cases import Sites
-from cluster import BACK_SOON, BUILD, wait_for
+from cluster import BACK_SOON, BUILD, find_bin, wait_for
 from admin.test_labels import connect, is_closed, refusal
 from operations.client import READ
 from releases import release_build
@@ -237,6 +237,6 @@ def test_an_older_site_allows_only_one():
         c.ctl("east", "switchover", "new", "--to", "west")
         wait_for("it admits both", 60, lambda: not any(refusal(c, "west", export) for export in exports))
         c.stop("west")
-        old = subprocess.run([f"{older}/tools/ctl/twinshore", "--json", "store", "check", c.path("west", "store")],
+        old = subprocess.run([find_bin(older, "twinshore"), "--json", "store", "check", c.path("west", "store")],
                              capture_output=True, text=True, check=False)
         expect("the release refuses the store", json.loads(old.stdout)["error"]["code"] == "version", old)

@@ -13,7 +13,7 @@ from admin.test_labels import connect
 from attach.test_follow import Attachment, client_certs, nbd
 from attach.test_holders import PATIENT
 from attach.test_replaced_writer import NEW, OLD, cut_off, exclusive_pair, expect_replaced, write
-from cluster import inside, wait_for
+from cluster import find_bin, inside, wait_for
 from operations.client import REQUEST_BLOCKS_MAX, WRITE, Client, Disconnected
 from releases import RELEASES, release_build
 from reloading import reload
@@ -145,7 +145,7 @@ def test_an_older_site_or_helper_stays_with_tls(cluster):
         assert a.listed()["path"] == "tls"
     c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
     with helper(c) as a:
-        a.program = f"{release_build(RELEASES[-1])}/tools/ctl/twinshore"
+        a.program = find_bin(release_build(RELEASES[-1]), "twinshore")
         a.start().served_by("east")
         assert [row["path"] for row in clients(c)] == ["tls"]
 

@@ -10,7 +10,7 @@ import pytest
 from admin.test_labels import connect, refusal
 from attach.test_follow import Attachment
 from attach.test_holders import PATIENT
-from cluster import wait_for
+from cluster import find_bin, wait_for
 from operations.client import WRITE, Disconnected
 from releases import release_build
 
@@ -74,7 +74,7 @@ def expect_replaced(c, helper):
 @pytest.mark.parametrize("version", [None, pytest.param("681c9f8", marks=pytest.mark.upgrade)])
 def test_a_queued_write_fails_after_the_next_client_has_detached(cluster, version):
     c = exclusive_pair(cluster)
-    program = version and f"{release_build(version)}/tools/ctl/twinshore"
+    program = version and find_bin(release_build(version), "twinshore")
     with contextlib.closing(Helper(c, "first", program)) as first:
         with cut_off(c, first.start()), contextlib.closing(Helper(c, "second")) as second:
             write(second.start().client, NEW)

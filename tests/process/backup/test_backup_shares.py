@@ -121,7 +121,7 @@ def test_the_sites_check_a_directory_that_root_adds_from_the_workstation(cluster
     root = Path(c.dir)
     c.stop("west")
     root.chmod(0o755)
-    for program in c.bin("twinshored"), Path(c.build, "tools/protect/twinshore-protect"):
+    for program in c.bin("twinshored"), Path(c.build, "tools/cmd/protect/twinshore-protect"):
         shutil.copy(program, c.path("programs", ""))
     subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", root / "west", root / "pki"], check=True)
     c.reboot("west")

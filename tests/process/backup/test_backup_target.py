@@ -179,7 +179,7 @@ def test_access_is_checked_as_the_user_of_the_daemon():
         c.root.chmod(0o755)
         programs = c.root / "programs"
         programs.mkdir()
-        for program in c.bin("twinshored"), Path(c.build, "tools/protect/twinshore-protect"):
+        for program in c.bin("twinshored"), Path(c.build, "tools/cmd/protect/twinshore-protect"):
             shutil.copy(program, programs)
         subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", c.root / "east"], check=True)
         c.reboot("east")

@@ -104,7 +104,7 @@ def test_the_plan_restores_a_backup_on_a_new_site():
 
 def test_capacity_is_planned_without_a_daemon():
     def plan(options):
-        return Sites.sh([f"{BUILD}/tools/ctl/twinshore", "plan", "capacity", *options.split()])
+        return Sites.sh([f"{BUILD}/tools/cmd/ctl/twinshore", "plan", "capacity", *options.split()])
 
     text = plan("--data 500GB --full weekly --keep-full 2mo --incremental daily --change 10% --keep-incremental 1mo")
     expect("the usual example", all(f" {n} GB" in text for n in (4000, 1300, 5300, 3350)), text)

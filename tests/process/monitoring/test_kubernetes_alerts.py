@@ -36,7 +36,7 @@ def test_each_alert_fires_only_for_its_fault(tmp_path):
 
 
 def test_the_rules_and_the_manual_name_the_metrics_that_exist():
-    table = re.findall(r'\{"(protection|recovery)", "(\w+)", SOURCE', (ROOT / "tools/app/resource.c").read_text())
+    table = re.findall(r'\{"(protection|recovery)", "(\w+)", SOURCE', (ROOT / "tools/cmd/app/resource.c").read_text())
     exported = {f"twinshore_{kind}_{name}" for kind, name in table}
     assert set(re.findall(r"twinshore_\w+", RULES.read_text())) <= exported
     assert set(re.findall(r"`(twinshore_\w+)", (ROOT / "docs/kubernetes/recovery-objects.md").read_text())) == exported

@@ -67,8 +67,9 @@ def test_a_distant_site_joins_and_is_not_chosen():
         expect("c1 is an asynchronous replica", modes["c1"] == "async", modes)
         fleet.create(["h"], "--rebuild-after", "off")
         expect("c1 got no synchronous replica", not fleet.groups_at("c1"))
-        plan = subprocess.run([fleet.build / "tools/ctl/twinshore", *fleet.admin("a1"), "group", "move", "h", "--to",
-                               "c1", "--dry-run"], capture_output=True, text=True, timeout=PATIENCE_S, check=True)
+        plan = subprocess.run([fleet.build / "tools/cmd/ctl/twinshore", *fleet.admin("a1"), "group", "move", "h",
+                               "--to", "c1", "--dry-run"],
+                              capture_output=True, text=True, timeout=PATIENCE_S, check=True)
         expect("a move to it warns", "is marked async" in plan.stderr, plan)
         _, doc = fleet.run(*fleet.admin("c1"), "group", "move", "h", "--to", "c2")
         expect("a mistyped site is not blamed on the group", "site add" in doc["error"]["hint"], doc)

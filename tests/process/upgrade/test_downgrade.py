@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cluster that this version has created goes back to the previous release under load, and forward again."""
-from cluster import wait_for
+from cluster import find_bin, wait_for
 from releases import RELEASES, release_build
 from scenes import Checks, Writer, Writes
 
@@ -11,7 +11,7 @@ def test_members_return_to_the_previous_release_one_at_a_time(cluster, tmp_path)
     writes, checks = Writes(c, f"{c.build}/tests/process/ack_writer"), Checks(c)
 
     def old_command(*args):
-        return c.sh([f"{release}/tools/ctl/twinshore", "--admin", c.path(c.in_sync(), "admin"), *args])
+        return c.sh([find_bin(release, "twinshore"), "--admin", c.path(c.in_sync(), "admin"), *args])
 
     def replace(member, end, build):
         writer = Writer(writes, c.in_sync())

@@ -3,7 +3,7 @@
 import json
 import subprocess
 
-from cluster import BUILD, wait_for
+from cluster import BUILD, find_bin, wait_for
 from admin.test_labels import objects
 from releases import release_build
 from upgrade.test_previous import Mixed
@@ -31,7 +31,7 @@ def mixed_versions(release):
         wait_for("the upgraded site follows", 60, lambda: c.group("east", "new")["state"] == "in-sync")
         t.check("it has the labels", objects(c, "west", "new")[0]["labels"] == {"a": "b", "c": "d"})
         c.kill("west")
-        old = subprocess.run([f"{release}/tools/ctl/twinshore", "--json", "store", "check", c.path("west", "store")],
+        old = subprocess.run([find_bin(release, "twinshore"), "--json", "store", "check", c.path("west", "store")],
                              capture_output=True, text=True, check=False)
         t.check("the release refuses the store", json.loads(old.stdout)["error"]["code"] == "version", old)
         return t.checks

@@ -5,7 +5,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/types.h"
-#include "tools/ctl/moment.h"
+#include "tools/lib/cli/moment.h"
 
 static void check_time(const char *text, uint64_t ns)
 {

@@ -4,7 +4,7 @@
 
 #include "engine/base/attr.h"
 #include "tests/unit/base/base_test.h"
-#include "tools/ctl/progress.h"
+#include "tools/lib/cli/progress.h"
 
 #define MIB (UINT64_C(1) << 20)
 

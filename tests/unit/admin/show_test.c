@@ -9,8 +9,8 @@
 #include "engine/daemon/admin/status.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/admin/fake_rooms.h"
-#include "tools/ctl/json.h"
-#include "tools/ctl/show.h"
+#include "tools/lib/cli/json.h"
+#include "tools/lib/cli/show.h"
 
 static struct fake_rooms rooms;
 static struct admin_server server;

@@ -7,7 +7,7 @@
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
 #include "tests/unit/base/base_test.h"
-#include "tools/ctl/timestamp.h"
+#include "tools/lib/cli/timestamp.h"
 
 #define INSTANT 1798106400 /* 2026-12-24T10:00:00Z */
 #define NEXT_DAY (INSTANT + 86400)

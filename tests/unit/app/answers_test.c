@@ -7,9 +7,9 @@
 #include <check.h>
 #undef fail /* Check's deprecated macro */
 
-#include "tools/app/backup_rules.h"
-#include "tools/app/survival.h"
-#include "tools/app/undelete.h"
+#include "tools/cmd/app/backup_rules.h"
+#include "tools/cmd/app/survival.h"
+#include "tools/cmd/app/undelete.h"
 
 static struct site east = {(char *)"east", .local = true}, west = {(char *)"west", .local = true},
 		   south = {(char *)"south", .async = true};

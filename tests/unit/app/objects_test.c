@@ -3,9 +3,9 @@
 #include <check.h>
 #undef fail /* Check's deprecated macro */
 
-#include "tools/app/group.h"
-#include "tools/app/protection_view.h"
-#include "tools/app/recovery_progress.h"
+#include "tools/cmd/app/group.h"
+#include "tools/cmd/app/protection_view.h"
+#include "tools/cmd/app/recovery_progress.h"
 
 #define NOW_S 1800000000 /* 2027-01-15T08:00:00Z */
 #define UNTIL_S (NOW_S + 3600)

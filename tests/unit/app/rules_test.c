@@ -3,11 +3,11 @@
 #include <check.h>
 #undef fail /* Check's deprecated macro */
 
-#include "tools/app/archive.h"
-#include "tools/app/heartbeat.h"
-#include "tools/app/omission.h"
-#include "tools/app/plan.h"
-#include "tools/app/pod_exec.h"
+#include "tools/cmd/app/archive.h"
+#include "tools/cmd/app/heartbeat.h"
+#include "tools/cmd/app/omission.h"
+#include "tools/cmd/app/plan.h"
+#include "tools/cmd/app/pod_exec.h"
 
 #define KEY "0123456789abcdef0123456789abcdef"
 #define OTHER_KEY "another key of thirty-two letters"

@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
-#include "tools/attach/attachment.h"
-#include "tools/attach/device.h"
+#include "tools/lib/attach/attachment.h"
+#include "tools/lib/attach/device.h"
 
 static char root[64], folder[96];
 

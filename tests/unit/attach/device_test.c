@@ -10,7 +10,7 @@
 #include <sys/time.h>
 
 #include "engine/base/err.h"
-#include "tools/attach/device.h"
+#include "tools/lib/attach/device.h"
 
 #define FAMILY 40
 

@@ -16,9 +16,9 @@
 #include "tests/sim/sim_net.h"
 #include "tests/unit/nbd/fake_volume.h"
 #include "tests/unit/tls/bench.h"
-#include "tools/attach/direct.h"
-#include "tools/attach/export.h"
-#include "tools/attach/remote.h"
+#include "tools/lib/attach/direct.h"
+#include "tools/lib/attach/export.h"
+#include "tools/lib/attach/remote.h"
 
 #define BLOCKS 64u
 #define BYTES (BLOCKS * 4096u)

@@ -8,8 +8,8 @@
 #include "engine/nbd/nbd_server.h"
 #include "tests/lib/fakes.h"
 #include "tests/unit/nbd/fake_volume.h"
-#include "tools/attach/discovery.h"
-#include "tools/attach/remote.h"
+#include "tools/lib/attach/discovery.h"
+#include "tools/lib/attach/remote.h"
 
 #define SITES 3U
 

@@ -9,9 +9,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tools/attach/device.h"
-#include "tools/attach/driver.h"
-#include "tools/attach/genl.h"
+#include "tools/lib/attach/device.h"
+#include "tools/lib/attach/driver.h"
+#include "tools/lib/attach/genl.h"
 
 static const struct nlattr *attr_at(const struct genl_message *m, size_t at)
 {

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "tools/attach/answer.h"
-#include "tools/attach/errand.h"
-#include "tools/attach/talk.h"
+#include "tools/lib/attach/answer.h"
+#include "tools/lib/attach/errand.h"
+#include "tools/lib/attach/talk.h"
 
 #define SAMPLE_UUID "00000000-0000-4000-8000-000000000009"
 

@@ -15,8 +15,8 @@
 #include "tests/lib/fakes.h"
 #include "tests/sim/prng.h"
 #include "tests/unit/nbd/fake_volume.h"
-#include "tools/attach/line.h"
-#include "tools/attach/remote.h"
+#include "tools/lib/attach/line.h"
+#include "tools/lib/attach/remote.h"
 
 #define BYTES (1u << 20)
 #define ASKS_MAX 48u

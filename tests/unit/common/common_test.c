@@ -6,11 +6,11 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "tools/common/child.h"
-#include "tools/common/csi_config.h"
-#include "tools/common/envelope.h"
-#include "tools/common/jobs.h"
-#include "tools/common/yaml_file.h"
+#include "tools/lib/common/child.h"
+#include "tools/lib/common/csi_config.h"
+#include "tools/lib/common/envelope.h"
+#include "tools/lib/common/jobs.h"
+#include "tools/lib/common/yaml_file.h"
 
 #define SHELL(command) ((const char *[]){"sh", "-c", command, NULL})
 #define LONG_MS 60000
@@ -276,7 +276,7 @@ END_TEST
 
 int main(void)
 {
-	Suite *s = suite_create("tools/common");
+	Suite *s = suite_create("tools/lib/common");
 	TCase *c = tcase_create("all");
 	SRunner *r = srunner_create(s);
 	int failed;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of node failover, for every combination of holds. */
-#include "tools/csi/failover_rules.h"
+#include "tools/cmd/csi/failover_rules.h"
 
 #include <check.h>
 #include <stdlib.h>

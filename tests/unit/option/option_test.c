@@ -6,7 +6,7 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/option/message.h"
-#include "tools/common/storage_class.h"
+#include "tools/lib/common/storage_class.h"
 
 static const struct option_table *const groups = &group_option_table;
 

@@ -2,7 +2,7 @@
 /* The standing of backups in small histories.  A point's ID is a letter, and its time is its position. */
 #include <check.h>
 
-#include "tools/backup/catalog.h"
+#include "tools/lib/backup/catalog.h"
 
 #define COUNT_MAX 5
 #define POINT(id_, group, ...)                                          \

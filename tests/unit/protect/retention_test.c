@@ -3,9 +3,9 @@
 #include <check.h>
 
 #include "proto/protect.h"
-#include "tools/backup/catalog.h"
-#include "tools/backup/history.h"
-#include "tools/protect/policy.h"
+#include "tools/cmd/protect/policy.h"
+#include "tools/lib/backup/catalog.h"
+#include "tools/lib/backup/history.h"
 
 #define DAY INT64_C(86400)
 #define NOW INT64_C(1830297600) /* Saturday, 1 January 2028 */

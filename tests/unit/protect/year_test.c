@@ -8,7 +8,7 @@
 #include <check.h>
 
 #include "proto/protect.h"
-#include "tools/protect/policy.h"
+#include "tools/cmd/protect/policy.h"
 
 #define HOUR INT64_C(3600)
 #define DAY (24 * HOUR)

@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Snapshot hooks.
+ *
+ * The hooks of one phase run in all pods at once.  The post hooks must run whatever happens to the
+ * pre hooks or to this process, so the group first gets a lease, which we renew while we work.  If it
+ * expires, the agent or the next snapshot takes it over and runs them.  A snapshot counts only if the
+ * lease is still ours afterwards, since otherwise the application may have been resumed too early.
+ */
+#include "tools/cmd/app/hooks.h"
+
+#include "tools/cmd/app/pod_exec.h"
+#include "tools/cmd/app/settings.h"
+#include "tools/lib/common/hooked_snapshot.h"
+
+#define PRE "pre-snapshot"
+#define POST "post-snapshot"
+#define LEASE_S 20
+#define RENEW_S 5
+#define TIMEOUT_DEFAULT_S 30
+#define POLL_NS (5 * MS_NS)
+
+struct hook {
+	const json_t *pod;
+	json_t *command; /* NULL: none in this phase */
+	const char *container;
+	int64_t timeout_s;
+	bool optional;
+	struct pod_exec *exec; /* while it runs */
+	uint64_t deadline_ns;
+};
+
+static int hook_parse(const json_t *pod, const char *phase, struct hook *ret)
+{
+	const char *text = annotation(pod, format(ANNOTATION "%s", phase)),
+		   *start = text + strspn(text, " \t\n");
+	const char *on_failure = or_else(annotation(pod, ANNOTATION "on-hook-failure"), "abort");
+	const char *first = text_at(json_array_get(at(pod, "spec.containers"), 0), "name");
+	json_t *words = scoped(json_loads(text, 0, NULL));
+
+	*ret = (struct hook){pod, .timeout_s = TIMEOUT_DEFAULT_S,
+			     .optional = equal(on_failure, "continue")};
+	ret->container =
+		or_else(annotation(pod, ANNOTATION "hook-container"),
+			or_else(annotation(pod, "kubectl.kubernetes.io/default-container"), first));
+	if (is_set(start))
+		ret->command = json_is_array(words) ? words : PACK("[sss]", "/bin/sh", "-c", text);
+	if (words == NULL && starts_with(start, "[\""))
+		return fail("config", "invalid %s: it is not a JSON array", phase);
+	FOR_ITEMS(word, words)
+		if (!json_is_string(word))
+			return fail("config", "invalid %s: all items must be strings", phase);
+	if (!is_among(on_failure, "abort continue"))
+		return fail("config", "invalid on-hook-failure '%s': expected abort or continue",
+			    on_failure);
+	return seconds_parse("hook-timeout", annotation(pod, ANNOTATION "hook-timeout"), 1,
+			     &ret->timeout_s);
+}
+
+static int check_annotations(const json_t *pod)
+{
+	struct hook unused;
+
+	FOR_KEYS(name, at(pod, "metadata.annotations"))
+		if (starts_with(name, ANNOTATION) &&
+		    !is_among(key_name(name), PRE
+			      " " POST
+			      " hook-container hook-timeout on-hook-failure exclude group created"))
+			return fail("config", "unknown annotation %s", name);
+	return hook_parse(pod, PRE, &unused) < 0 ? -1 : hook_parse(pod, POST, &unused);
+}
+
+static json_t *find_pods(struct app_group *g, bool check)
+{
+	struct inventory v = inventory_new(g->cluster->kube, group_label(g, APP_NAMESPACE));
+	json_t *pods = PACK("[]");
+
+	if (inventory_list(&v, "Pod") < 0)
+		return NULL;
+	FOR_KEYS(key, v.objects) {
+		json_t *pod = inventory_get(&v, key);
+
+		if (check && check_annotations(pod) < 0)
+			return fail_null("config", "", "cannot use the hooks of %s: %s", key,
+					 failure.message);
+		if (equal(text_at(pod, "status.phase"), "Running") &&
+		    (is_set(annotation(pod, ANNOTATION PRE)) ||
+		     is_set(annotation(pod, ANNOTATION POST))))
+			json_array_append(pods, pod);
+	}
+	return pods;
+}
+
+json_t *hooks_find(struct app_group *g)
+{
+	return find_pods(g, true);
+}
+
+static int set_lease(struct app_group *g, bool held)
+{
+	return group_change(
+		g,
+		PACK("{ss}", APP_HOOKS,
+		     held ? format("%lld %s", (long long)wall_s() + LEASE_S, random_word()) : ""),
+		APP_HOOKS);
+}
+
+/* A failure shows when the lease is next set. */
+static void keep_lease(struct app_group *g, int64_t *renewed_s)
+{
+	if (wall_s() < *renewed_s + RENEW_S)
+		return;
+	(void)!set_lease(g, true);
+	*renewed_s = wall_s();
+}
+
+static void note_failure(const struct hook *h, const char *phase, json_t *failures)
+{
+	const char *text =
+		format("the %s hook of %s failed: %s", phase, key_of(h->pod), failure.message);
+
+	if (h->optional && equal(phase, PRE))
+		ctl_note("%s", text);
+	else
+		append_text(failures, text);
+}
+
+static void run_phase(struct app_group *g, const json_t *pods, const char *phase, json_t *failures)
+{
+	SCOPE;
+	size_t count = json_array_size(pods), running = 0;
+	struct hook *hooks = scope_allocate(count * sizeof(*hooks));
+	int64_t renewed_s = wall_s();
+
+	cluster_progress(g->cluster, format("running %s hooks (%zu)", phase, count));
+	for (struct hook *h = hooks; h < hooks + count; h++) {
+		if (hook_parse(json_array_get(pods, (size_t)(h - hooks)), phase, h) == 0 &&
+		    h->command != NULL)
+			h->exec =
+				pod_exec_start(g->cluster->kube, h->pod, h->container, h->command);
+		if (h->command != NULL && h->exec == NULL)
+			note_failure(h, phase, failures);
+		h->deadline_ns = deadline_after(1000 * (uint64_t)h->timeout_s);
+		running += h->exec != NULL;
+		keep_lease(g, &renewed_s);
+	}
+	for (; running > 0; sleep_ns(POLL_NS)) {
+		keep_lease(g, &renewed_s);
+		for (struct hook *h = hooks; h < hooks + count; h++) {
+			int rc = h->exec != NULL ? pod_exec_poll(h->exec) : 0;
+
+			if (rc == 0 && h->exec != NULL && monotonic_ns() > h->deadline_ns)
+				rc = fail("timeout",
+					  "it timed out after %d s and may still be running",
+					  (int)h->timeout_s);
+			if (rc < 0)
+				note_failure(h, phase, failures);
+			if (rc != 0) {
+				h->exec = NULL;
+				running--;
+			}
+		}
+	}
+}
+
+/* The lease stays if the hooks could not be reached at all, so that they are tried again. */
+static int resume(struct app_group *g, const json_t *pods, json_t *failures)
+{
+	size_t before = json_array_size(failures);
+
+	run_phase(g, pods, POST, failures);
+	if ((json_array_size(failures) == before ||
+	     kube_request(g->cluster->kube, "GET", "/version", NULL) != NULL) &&
+	    set_lease(g, false) < 0)
+		ctl_note("the post-snapshot hooks may run again: %s", failure.message);
+	return json_array_size(failures) == 0 ? 0 : fail("hook", "%s", summarize(failures));
+}
+
+struct attempt {
+	struct hooked_snapshot steps;
+	struct app_group *group;
+	const json_t *pods;
+	json_t *labels, *failures; /* of all steps */
+};
+
+static int run_pre_hooks(struct hooked_snapshot *s, struct ts_error *error)
+{
+	struct attempt *a = container_of(s, struct attempt, steps);
+
+	run_phase(a->group, a->pods, PRE, a->failures);
+	return json_array_size(a->failures) == 0 ? 0 : -1;
+}
+
+static int create_under_lease(struct hooked_snapshot *s, struct ts_error *error)
+{
+	struct attempt *a = container_of(s, struct attempt, steps);
+	bool created = group_snapshot(a->group, s->name, NULL, a->labels) == 0;
+
+	if (created && set_lease(a->group, true) == 0)
+		return 0;
+	append_text(a->failures, failure.message);
+	if (created)
+		(void)!group_delete_snapshot(a->group, s->name);
+	return -1;
+}
+
+static int run_post_hooks(struct hooked_snapshot *s, bool created, struct ts_error *error)
+{
+	struct attempt *a = container_of(s, struct attempt, steps);
+	int rc = resume(a->group, a->pods, a->failures);
+
+	*error = failure;
+	return rc;
+}
+
+int hooks_snapshot(struct app_group *g, const json_t *pods, const char *name, json_t *labels)
+{
+	struct attempt a = {{run_pre_hooks, create_under_lease, run_post_hooks, name},
+			    g,
+			    pods,
+			    labels,
+			    PACK("[]")};
+
+	if (json_array_size(pods) == 0)
+		return group_snapshot(g, name, NULL, labels);
+	if (hooks_recover(g) < 0 || set_lease(g, true) < 0)
+		return -1;
+	if (hooked_snapshot_take(&a.steps, &failure) < 0)
+		return fail_hint("hook", "No snapshot was created.", "%s", summarize(a.failures));
+	if (a.steps.post_failed)
+		return fail_hint(
+			"hook",
+			format("Snapshot %s was created. Check that the application has resumed.",
+			       name),
+			"%s", summarize(a.failures));
+	return 0;
+}
+
+bool hooks_are_abandoned(const struct app_group *g)
+{
+	return has_key(g->labels, APP_HOOKS) &&
+	       llabs(group_number(g, APP_HOOKS) - LEASE_S - wall_s()) > LEASE_S;
+}
+
+int hooks_recover(struct app_group *g)
+{
+	struct backoff backoff = {deadline_after(g->cluster->wait_ms)};
+	json_t *pods;
+
+	while (has_key(g->labels, APP_HOOKS) && !hooks_are_abandoned(g)) {
+		if (!backoff_wait(&backoff))
+			return fail("busy",
+				    "cannot run the hooks: another snapshot is in progress");
+		if (group_confirm(g) < 0)
+			return -1;
+	}
+	if (!has_key(g->labels, APP_HOOKS))
+		return 0;
+	ctl_note("running the post-snapshot hooks of an interrupted snapshot of %s",
+		 group_label(g, APP_NAMESPACE));
+	pods = find_pods(g, false);
+	if (pods == NULL || set_lease(g, true) < 0)
+		return -1;
+	return resume(g, pods, PACK("[]"));
+}

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The captured objects that a restore leaves out.  Nothing here does I/O. */
+#ifndef TS_APP_OMISSION_H
+#define TS_APP_OMISSION_H
+
+#include "tools/cmd/app/mapping.h"
+
+#define ISOLATION_POLICY "twinshore-isolation"
+
+/* Remove them from `wanted`, the result of mapping_apply, and return an object with their keys.
+ * `kinds` are those of the cluster.  An isolated copy also gets its NetworkPolicy. */
+json_t *omission_apply(const struct mapping *m, const json_t *capture, json_t *kinds,
+		       json_t *wanted);
+/* The kinds in `wanted` that Twinshore has no rule for, as an array. */
+json_t *custom_kinds(json_t *wanted);
+
+#endif

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Claims whose data is in another cluster's group.
+ *
+ * GitOps often creates an application in the recovery cluster before the disaster.  With empty volumes
+ * it would look healthy, and its bound claims would block the failover.  So such a claim stays pending,
+ * and the error, which Kubernetes shows as its event, names the Recovery that would bind it.
+ */
+#include "tools/cmd/csi/claim_guard.h"
+
+#include "proto/standby.h"
+
+struct search {
+	const char *claim;
+	bool found;
+};
+
+static void note_volume(struct call *call, const Adm__Object *volume, void *arg)
+{
+	struct search *s = arg;
+
+	s->found |= streq(label_of(volume, LABEL_CLAIM), s->claim);
+}
+
+static bool is_exempt(struct call *call, const char *namespace)
+{
+	const char *list = call->config->unguarded_namespaces;
+
+	return list != NULL && strstr(call_printf(call, ",%s,", list),
+				      call_printf(call, ",%s,", namespace)) != NULL;
+}
+
+/* A former owner's standby has its own name as the owner until it applies a backup. */
+static bool is_elsewhere(const struct call *call, const Adm__Object *group)
+{
+	return group_is_foreign(call, group) ||
+	       (group->uuid[0] != '\0' &&
+		strncmp(label_of(group, STANDBY_LOCK), group->uuid, strlen(group->uuid)) == 0);
+}
+
+int claim_guard_check(struct call *call, const struct survey *survey, const char *namespace,
+		      const char *claim)
+{
+	if (!call->config->guard_claims || claim[0] == '\0' || is_exempt(call, namespace))
+		return 0;
+	for (size_t i = 0; i < survey->n_groups; i++) {
+		const Adm__Object *group = survey->groups[i]->object;
+		struct search search = {claim};
+		int rc;
+
+		if (!streq(label_of(group, LABEL_NAMESPACE), namespace) ||
+		    !is_elsewhere(call, group))
+			continue;
+		rc = catalog_list(call, survey->groups[i], ADM__OBJECT_KIND__VOLUME, note_volume,
+				  &search);
+		if (rc != 0)
+			return rc;
+		if (search.found)
+			return call_fail(
+				call, GRPC_FAILED_PRECONDITION,
+				"cannot create a volume for claim %s/%s: its data is in group %s of cluster %s. "
+				"Run a Recovery with {action: failover, namespaces: [%s], overwrite: true}. "
+				"If each cluster has its own %s, list it in the chart's recovery.separateNamespaces.",
+				namespace, claim, group->name, label_of(group, LABEL_OWNER),
+				namespace, namespace);
+	}
+	return 0;
+}

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Refusing empty volumes for claims whose data waits for a recovery. */
+#ifndef TS_CSI_CLAIM_GUARD_H
+#define TS_CSI_CLAIM_GUARD_H
+
+#include "tools/cmd/csi/catalog.h"
+
+/* GRPC_FAILED_PRECONDITION if --guard-claims is set, and a standby or another cluster's group has
+ * a volume for this claim. */
+MUST_CHECK int claim_guard_check(struct call *call, const struct survey *survey,
+				 const char *namespace, const char *claim);
+
+#endif

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The storage's side of node failover; see failover_holds.c.  `handle` is GROUP/VOLUME, and `node` is a
+ * Kubernetes name.  This header includes neither call.h nor tools/lib/kube, whose macros conflict.
+ */
+#ifndef TS_CSI_FAILOVER_HOLDS_H
+#define TS_CSI_FAILOVER_HOLDS_H
+
+#include <stdint.h>
+
+#include "tools/cmd/csi/failover_rules.h"
+
+#define HOLD_DETAIL_BYTES 512U
+
+struct csi_config;
+
+struct holds {
+	const struct csi_config *config;
+	const char *driver;
+	uint32_t after_ms;
+	char detail[HOLD_DETAIL_BYTES]; /* why the last call had no result */
+};
+
+/* Visit the token of each hold that is not known to be silent. */
+void holds_list_unsuspected(struct holds *h, void (*visit)(void *arg, const char *token),
+			    void *arg);
+/* The primary's answer.  It is never HOLD_UNATTACHED. */
+enum hold_state holds_examine(struct holds *h, const char *handle, const char *node);
+/* True if the node has no hold afterwards. */
+bool holds_release(struct holds *h, const char *handle, const char *node, bool only_if_silent);
+
+/* These use the driver's log and metrics. */
+void failover_log(const char *text);
+void failover_count(bool restart);
+void failover_note_round(bool complete);
+
+/* failover.c.  Runs the loop in a thread of its own; false if that cannot be started. */
+bool failover_start(const struct csi_config *config, const char *driver, uint32_t after_ms);
+bool failover_spawn(void *(*run)(void *arg), void *arg);
+
+#endif

@@ -1,0 +1,312 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Groups for volumes.
+ *
+ * The volumes of one namespace and class share a group, which is found by its labels.  When it is
+ * full, another is added in the same pool.  A group is created, configured and only then labelled.
+ * Its name is derived from the request, so a retry completes an unlabelled group.
+ *
+ * Deleting a group goes through the quorum and can complete after its requester has died.  So the
+ * group is first labelled as closed, and deleted only if it is still empty after that.  CreateVolume
+ * does not report a volume before it has seen that the group is still open.
+ */
+#include "tools/cmd/csi/groups.h"
+
+#include "engine/base/types.h"
+#include "tools/cmd/csi/network_fence.h"
+
+#define LOCK_WAIT_MS 30000u
+#define NAME_HASH_CHARS 12u
+
+struct wish {
+	const struct survey *survey;
+	const struct storage_class *class;
+	const char *volume;
+	const struct pool *pool; /* NULL: any */
+	struct preference preference;
+};
+
+int groups_lock(struct call *call, const char *namespace, const char *class_key)
+{
+	return call_lock(call, "class",
+			 call_printf(call, "%s in namespace '%s'", class_key, namespace),
+			 LOCK_WAIT_MS);
+}
+
+/* Snapshots that the engine took for shipping do not keep a group alive. */
+static bool is_disposable(const Adm__Snapshot *snapshot)
+{
+	return snapshot->scheduled || (snapshot->deferred && snapshot->readers == 0 &&
+				       snapshot->clones == 0 && snapshot->hold_until_ns == 0);
+}
+
+static int refuse_kept_snapshots(const Adm__Response *response, void *arg)
+{
+	if (response->body_case != ADM__RESPONSE__BODY_SNAPSHOTS)
+		return GRPC_FAILED_PRECONDITION;
+	for (size_t i = 0; i < response->snapshots->n_snapshots; i++)
+		if (!is_disposable(response->snapshots->snapshots[i]))
+			return GRPC_FAILED_PRECONDITION;
+	return 0;
+}
+
+/* GRPC_FAILED_PRECONDITION if it is not empty. */
+static int check_empty(struct call *call, const struct pool *pool, const Adm__Object *group)
+{
+	if (group->volume_count > 0 || group_is_foreign(call, group))
+		return GRPC_FAILED_PRECONDITION;
+	if (group->snapshot_count == 0)
+		return 0;
+	return pool_stream(call, pool,
+			   REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = group->name),
+			   refuse_kept_snapshots, NULL);
+}
+
+/* Names are reused, so the UUID keeps a late request away from a group's successor. */
+int groups_delete(struct call *call, const struct pool *pool, char *name, char *uuid, bool force)
+{
+	return pool_change(
+		call, pool,
+		REQUEST_OF(GROUP_DELETE, group_delete, .name = name, .uuid = uuid, .force = force));
+}
+
+int groups_prune(struct call *call, const struct pool *pool, Adm__Object *group)
+{
+	Adm__LabelChange closing = ADM__LABEL_CHANGE__INIT;
+	int rc;
+
+	if (group == NULL || !group_is_ours(call, group))
+		return 0;
+	closing.group = group->name;
+	PUT(call, &closing, set, LABEL_CLOSED, "true");
+	rc = groups_lock(call, label_of(group, LABEL_NAMESPACE), label_of(group, LABEL_CLASS));
+	if (rc == 0)
+		rc = catalog_get(call, pool, ADM__OBJECT_KIND__GROUP, group->name, "", &group);
+	if (rc == 0)
+		rc = check_empty(call, pool, group);
+	if (rc == 0)
+		rc = pool_object(call, pool, REQUEST(LABEL_CHANGE, label_change, &closing), &group);
+	if (rc == 0)
+		rc = check_empty(call, pool, group);
+	if (rc == 0)
+		rc = groups_delete(call, pool, group->name, group->uuid, group->snapshot_count > 0);
+	return rc == GRPC_NOT_FOUND || rc == GRPC_FAILED_PRECONDITION ? 0 : rc;
+}
+
+/* NAMESPACE-HASH-TAG, at most 32 characters. */
+static char *group_name(struct call *call, const struct wish *wish, const struct pool *pool,
+			unsigned index)
+{
+	const struct storage_class *class = wish->class;
+	const char *seed =
+		call_printf(call, "%s/%s/%s/%s/%u", call->config->cluster, class->namespace,
+			    class->key, class->grouping.value != 0 ? wish->volume : "", index);
+
+	return call_printf(call, "%.13s-%s-%s",
+			   class->namespace[0] != '\0' ? class->namespace : "csi",
+			   id_hash(call, seed, NAME_HASH_CHARS), pool->tag);
+}
+
+static bool is_of_class(const struct call *call, const struct wish *wish, const Adm__Object *group)
+{
+	return group_is_ours(call, group) &&
+	       streq(label_of(group, LABEL_CLASS), wish->class->key) &&
+	       streq(label_of(group, LABEL_NAMESPACE), wish->class->namespace);
+}
+
+/* A StatefulSet names its claims TEMPLATE-SET-ORDINAL.  "" unless the claim has a group of its own. */
+static char *set_of(struct call *call, const struct storage_class *class)
+{
+	const char *dash = strrchr(class->claim, '-');
+
+	if (class->grouping.value == 0 || dash == NULL || dash[1] == '\0' ||
+	    dash[1 + strspn(dash + 1, "0123456789")] != '\0')
+		return "";
+	return call_printf(call, "%.*s", (int)(dash - class->claim), class->claim);
+}
+
+static void find_siblings(struct call *call, struct wish *wish)
+{
+	const char *set = set_of(call, wish->class);
+
+	for (size_t i = 0; set[0] != '\0' && i < wish->survey->n_groups; i++) {
+		Adm__Object *group = wish->survey->groups[i]->object;
+
+		if (is_of_class(call, wish, group) && streq(label_of(group, LABEL_SET), set))
+			APPEND(call, &wish->preference, siblings, group->name);
+	}
+}
+
+/* Options and labels of a group that exists. */
+static int complete_group(struct call *call, const struct storage_class *class, char *name,
+			  struct found *ret)
+{
+	Adm__LabelChange labels = ADM__LABEL_CHANGE__INIT;
+	Adm__GroupCreate unused = ADM__GROUP_CREATE__INIT;
+	Adm__GroupQuota quota = ADM__GROUP_QUOTA__INIT;
+	Adm__GroupSet set = ADM__GROUP_SET__INIT;
+	struct survey survey;
+	int rc;
+
+	set.name = quota.group = labels.group = name;
+	quota.bytes = class->group.quota_bytes;
+	PUT(call, &labels, set, LABEL_OWNER, call->config->cluster);
+	PUT(call, &labels, set, LABEL_NAMESPACE, class->namespace);
+	PUT(call, &labels, set, LABEL_CLASS, class->key);
+	if (class->schedule.text[0] != '\0')
+		PUT(call, &labels, set, LABEL_SCHEDULE, class->schedule.text);
+	if (set_of(call, class)[0] != '\0')
+		PUT(call, &labels, set, LABEL_SET, set_of(call, class));
+	catalog_survey(call, &survey);
+	rc = fence_inherit(call, &survey, ret->pool, &(Adm__Object){.name = name});
+	if (rc == 0 && storage_class_group_options(call, class, &unused, &set))
+		rc = pool_change(call, ret->pool,
+				 set.n_options != 0
+					 ? REQUEST(GROUP_SET_OPTIONS, group_set_options, &set)
+					 : REQUEST(GROUP_SET, group_set, &set));
+	if (rc == 0 && quota.bytes != 0)
+		rc = pool_object(call, ret->pool, REQUEST(GROUP_QUOTA, group_quota, &quota),
+				 &ret->group);
+	if (rc == 0)
+		rc = pool_object(call, ret->pool, REQUEST(LABEL_CHANGE, label_change, &labels),
+				 &ret->group);
+	if (rc != 0 && !status_is_uncertain(rc)) {
+		const char *cause = call_printf(call, "%s", call->error);
+
+		if (groups_delete(call, ret->pool, name, "", false) != 0)
+			rc = GRPC_ABORTED;
+		call_set_error(call, "%s", cause);
+	}
+	return rc;
+}
+
+static int create_placed(struct call *call, const struct placement *placement,
+			 Adm__GroupCreate create)
+{
+	Adm__Option *copies = NEW(call, adm__option);
+
+	copies->name = "copies";
+	copies->value = placement->second_sync != NULL ? "3" : placement->sync != NULL ? "2" : "1";
+	create.primary_site = placement->primary->name;
+	create.n_options = 1;
+	create.options = &copies;
+	return pool_call(call, placement->pool, placement->primary,
+			 REQUEST(GROUP_CREATE_OPTIONS, group_create_options, &create),
+			 ADM__RESPONSE__BODY_DONE, NULL);
+}
+
+int groups_create(struct call *call, const struct storage_class *class,
+		  const struct placement *placement, char *name)
+{
+	Adm__GroupCreate create = ADM__GROUP_CREATE__INIT;
+	Adm__GroupSet unused = ADM__GROUP_SET__INIT;
+	int rc = GRPC_FAILED_PRECONDITION;
+
+	storage_class_group_options(call, class, &create, &unused);
+	create.name = name;
+	if (placement->origin_group != NULL)
+		create.near = placement->origin_group;
+	create.sync_site = placement->sync != NULL ? placement->sync->name : "";
+	if (placement->second_sync != NULL)
+		create.sync_site =
+			call_printf(call, "%s,%s", create.sync_site, placement->second_sync->name);
+	create.async_site = placement->async != NULL ? placement->async->name : "";
+	if (placement->placed)
+		rc = create_placed(call, placement, create);
+	if (rc == GRPC_FAILED_PRECONDITION) /* also while a member of the quorum is not upgraded */
+		rc = pool_call(call, placement->pool, placement->primary,
+			       REQUEST(GROUP_CREATE_RESTRICTED, group_create_restricted, &create),
+			       ADM__RESPONSE__BODY_DONE, NULL);
+	return rc == GRPC_ALREADY_EXISTS ? GRPC_ABORTED
+					 : rc; /* an earlier attempt has just completed */
+}
+
+/* Create the first group of the series that is missing, or complete an interrupted one. */
+static int add_group(struct call *call, const struct wish *wish, struct found *ret)
+{
+	struct placement placement;
+	int rc = placement_choose(call, wish->class, wish->pool, &wish->preference, &placement);
+
+	ret->pool = placement.pool;
+	placement.origin_group = wish->preference.origin_group;
+	for (unsigned index = 0; rc == 0; index++) {
+		char *name = group_name(call, wish, ret->pool, index);
+		Adm__Object *group = NULL;
+
+		if (survey_group(wish->survey, ret->pool, name) != NULL)
+			rc = catalog_get(call, ret->pool, ADM__OBJECT_KIND__GROUP, name, "",
+					 &group);
+		if (group != NULL && label_of(group, LABEL_OWNER)[0] != '\0')
+			continue;
+		if (group == NULL && (rc == 0 || rc == GRPC_NOT_FOUND))
+			rc = groups_create(call, wish->class, &placement, name);
+		if (rc == 0)
+			return complete_group(call, wish->class, name, ret);
+	}
+	return rc;
+}
+
+/* Set ret->group if the surveyed group can take the volume.  Otherwise narrow the wish. */
+static int consider(struct call *call, struct wish *wish, const struct surveyed_group *surveyed,
+		    struct found *ret)
+{
+	Adm__Object *group = surveyed->object;
+	int rc = 0;
+
+	if (!group->current)
+		rc = catalog_get(call, surveyed->pool, ADM__OBJECT_KIND__GROUP, group->name, "",
+				 &group);
+	if (rc != 0)
+		return rc == GRPC_NOT_FOUND ? 0 : rc;
+	if (label_of(group, LABEL_CLOSED)[0] != '\0')
+		return groups_prune(call, surveyed->pool, group);
+	ret->pool = surveyed->pool;
+	if (wish->preference.near == NULL)
+		wish->preference.near = group->primary;
+	if (is_of_class(call, wish, group) && group->volume_count < VOLUMES_MAX)
+		ret->group = group;
+	return ret->group != NULL ? catalog_check_ours(call, group, wish->volume) : 0;
+}
+
+int groups_provide(struct call *call, const struct survey *survey,
+		   const struct storage_class *class, const char *volume,
+		   const struct found *source, struct preference preference, struct found *ret)
+{
+	struct wish wish = {survey, class, volume, pool_named(call->config, class->pool.text),
+			    preference};
+	int rc = 0;
+
+	*ret = (struct found){0};
+	if (source != NULL) {
+		if (wish.pool != NULL && wish.pool != source->pool)
+			return call_fail(call, GRPC_INVALID_ARGUMENT,
+					 "cannot clone from pool %s into pool %s",
+					 source->pool->name, wish.pool->name);
+		wish.pool = source->pool;
+		wish.preference.near = source->group->primary;
+		wish.preference.origin_group = source->group->name;
+	}
+	for (size_t p = 0; p < call->config->n_pools; p++) {
+		const struct pool *pool = call->config->pools[p];
+		const char *first = group_name(call, &wish, pool, 0);
+
+		for (size_t i = 0; (wish.pool == NULL || pool == wish.pool) && i < survey->n_groups;
+		     i++) {
+			const struct surveyed_group *group = survey->groups[i];
+
+			if (group->pool == pool && (streq(group->object->name, first) ||
+						    (class->grouping.value == 0 &&
+						     is_of_class(call, &wish, group->object))))
+				rc = consider(call, &wish, group, ret);
+			if (rc != 0 || ret->group != NULL)
+				return rc;
+		}
+	}
+	if (ret->pool != NULL)
+		wish.pool = ret->pool;
+	/* The unreachable pool may have the group, or the result of an earlier attempt. */
+	if (wish.pool == NULL && survey->outage != NULL)
+		return call_fail(call, GRPC_UNAVAILABLE, "%s", survey->outage);
+	find_siblings(call, &wish);
+	return add_group(call, &wish, ret);
+}

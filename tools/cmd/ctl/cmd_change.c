@@ -1,0 +1,470 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tools/cmd/ctl/cmd_change.c
+ * Purpose.     The commands that change groups and volumes.
+ */
+#include <limits.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "engine/base/err.h"
+#include "engine/base/size.h"
+#include "tools/lib/cli/client.h"
+#include "tools/lib/cli/client_config.h"
+#include "tools/cmd/ctl/cmd_cluster.h"
+#include "tools/cmd/ctl/cmd_store_move.h"
+#include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/deleted.h"
+#include "tools/cmd/ctl/excluded_clients.h"
+#include "tools/cmd/ctl/job.h"
+#include "tools/cmd/ctl/objects.h"
+#include "tools/lib/cli/settings.h"
+#include "tools/cmd/ctl/status_query.h"
+
+/* The quota is already set, so a failure to read the usage is not an error. */
+static void warn_if_over_quota(const struct ctl *ctl, const char *group)
+{
+	struct snapshot s = status_peek(ctl, group);
+	const Adm__Usage *u = s.group_count > 0 ? s.groups[0]->usage : NULL;
+
+	if (u != NULL && u->limit != 0 && u->writable == 0 && u->live + u->reserved > u->limit) {
+		ctl_note("group %s already exceeds its quota of %s (%s of data, %s reserved); "
+			 "writes that need new space will fail or wait, according to --on-full",
+			 group, SIZE_SHORT(u->limit), SIZE_SHORT(u->live), SIZE_SHORT(u->reserved));
+	}
+}
+
+/* The daemon checks a list of two sites. */
+static int take_sync_sites(const struct ctl *ctl, const char *list, char **ret)
+{
+	*ret = (char *)list;
+	return list != NULL && strchr(list, ',') != NULL ? 0 : ctl_site(ctl, list, ret);
+}
+
+static bool changes_allow_list(const struct ctl *ctl, const Adm__Request *request)
+{
+	int at = 0;
+
+	return (request->command_case == ADM__REQUEST__COMMAND_GROUP_SET ||
+		request->command_case == ADM__REQUEST__COMMAND_GROUP_SET_OPTIONS) &&
+	       ctl_next(ctl, "--allow", &at) != NULL;
+}
+
+/* Send the request, and then the options that are not settings of the quorum. */
+static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
+{
+	const struct group_options *o = ctl->settings->values;
+	const char *quota = ctl->settings->text[GROUP_OPTION_QUOTA];
+	const char *keep = ctl->settings->text[GROUP_OPTION_KEEP_DELETED];
+	bool has_settings = request->command_case != 0;
+	int rc;
+
+	if (!has_settings && ctl->settings->given == 0)
+		return ctl_usage(ctl, "specify at least one setting to change");
+	if (keep != NULL && (rc = keep_deleted_check(ctl, keep)) != 0)
+		return rc;
+	rc = has_settings ? client_call(ctl, request) : 0;
+	if (rc == 0 && changes_allow_list(ctl, request))
+		warn_of_excluded_clients(ctl, name);
+	if (rc == 0 && quota != NULL) {
+		rc = client_call(ctl, REQUEST_OF(GROUP_QUOTA, group_quota, .group = name,
+						 .bytes = o->quota_bytes));
+		if (rc != 0 && has_settings)
+			ctl_note("group %s has its other settings, but not the quota; run "
+				 "'twinshore group set %s --quota %s' on its primary",
+				 name, name, quota);
+	}
+	if (rc == 0 && o->quota_bytes != 0)
+		warn_if_over_quota(ctl, name);
+	if (rc == 0 && ctl->settings->text[GROUP_OPTION_RTO] != NULL)
+		rc = ctl_set_rto(ctl, name, o->rto_s);
+	if (rc == 0 && keep != NULL)
+		rc = client_call(ctl, REQUEST_OF(KEEP_DELETED, keep_deleted, .group = name,
+						 .seconds = o->keep_deleted_s,
+						 .use_default = strcmp(keep, "default") == 0));
+	if (rc == 0 && o->config.copies != 0)
+		return cluster_show_placed(ctl, name);
+	return rc != 0 ? rc : ctl_done(ctl, "group", name);
+}
+
+static int mode_take(const struct ctl *ctl, const char *mode, const char *async,
+		     protobuf_c_boolean *ret_snapshot)
+{
+	bool snapshot = false;
+	int rc = mode == NULL	 ? 0
+		 : async == NULL ? ctl_usage(ctl, "--mode requires --async SITE")
+				 : ctl_choice(ctl, "--mode", mode, "stream", "snapshot", &snapshot);
+
+	*ret_snapshot = snapshot;
+	return rc;
+}
+
+static bool is_same_file(const char *path, const struct stat *file)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && st.st_dev == file->st_dev && st.st_ino == file->st_ino;
+}
+
+/* The daemon knows a store only by its configured path: find that for a relative one. */
+int store_resolve(const struct ctl *ctl, const char *path, char ret[PATH_MAX])
+{
+	struct snapshot s;
+	struct stat file;
+	int rc;
+
+	snprintf(ret, PATH_MAX, "%s", path != NULL ? path : "");
+	if (path == NULL || path[0] == '/' || stat(path, &file) < 0)
+		return 0;
+	rc = status_query(ctl, "", &s);
+	if (rc == 0 && is_same_file(s.head->store->path, &file))
+		snprintf(ret, PATH_MAX, "%s", s.head->store->path);
+	for (size_t i = 0; rc == 0 && i < s.head->n_stores; i++)
+		if (is_same_file(s.head->stores[i]->path, &file))
+			snprintf(ret, PATH_MAX, "%s", s.head->stores[i]->path);
+	return rc;
+}
+
+static int placement_take(const struct ctl *ctl, const char *store, const char *near,
+			  char path[PATH_MAX], Adm__GroupCreate *m)
+{
+	struct snapshot s;
+
+	if (store != NULL && near != NULL)
+		return ctl_usage(ctl, "specify either --store or --near");
+	if (near == NULL) {
+		m->store = path;
+		return store_resolve(ctl, store, path);
+	}
+	m->near = (char *)near;
+	return status_query(ctl, near, &s); /* the daemon takes it as a mere hint */
+}
+
+static void note_single_copy(const struct ctl *ctl, const char *name)
+{
+	const Adm__Response *r;
+	struct ctl quiet = *ctl;
+	size_t nearby = 0;
+	struct client c;
+
+	quiet.quiet = true;
+	if (client_open(&c, &quiet) != 0)
+		return;
+	r = client_try(&c, REQUEST_OF(CLUSTER, cluster, .no_groups = true),
+		       ADM__RESPONSE__BODY_CLUSTER);
+	for (size_t i = 0; r != NULL && i < r->cluster->n_sites; i++)
+		nearby += !r->cluster->sites[i]->async;
+	client_close(&c);
+	if (nearby > 1)
+		ctl_note("%s has a single copy, so it cannot fail over; to add one, run "
+			 "'twinshore group set %s --copies 2'",
+			 name, name);
+}
+
+int cmd_group_create(struct ctl *ctl, int argc, char **argv)
+{
+	const char *name, *sync = NULL, *primary = NULL, *async = NULL, *mode = NULL;
+	const char *store = NULL, *near = NULL, *label = NULL;
+	const struct opt opts[] = {{"--sync", &sync},	{"--primary", &primary},
+				   {"--store", &store}, {"--near", &near},
+				   {"--label", &label}, {"--async", &async},
+				   {"--mode", &mode},	{NULL}};
+	struct settings s = {&group_option_table, &(struct group_options){.rto_s = 0}};
+	struct label_args labels = {0};
+	Adm__GroupCreate m = ADM__GROUP_CREATE__INIT;
+	Adm__Request request = ADM__REQUEST__INIT;
+	char path[PATH_MAX];
+	int rc;
+
+	ctl->settings = &s;
+	if ((rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name)) != 0 ||
+	    (rc = ctl_name(ctl, "group", name)) != 0 ||
+	    (rc = take_sync_sites(ctl, sync, &m.sync_site)) != 0 ||
+	    (rc = ctl_site(ctl, primary, &m.primary_site)) != 0 ||
+	    (rc = ctl_site(ctl, async, &m.async_site)) != 0 ||
+	    (rc = mode_take(ctl, mode, async, &m.mode_snapshot)) != 0)
+		return rc;
+	if (s.text[GROUP_OPTION_EVERY] != NULL && !m.mode_snapshot)
+		return ctl_usage(ctl, "--every requires --mode snapshot");
+	if ((rc = placement_take(ctl, store, near, path, &m)) != 0 ||
+	    (rc = label_args_take(ctl, &labels)) != 0)
+		return rc;
+	m.name = (char *)name;
+	m.labels = labels.list;
+	m.n_labels = labels.count;
+	settings_put(&s, &request, &m.base);
+	request.command_case = m.n_options != 0	    ? ADM__REQUEST__COMMAND_GROUP_CREATE_OPTIONS
+			       : label != NULL	    ? ADM__REQUEST__COMMAND_GROUP_ENSURE
+			       : m.allow[0] != '\0' ? ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED
+						    : ADM__REQUEST__COMMAND_GROUP_CREATE;
+	rc = group_change(ctl, &request, m.name);
+	if (rc == 0 && sync == NULL && async == NULL && s.text[GROUP_OPTION_COPIES] == NULL)
+		note_single_copy(ctl, name);
+	return rc;
+}
+
+int cmd_group_set(struct ctl *ctl, int argc, char **argv)
+{
+	const char *name, *sync = NULL, *async = NULL, *remove = NULL, *mode = NULL;
+	const struct opt opts[] = {{"--sync", &sync},
+				   {"--async", &async},
+				   {"--remove", &remove},
+				   {"--mode", &mode},
+				   {"--suspend-max", .later = true},
+				   {NULL}};
+	struct settings s = {&group_option_table, &(struct group_options){.rto_s = 0}};
+	Adm__GroupSet m = ADM__GROUP_SET__INIT;
+	Adm__Request request = ADM__REQUEST__INIT;
+	int rc;
+
+	ctl->settings = &s;
+	if ((rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name)) != 0 ||
+	    (rc = ctl_name(ctl, "group", name)) != 0 ||
+	    (rc = take_sync_sites(ctl, sync, &m.sync_site)) != 0 ||
+	    (rc = ctl_site(ctl, async, &m.async_site)) != 0 ||
+	    (rc = ctl_site(ctl, remove, &m.remove_site)) != 0 ||
+	    (rc = mode_take(ctl, mode, async, &m.mode_snapshot)) != 0)
+		return rc;
+	m.name = (char *)name;
+	if (settings_put(&s, &request, &m.base) || sync != NULL || async != NULL || remove != NULL)
+		request.command_case = m.n_options != 0 ? ADM__REQUEST__COMMAND_GROUP_SET_OPTIONS
+							: ADM__REQUEST__COMMAND_GROUP_SET;
+	return group_change(ctl, &request, m.name);
+}
+
+/*
+ * At a site that has left a group, `group delete` removes only the local copy.  A default from the
+ * client configuration must not send that command on to the primary, even if the copy is already gone.
+ */
+static int limit_deletion(struct ctl *ctl)
+{
+	if (!ctl->cluster || ctl->cluster_given)
+		return 0;
+	if (ctl->admin != ctl->config->addresses || strchr(ctl->admin, '/') != NULL) {
+		ctl->cluster = false;
+		ctl->elsewhere_hint = "To delete the group at all of its sites, pass --cluster.";
+	} else if (access(ADMIN_DEFAULT, F_OK) == 0) {
+		return ctl_usage(ctl,
+				 "this machine is a site; pass --cluster to delete the group, or "
+				 "use 'group delete-copy' for a copy that has left it");
+	}
+	return 0;
+}
+
+int cmd_group_delete(struct ctl *ctl, int argc, char **argv)
+{
+	bool force = false, lost = false, purge = false;
+	const char *name;
+	const struct opt opts[] = {{"--force", NULL, &force},
+				   {"--lost", NULL, &lost},
+				   {"--purge", NULL, &purge},
+				   {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
+		return rc;
+	if (lost && !force)
+		return ctl_usage(ctl,
+				 "--lost requires --force, because it gives up the group's data");
+	if (lost)
+		return client_change(
+			ctl,
+			REQUEST_OF(GROUP_DELETE_LOST, group_delete_lost, .group = (char *)name),
+			"group", name);
+	if ((rc = limit_deletion(ctl)) != 0)
+		return rc;
+	return client_change(ctl,
+			     REQUEST_OF(GROUP_DELETE, group_delete, .name = (char *)name,
+					.force = force, .purge = purge),
+			     "group", name);
+}
+
+int cmd_group_delete_copy(struct ctl *ctl, int argc, char **argv)
+{
+	bool force = false;
+	const char *name;
+	const struct opt opts[] = {{"--force", NULL, &force}, {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
+		return rc;
+	if (ctl->on == NULL)
+		return ctl_usage(ctl, "name the site of the copy with --on");
+	return client_change(
+		ctl, REQUEST_OF(COPY_DELETE, copy_delete, .group = (char *)name, .force = force),
+		"group", name);
+}
+
+int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
+{
+	struct label_args labels = {0};
+	const char *label = NULL;
+	const char *name, *size = NULL, *block = NULL;
+	struct settings s = {&volume_option_table, &(struct volume_options){0},
+			     .switches_are_flags = true};
+	const struct opt opts[] = {{"--size", &size, NULL, false},
+				   {"--block-size", &block, NULL, false},
+				   {"--label", &label, NULL, false},
+				   {NULL, NULL, NULL, false}};
+	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
+	Adm__Request request = ADM__REQUEST__INIT;
+	Adm__VolumeCreate m = ADM__VOLUME_CREATE__INIT;
+	uint64_t block_bytes = 4096;
+	int rc;
+
+	ctl->settings = &s;
+	if ((rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name)) != 0 ||
+	    (rc = ctl_split(ctl, name, group, volume)) != 0)
+		return rc;
+	if (size == NULL)
+		return ctl_usage(ctl, "--size is required");
+	if ((rc = ctl_size(ctl, size, &m.bytes)) != 0)
+		return rc;
+	if (block != NULL &&
+	    (size_parse(block, &block_bytes) < 0 || (block_bytes != 512 && block_bytes != 4096)))
+		return ctl_usage(ctl, "invalid --block-size '%.40s': expected 512 or 4096", block);
+	if ((rc = ctl_round_size(ctl, size, block_bytes, &m.bytes)) != 0)
+		return rc;
+	m.group = group;
+	m.name = volume;
+	m.block_bytes = (uint32_t)block_bytes;
+	request.command_case = settings_put(&s, &request, &m.base) || label != NULL
+				       ? ADM__REQUEST__COMMAND_VOLUME_ENSURE
+				       : ADM__REQUEST__COMMAND_VOLUME_CREATE;
+	if (m.n_options != 0)
+		request.command_case = ADM__REQUEST__COMMAND_VOLUME_CREATE_OPTIONS;
+	rc = label_args_take(ctl, &labels);
+	m.labels = labels.list;
+	m.n_labels = labels.count;
+	return rc != 0 ? rc : client_change(ctl, &request, "volume", name);
+}
+
+/* The current size and block size of a volume, or of the store at path `volume` if `group` is "". */
+static int current_size(const struct ctl *ctl, const char *group, const char *volume,
+			uint64_t *ret_bytes, uint64_t *block_bytes)
+{
+	struct snapshot s;
+	int rc = status_query(ctl, group, &s);
+
+	*ret_bytes = rc == 0 && group[0] == '\0' ? s.head->store->size : 0;
+	for (size_t i = 0; rc == 0 && group[0] == '\0' && i < s.head->n_stores; i++)
+		if (strcmp(s.head->stores[i]->path, volume) == 0 && s.head->stores[i]->size != 0)
+			*ret_bytes = s.head->stores[i]->size;
+	for (size_t i = 0; rc == 0 && s.group_count > 0 && i < s.groups[0]->n_volumes; i++) {
+		if (strcmp(s.groups[0]->volumes[i]->name, volume) == 0) {
+			*ret_bytes = s.groups[0]->volumes[i]->size;
+			*block_bytes = s.groups[0]->volumes[i]->block_size;
+		}
+	}
+	if (rc == 0 && *ret_bytes == 0)
+		return ctl_fail(ctl, CTL_NOT_FOUND, "not_found", "", "group %s has no volume %s",
+				group, volume);
+	return rc;
+}
+
+/* Resolve SIZE or +SIZE to whole blocks. */
+static int grown_size(const struct ctl *ctl, const char *text, const char *group,
+		      const char *volume, uint64_t *ret_bytes)
+{
+	bool relative = text[0] == '+';
+	uint64_t current = 0, block_bytes = BLOCK_BYTES;
+	int rc = ctl_size(ctl, relative ? text + 1 : text, ret_bytes);
+
+	if (rc == 0 && (relative || *ret_bytes % BLOCK_BYTES != 0))
+		rc = current_size(ctl, group, volume, &current, &block_bytes);
+	if (rc == 0 && relative && !u64_add(current, *ret_bytes, ret_bytes))
+		rc = ctl_invalid(ctl, "size", text, -ERR_TOO_BIG, "");
+	return rc != 0 ? rc : ctl_round_size(ctl, text, block_bytes, ret_bytes);
+}
+
+/* Report the result of +SIZE. */
+static void note_new_size(const char *what, const char *size, uint64_t bytes)
+{
+	if (size != NULL && size[0] == '+')
+		ctl_note("the size of %s is now %s", what, SIZE_EXACT(bytes));
+}
+
+int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
+{
+	const char *name, *size = NULL;
+	const struct opt opts[] = {{"--size", &size, NULL, false}, {NULL, NULL, NULL, false}};
+	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
+	uint64_t bytes;
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = ctl_split(ctl, name, group, volume)) != 0)
+		return rc;
+	if (size == NULL)
+		return ctl_usage(ctl, "--size is required");
+	if ((rc = grown_size(ctl, size, group, volume, &bytes)) != 0)
+		return rc;
+	rc = client_change(ctl,
+			   REQUEST_OF(VOLUME_RESIZE, volume_resize, .group = group, .name = volume,
+				      .bytes = bytes),
+			   "volume", name);
+	if (rc == 0)
+		note_new_size(name, size, bytes);
+	return rc;
+}
+
+int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
+{
+	struct settings s = {&volume_option_table, &(struct volume_options){0}};
+	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
+	Adm__Request request = ADM__REQUEST__INIT;
+	Adm__VolumeSet m = ADM__VOLUME_SET__INIT;
+	const char *name;
+	int rc;
+
+	ctl->settings = &s;
+	if ((rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name)) != 0 ||
+	    (rc = ctl_split(ctl, name, group, volume)) != 0)
+		return rc;
+	if (!settings_put(&s, &request, &m.base))
+		return ctl_usage(ctl, "specify at least one setting to change");
+	m.group = group;
+	m.name = volume;
+	request.command_case = m.n_options != 0 ? ADM__REQUEST__COMMAND_VOLUME_SET_OPTIONS
+			       : m.set_reserve	? ADM__REQUEST__COMMAND_VOLUME_RESERVE
+						: ADM__REQUEST__COMMAND_VOLUME_SET;
+	return client_change(ctl, &request, "volume", name);
+}
+
+int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)
+{
+	const char *name;
+	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
+	bool purge = false;
+	const struct opt opts[] = {{"--purge", NULL, &purge}, {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = ctl_split(ctl, name, group, volume)) != 0)
+		return rc;
+	return client_change(ctl,
+			     REQUEST_OF(VOLUME_DELETE, volume_delete, .group = group,
+					.name = volume, .purge = purge),
+			     "volume", name);
+}
+
+int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
+{
+	const char *size = NULL, *store = NULL;
+	const struct opt opts[] = {{"--size", &size, NULL, false},
+				   {"--store", &store, NULL, false},
+				   {NULL, NULL, NULL, false}};
+	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
+	char path[PATH_MAX];
+	Adm__Response *response;
+	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
+
+	if (rc == 0)
+		rc = store_resolve(ctl, store, path);
+	m.store = path;
+	if (rc != 0 || (size != NULL && (rc = grown_size(ctl, size, "", m.store, &m.bytes)) != 0))
+		return rc;
+	rc = job_run(ctl, REQUEST(STORE_GROW, store_grow, &m), &response);
+	if (rc == 0)
+		note_new_size("the store", size, m.bytes);
+	return rc != 0 ? rc : ctl_done(ctl, "store", "grow");
+}

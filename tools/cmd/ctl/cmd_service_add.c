@@ -1,0 +1,457 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `service add`, `remove` and `run`: the commands that concern this machine.
+ *
+ * `add` checks the machine, registers it at the primary, which checks the rest, and only then writes anything
+ * here.  It resolves the client configuration once, so that the runner uses exactly what was tried.
+ */
+#include <limits.h>
+#include <unistd.h>
+
+#include "engine/base/quantity.h"
+#include "engine/os/posix/address_input.h"
+#include "engine/tls/names.h"
+#include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/doctor_connect.h"
+#include "tools/cmd/ctl/nbd_module.h"
+#include "tools/cmd/ctl/service_session.h"
+#include "tools/lib/cli/client_config.h"
+#include "tools/lib/common/util.h"
+#include "tools/lib/service/install.h"
+#include "tools/lib/service/runner.h"
+
+#define PROBE_MS 2000U
+
+struct add_options {
+	const char *mount, *socket, *after, *machine, *near, *certs;
+};
+
+/* --- the command line --- */
+
+static int copy_value(const char *option, const char *text, char *ret, size_t bytes,
+		      struct ts_error *error)
+{
+	if (text != NULL && (text[0] == '\0' || strlen(text) >= bytes))
+		return FAIL(error, "usage", "invalid %s '%.60s': expected 1 to %zu bytes", option,
+			    text, bytes - 1);
+	if (text != NULL)
+		format_into(ret, bytes, "%s", text);
+	return 0;
+}
+
+static int take_list(const struct ctl *ctl, const char *option, const char *what,
+		     struct service_list *ret, struct ts_error *error)
+{
+	const char *text;
+
+	for (int at = 0; (text = ctl_next(ctl, option, &at)) != NULL;)
+		if (service_list_add(ret, what, text, error) < 0)
+			return -1;
+	return 0;
+}
+
+static int take_volumes(const struct ctl *ctl, struct service_definition *d, struct ts_error *error)
+{
+	const char *text;
+
+	for (int at = 0; (text = ctl_next(ctl, "--volume", &at)) != NULL;) {
+		const char *colon = strchrnul(text, ':');
+		size_t prefix = strlen(d->group) + 1;
+		char name[SERVICE_TEXT_BYTES];
+
+		if (!starts_with(text, d->group) || text[prefix - 1] != '/' ||
+		    (colon[0] == ':' && colon[1] == '\0'))
+			return FAIL(
+				error, "usage",
+				"invalid --volume '%s': expected a volume of the same group, such as "
+				"%s/wal:/srv/wal",
+				text, d->group);
+		FORMAT(name, "%.*s", (int)(colon - text - (ptrdiff_t)prefix), text + prefix);
+		if (service_list_add(&d->volumes, "volumes", name, error) < 0 ||
+		    service_list_add(&d->mounts, "volumes", colon + (*colon == ':'), error) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+/* Adds addresses that are separated by commas.  Any one of them leads to the others, so a long list is cut. */
+static int add_endpoints(struct service_list *ret, const char *list, uint16_t port,
+			 struct ts_error *error)
+{
+	for (const char *at = list; at != NULL && ret->count < SERVICE_LIST_MAX;) {
+		char text[SERVICE_TEXT_BYTES], complete[ADDRESS_BYTES_MAX + 1];
+		const char *end = strchrnul(at, ',');
+
+		FORMAT(text, "%.*s", (int)(end - at), at);
+		if (address_complete(text, port, false, complete) < 0)
+			return FAIL(error, "usage",
+				    "invalid address '%s': expected HOST, HOST:PORT or unix:/PATH",
+				    text);
+		if (!service_list_has(ret, complete) &&
+		    service_list_add(ret, "sites", complete, error) < 0)
+			return -1;
+		at = *end != '\0' ? end + 1 : NULL;
+	}
+	return 0;
+}
+
+/* The default admin address of the site that has this NBD address; "" for a Unix socket. */
+static const char *admin_beside(const char *nbd, char ret[ADDRESS_BYTES_MAX + 1])
+{
+	char host[NAMES_HOST_BYTES];
+
+	names_host(nbd, host);
+	if (starts_with(nbd, "unix:") || address_complete(host, PORT_ADMIN, false, ret) < 0)
+		ret[0] = '\0';
+	return ret;
+}
+
+static int take_sites(const struct ctl *ctl, const struct client_config *config,
+		      struct service_definition *d, struct ts_error *error)
+{
+	char admin[ADDRESS_BYTES_MAX + 1];
+	const char *text;
+	int at = 0, rc = 0;
+
+	while (rc == 0 && (text = ctl_next(ctl, "--site", &at)) != NULL)
+		rc = add_endpoints(&d->sites, text, PORT_NBD, error);
+	if (rc == 0 && d->sites.count == 0)
+		rc = add_endpoints(&d->sites, config->nbd_sites, PORT_NBD, error);
+	if (rc == 0 && ctl_next(ctl, "--admin", &(int){0}) != NULL)
+		return add_endpoints(&d->admin, ctl->admin, PORT_ADMIN, error);
+	for (uint32_t i = 0; rc == 0 && i < d->sites.count; i++)
+		if (admin_beside(d->sites.items[i], admin)[0] != '\0')
+			rc = add_endpoints(&d->admin, admin, PORT_ADMIN, error);
+	if (rc == 0 && d->admin.count == 0)
+		return FAIL_HINT(
+			error, "config",
+			"Run the install.sh of a client's directory from 'twinshore init', or "
+			"pass --site and --tls-certs.",
+			"%s has no nbd_sites with TCP addresses", CLIENT_CONFIG_SYSTEM);
+	return rc;
+}
+
+static int take_access(const struct ctl *ctl, const struct add_options *o,
+		       struct service_definition *d, struct site_cache *known,
+		       struct ts_error *error)
+{
+	const struct client_config *config = client_config_for_attach(ctl->config);
+	const char *certs = o->certs != NULL ? o->certs : config->nbd_certs;
+	char path[PATH_MAX], admin[ADDRESS_BYTES_MAX + 1];
+
+	if (config->invalid) {
+		*error = config->error;
+		return -1;
+	}
+	if (take_sites(ctl, config, d, error) < 0)
+		return -1;
+	if (certs == NULL && !starts_with(d->admin.items[0], "unix:"))
+		return FAIL_HINT(error, "config",
+				 "Set nbd_certs in the client configuration, or pass --tls-certs.",
+				 "this machine has no client certificate");
+	path_make_absolute(certs != NULL ? certs : "", path);
+	site_cache_load(config->path, d->sites.items[0], true, known);
+	for (struct site_endpoints *s = known->sites; s < known->sites + known->count; s++)
+		if (s->admin[0] == '\0' && admin_beside(s->nbd, admin)[0] != '\0')
+			COPY(s->admin, admin + (starts_with(admin, "tcp:") ? strlen("tcp:") : 0));
+	return copy_value("--tls-certs", certs != NULL ? path : NULL, d->certs, sizeof(d->certs),
+			  error);
+}
+
+static int take_options(const struct ctl *ctl, const struct add_options *o,
+			struct service_definition *d, struct ts_error *error)
+{
+	uint64_t after_ns = SERVICE_AFTER_MS_DEFAULT * MS_NS;
+	char host[HOST_NAME_MAX + 1] = "";
+
+	(void)gethostname(host, sizeof(host) - 1);
+	FORMAT(d->machine, "%.*s", (int)strcspn(host, "."), host);
+	if (o->after != NULL &&
+	    (duration_parse(o->after, &after_ns) < 0 || after_ns / MS_NS > SERVICE_AFTER_MS_MAX ||
+	     after_ns / MS_NS < SERVICE_AFTER_MS_MIN))
+		return FAIL(error, "usage",
+			    "invalid --after '%s': expected a duration from 5s to 1h", o->after);
+	d->after_ms = (uint32_t)(after_ns / MS_NS);
+	if (copy_value("--mount", o->mount, d->mounts.items[0], SERVICE_TEXT_BYTES, error) < 0 ||
+	    copy_value("--socket", o->socket, d->socket, sizeof(d->socket), error) < 0 ||
+	    copy_value("--machine", o->machine, d->machine, sizeof(d->machine), error) < 0 ||
+	    copy_value("--near", o->near, d->near, sizeof(d->near), error) < 0 ||
+	    take_list(ctl, "--start", "units", &d->units, error) < 0 ||
+	    take_list(ctl, "--address", "addresses", &d->addresses, error) < 0)
+		return -1;
+	return take_volumes(ctl, d, error);
+}
+
+/* --- add --- */
+
+static int report(struct service_session *s, const char *verb)
+{
+	struct ts_error *e = &s->error;
+	char prefix[SERVICE_TEXT_BYTES], cause[sizeof(e->message)];
+	int rc;
+
+	if (ts_error_is(e, "usage")) {
+		rc = ctl_usage(s->ctl, "%s", e->message);
+		service_session_close(s);
+		return rc;
+	}
+	FORMAT(prefix, "cannot %s service %s: ", verb, SERVICE_NAME(&s->definition));
+	COPY(cause, e->message);
+	if (starts_with(cause, "cannot ") &&
+	    strstr(cause, prefix + strlen("cannot ") + strlen(verb)))
+		FORMAT(e->message, "%s%s", prefix, strstr(cause, ": ") + 2);
+	else
+		FORMAT(e->message, "%s%s", prefix, cause);
+	if (e->hint[0] == '\0' && e->sys_errno != 0)
+		COPY(e->hint,
+		     "The sites need admin_listen, and this machine must reach that port.");
+	return service_session_finish(s, -1);
+}
+
+/* 1 if this machine has exactly this service already. */
+static int check_local(struct service_definition *d, struct ts_error *error)
+{
+	struct service_definition old;
+
+	if (service_resolve(d, error) < 0)
+		return -1;
+	if (service_definition_load(d->group, d->volumes.items[0], &old, error) == 0)
+		return service_definition_equal(&old, d)
+			       ? 1
+			       : FAIL_HINT(
+					 error, "exists",
+					 "Run 'twinshore service remove' here first. Another machine "
+					 "runs the service meanwhile.",
+					 "this machine has it with other options");
+	if (!ts_error_is(error, "not_found"))
+		return -1;
+	if (d->socket[0] == '\0' || d->volumes.count > 1)
+		nbd_module_load();
+	return service_check_machine(d, error);
+}
+
+static int check_near(struct service_session *s)
+{
+	struct site_cache sites;
+	bool found = false;
+
+	if (primary_watch_await(s->watch, s->ctl->timeout_ms, &s->error) < 0)
+		return -1;
+	primary_watch_sites(s->watch, &sites);
+	for (size_t i = 0; i < sites.count; i++)
+		found |= strcmp(sites.sites[i].name, s->definition.near) == 0;
+	return found || sites.count == 0 || s->definition.near[0] == '\0'
+		       ? 0
+		       : FAIL(&s->error, "not_found", "the cluster has no site %s",
+			      s->definition.near);
+}
+
+/* NULL if this machine can connect to that NBD address, and otherwise why not. */
+static const char *probe_nbd(const char *address)
+{
+	const char *cause;
+	int fd;
+
+	if (starts_with(address, "unix:"))
+		return NULL;
+	fd = doctor_connect(address, PROBE_MS, &cause);
+	if (fd < 0)
+		return cause;
+	close(fd);
+	return NULL;
+}
+
+/* A standby uses only the admin ports until it takes over.  A site other than the primary may be down. */
+static int check_nbd_ports(struct service_session *s)
+{
+	const struct service_list *sites = &s->definition.sites;
+	const char *cause = NULL, *address = "";
+	char primary[ADDRESS_BYTES_MAX + 1];
+	struct primary_news news;
+	bool primary_failed = false, any_reached = false;
+
+	primary_watch_news(s->watch, &news);
+	if (address_complete(news.nbd, PORT_NBD, false, primary) < 0)
+		primary[0] = '\0';
+	for (uint32_t i = 0; i < sites->count && !primary_failed; i++) {
+		address = sites->items[i];
+		cause = probe_nbd(address);
+		any_reached |= cause == NULL;
+		primary_failed = cause != NULL && strcmp(address, primary) == 0;
+		if (cause != NULL && !primary_failed)
+			ctl_note("cannot reach the NBD port at %s: %s", address, cause);
+	}
+	if (!primary_failed && !any_reached && primary[0] != '\0')
+		cause = probe_nbd(address = primary);
+	if (cause == NULL || (any_reached && !primary_failed))
+		return 0;
+	return FAIL_HINT(&s->error, "unreachable", "Check the firewall, and the site's nbd.listen.",
+			 "cannot reach the NBD port at %s: %s", address, cause);
+}
+
+static int register_machine(struct service_session *s)
+{
+	Adm__ServiceRequest m = ADM__SERVICE_REQUEST__INIT;
+	char *volumes[SERVICE_VOLUMES_MAX];
+
+	m.action = SERVICE_ACTION(ADD);
+	m.volumes = volumes;
+	for (uint32_t i = 1; i < s->definition.volumes.count; i++)
+		volumes[m.n_volumes++] = s->definition.volumes.items[i];
+	return service_session_call(s, &m, s->ctl->timeout_ms);
+}
+
+static int judge_added(struct service_session *s, void *failures_before)
+{
+	const Adm__Service *m = s->service;
+	const char *own = s->definition.machine;
+	bool is_due = m->machine[0] == '\0' && !m->stopped && m->obstacle[0] == '\0';
+
+	if (m->failures > *(uint32_t *)failures_before && strcmp(m->failure_machine, own) == 0)
+		return FAIL_HINT(&s->error, "failed", "See 'journalctl -e'.", "%s", m->failure);
+	for (size_t i = 0; i < m->n_machines; i++) {
+		const char *state = m->machines[i]->state;
+
+		if (strcmp(m->machines[i]->name, own) == 0 &&
+		    (strcmp(state, "running") == 0 || strcmp(state, "distant") == 0 ||
+		     (strcmp(state, "standby") == 0 && !is_due)))
+			return 0;
+	}
+	return 1;
+}
+
+/* The cluster's part can fail without harm: a machine that never reports is only listed as silent. */
+static int remove_here(struct service_session *s)
+{
+	struct ts_error local;
+	int rc;
+
+	if (service_stop_runner(&s->definition, &s->error) < 0)
+		return -1;
+	rc = service_session_act(s, SERVICE_ACTION(REMOVE), "");
+	if (service_uninstall(&s->definition, &local) < 0) {
+		s->error = local;
+		return -1;
+	}
+	if (rc == 0 || ts_error_is(&s->error, "not_found"))
+		return 0;
+	FORMAT(s->error.hint,
+	       "It is removed from this machine. Later, run 'twinshore service remove %s --machine "
+	       "%s' as an administrator.",
+	       SERVICE_NAME(&s->definition), s->definition.machine);
+	return -1;
+}
+
+static int install(struct service_session *s, bool is_new)
+{
+	uint32_t failures = s->service != NULL ? s->service->failures : 0;
+	struct site_cache sites;
+	struct ts_error cause;
+	int rc;
+
+	primary_watch_sites(s->watch, &sites);
+	service_sites_save(&s->definition, &sites);
+	rc = service_install(&s->definition, &s->error);
+	if (rc == 0)
+		rc = service_session_await(s, SERVICE_ACTION(QUERY), judge_added, &failures);
+	if (rc == 0 || !is_new || s->error.exit_code == CTL_TIMEOUT)
+		return rc;
+	cause = s->error;
+	if (remove_here(s) < 0)
+		ctl_note("cannot undo the command: %s", s->error.message);
+	s->error = cause;
+	return -1;
+}
+
+int cmd_service_add(struct ctl *ctl, int argc, char **argv)
+{
+	struct add_options o = {0};
+	const char *name, *repeated;
+	const struct opt opts[] = {{"--mount", &o.mount},
+				   {"--start", &repeated},
+				   {"--address", &repeated},
+				   {"--volume", &repeated},
+				   {"--after", &o.after},
+				   {"--socket", &o.socket},
+				   {"--machine", &o.machine},
+				   {"--near", &o.near},
+				   {"--site", &repeated},
+				   {"--tls-certs", &o.certs},
+				   {NULL}};
+	struct service_session s = {ctl};
+	struct service_definition *d = &s.definition;
+	struct site_cache known;
+	int rc;
+
+	repeated = NULL;
+	rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+	if (rc != 0 || (rc = service_parse_name(ctl, name, d)) != 0)
+		return rc;
+	if (take_options(ctl, &o, d, &s.error) < 0 || take_access(ctl, &o, d, &known, &s.error) < 0)
+		return report(&s, "add");
+	rc = check_local(d, &s.error);
+	if (rc < 0 || service_session_open_local(&s, &known) < 0 || check_near(&s) < 0 ||
+	    check_nbd_ports(&s) < 0 || register_machine(&s) < 0 || install(&s, rc == 0) < 0)
+		return report(&s, "add");
+	if (s.service->standbys == 0)
+		ctl_note("no machine stands by yet; run the same command on another");
+	return service_session_finish(&s, 0);
+}
+
+/* --- remove and run --- */
+
+int cmd_service_remove(struct ctl *ctl, int argc, char **argv)
+{
+	const char *name, *machine = NULL;
+	const struct opt opts[] = {{"--machine", &machine}, {NULL}};
+	struct service_session s = {ctl};
+	struct service_definition local;
+	struct site_cache known;
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = service_parse_name(ctl, name, &s.definition)) != 0 ||
+	    (machine != NULL && (rc = ctl_name(ctl, "machine", machine)) != 0))
+		return rc;
+	rc = service_definition_load(s.definition.group, s.definition.volumes.items[0], &local,
+				     &s.error);
+	if (machine != NULL && (rc < 0 || strcmp(machine, local.machine) != 0)) {
+		rc = service_session_open(&s) < 0
+			     ? -1
+			     : service_session_act(&s, SERVICE_ACTION(REMOVE), machine);
+		return service_session_finish(&s, rc);
+	}
+	if (rc < 0 && ts_error_is(&s.error, "not_found"))
+		error_set(
+			&s.error, "not_found",
+			"Run the command on the machine that is to leave, or name that with --machine.",
+			"this machine does not have it");
+	if (rc < 0)
+		return report(&s, "remove");
+	s.definition = local;
+	service_sites_load(&local, &known);
+	if (service_session_open_local(&s, &known) < 0 || remove_here(&s) < 0)
+		return report(&s, "remove");
+	return service_session_finish(&s, 0);
+}
+
+/* The unit passes its instance, GROUP:VOLUME. */
+int cmd_service_run(struct ctl *ctl, int argc, char **argv)
+{
+	struct service_definition named, d;
+	char text[SERVICE_TEXT_BYTES];
+	struct ts_error error;
+	const char *name;
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 1, &name);
+
+	if (rc != 0)
+		return rc;
+	COPY(text, name);
+	if (strchr(text, ':') != NULL)
+		*strchr(text, ':') = '/';
+	rc = service_parse_name(ctl, text, &named);
+	if (rc == 0 &&
+	    (service_definition_load(named.group, named.volumes.items[0], &d, &error) < 0 ||
+	     service_run(&d, &error) < 0))
+		rc = client_report(ctl, &error);
+	return rc;
+}

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `settings list`, `webhook set` and `webhook remove`.
+ *
+ * The commands send the content of the caller's files, and the daemon validates it.  Backup targets and
+ * default policies belong to tools/cmd/protect.
+ */
+#include "tools/cmd/ctl/commands.h"
+#include "tools/lib/cli/columns.h"
+#include "tools/lib/cli/json.h"
+#include "tools/lib/cli/setting_change.h"
+
+static void print_json(const Adm__Settings *r)
+{
+	struct json j;
+
+	json_document(&j, stdout);
+	json_array(&j, "settings");
+	for (size_t i = 0; i < r->n_settings; i++) {
+		if (r->settings[i]->n_fields == 0 || setting_is_withdrawn(r->settings[i]))
+			continue;
+		json_object(&j, NULL);
+		json_text(&j, "name", r->settings[i]->name);
+		json_time(&j, "changed", r->settings[i]->version * MS_NS);
+		json_close_object(&j);
+	}
+	json_close_array(&j);
+	json_array(&j, "sites");
+	for (size_t i = 0; i < r->n_sites; i++) {
+		json_object(&j, NULL);
+		json_fields(&j, &r->sites[i]->base, "name state");
+		json_close_object(&j);
+	}
+	json_end(&j);
+}
+
+static void print_text(const Adm__Settings *r)
+{
+	struct columns table;
+	FILE *out = columns_begin(&table, stdout);
+
+	fputs("SETTING\tCHANGED\n", out);
+	for (size_t i = 0; i < r->n_settings; i++)
+		if (r->settings[i]->n_fields != 0 && !setting_is_withdrawn(r->settings[i]))
+			fprintf(out, "%s\t%.19sZ\n", r->settings[i]->name,
+				TIME_TEXT(r->settings[i]->version * MS_NS));
+	fputs("\nSITE\tSTATE\n", out);
+	for (size_t i = 0; i < r->n_sites; i++)
+		fprintf(out, "%s\t%s\n", r->sites[i]->name, r->sites[i]->state);
+	columns_end(&table);
+}
+
+int cmd_settings_list(struct ctl *ctl, int argc, char **argv)
+{
+	Adm__Settings *r;
+	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 0, NULL);
+
+	if (rc == 0)
+		rc = setting_list(ctl, "", true, &r);
+	if (rc == 0)
+		(ctl->json ? print_json : print_text)(r);
+	return rc;
+}
+
+static int store(const struct ctl *ctl, const struct setting_draft *d)
+{
+	int rc = setting_store(ctl, d);
+
+	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
+}
+
+int cmd_webhook_set(struct ctl *ctl, int argc, char **argv)
+{
+	const char *url, *token = NULL, *ca = NULL, *format = "auto";
+	const struct opt opts[] = {
+		{"--token-file", &token}, {"--ca-file", &ca}, {"--format", &format}, {NULL}};
+	struct setting_draft d = {SETTING_WEBHOOK};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &url);
+
+	if (rc != 0)
+		return rc;
+	if (url[0] == '\0')
+		return ctl_usage(ctl, "the URL is empty");
+	setting_add_text(&d, "document", format);
+	setting_add_text(&d, "url", url);
+	setting_add_file(&d, "token", token);
+	setting_add_file(&d, "ca", ca);
+	return store(ctl, &d);
+}
+
+int cmd_webhook_remove(struct ctl *ctl, int argc, char **argv)
+{
+	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 0, NULL);
+
+	return rc != 0 ? rc : store(ctl, &(struct setting_draft){SETTING_WEBHOOK});
+}

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The functions that commands.tbl names. */
+#ifndef TS_CTL_COMMANDS_H
+#define TS_CTL_COMMANDS_H
+
+#include "tools/lib/cli/ctl.h"
+
+#define COMMAND(name, synopsis, help, run) int run(struct ctl *ctl, int argc, char **argv);
+#include "tools/lib/cli/commands.tbl"
+
+#endif

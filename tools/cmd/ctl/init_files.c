@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The files that `twinshore init` generates for a site or witness.
+ *
+ * The first machines get the same lists of sites and members in the same order, because a new cluster
+ * numbers its sites by their position.  A machine that is added later gets neither list.  Paths are
+ * written in single quotes for both YAML and the shell; cmd_init.c has rejected paths that contain one.
+ */
+#include <string.h>
+
+#include "engine/base/size.h"
+#include "tools/cmd/ctl/init.h"
+
+/* The directories of one machine. */
+struct layout {
+	const char *etc, *state, *run;
+};
+
+const char *init_config_name(const struct init_machine *m)
+{
+	return m->role == INIT_WITNESS ? "witness.yaml" : "twinshored.yaml";
+}
+
+const char *init_program_name(const struct init_machine *m)
+{
+	return m->role == INIT_WITNESS ? "twinshore-witness" : "twinshored";
+}
+
+void init_print_address(FILE *out, const char *host, int port)
+{
+	fprintf(out, strchr(host, ':') != NULL ? "'[%s]:%d'" : "'%s:%d'", host, port);
+}
+
+/* A machine's own host name often resolves to a loopback address, so it is not used for listening. */
+static void print_listener(FILE *out, const char *prefix, const struct init_machine *m, int port)
+{
+	fputs(prefix, out);
+	init_print_address(out, m->address.numeric ? m->address.host : "0.0.0.0",
+			   port + m->port_offset);
+	fputc('\n', out);
+}
+
+static void print_entries(FILE *out, const struct init_plan *plan, enum init_role role, int port)
+{
+	for (const struct init_machine *m = plan->machines; m < plan->machines + plan->count; m++) {
+		if (m->role != role || (port == PORT_QUORUM && !m->votes))
+			continue;
+		fprintf(out, "%s  - {name: %s, address: ", port == PORT_QUORUM ? "  " : "",
+			m->name);
+		init_print_address(out, m->address.host, port + m->port_offset);
+		if (role == INIT_SITE && !m->votes && m->port_offset != 0 &&
+		    plan->machines[0].votes) {
+			fputs(", quorum_address: ", out);
+			init_print_address(out, m->address.host, PORT_QUORUM + m->port_offset);
+		}
+		fputs(role == INIT_ASYNC && port != PORT_QUORUM ? ", async: true}\n" : "}\n", out);
+	}
+}
+
+/* Text from an existing configuration, which can contain a quote. */
+static void print_quoted(FILE *out, const char *prefix, const char *text)
+{
+	if (text[0] == '\0')
+		return;
+	fprintf(out, "%s'", prefix);
+	for (; *text != '\0'; text++)
+		fprintf(out, *text == '\'' ? "%c'" : "%c", *text);
+	fputs("'\n", out);
+}
+
+static void print_allow(FILE *out, const struct init_plan *plan)
+{
+	if (plan->cluster_allow) {
+		fputs("  cluster_allow: required  # see 'twinshore allow'\n", out);
+		return;
+	}
+	if (plan->existing == NULL || plan->existing->nbd_allow_count != 0)
+		fputs("  allow:  # for groups without their own allow list\n", out);
+	for (uint32_t i = 0; i < plan->count; i++)
+		if (plan->machines[i].role == INIT_CLIENT)
+			fprintf(out, "    - %s\n", plan->machines[i].name);
+	for (uint32_t i = 0; plan->existing != NULL && i < plan->existing->nbd_allow_count; i++)
+		print_quoted(out, "    - ", plan->existing->nbd_allow[i]);
+}
+
+static void print_site(FILE *out, const struct init_plan *plan, const struct init_machine *m,
+		       const struct layout *dirs)
+{
+	fprintf(out, "site: %s\n", m->name);
+	print_quoted(out, "zone: ", m->zone);
+	if (plan->existing != NULL)
+		fputs("join: true\n", out);
+	if (plan->in_place)
+		fprintf(out, "store: '%s/store'\n", dirs->state);
+	else
+		fprintf(out, "store: '%s'\n", plan->store);
+	fprintf(out, "admin: '%s/admin.sock'\n", dirs->run);
+	if (plan->remote_admin)
+		print_listener(out, "admin_listen: ", m, PORT_ADMIN);
+	fprintf(out, "nbd:\n  listen:\n    - 'unix:%s/nbd.sock'\n", dirs->run);
+	print_listener(out, "    - ", m, PORT_NBD);
+	fputs("  tls: required\n  client_certs: required\n", out);
+	print_allow(out, plan);
+	if (plan->existing == NULL &&
+	    plan->role_count[INIT_SITE] + plan->role_count[INIT_ASYNC] == 1)
+		return;
+	print_listener(out, "replication:\n  listen: ", m, PORT_REPLICATION);
+	if (plan->existing != NULL)
+		return;
+	fputs("sites:\n", out);
+	print_entries(out, plan, INIT_SITE, PORT_REPLICATION);
+	print_entries(out, plan, INIT_ASYNC, PORT_REPLICATION);
+}
+
+static void print_etcd(FILE *out, const struct config *existing)
+{
+	fputs("  etcd:\n    endpoints:\n", out);
+	for (uint32_t i = 0; i < existing->etcd_endpoint_count; i++)
+		print_quoted(out, "      - ", existing->etcd_endpoints[i]);
+	print_quoted(out, "    prefix: ", existing->etcd_prefix);
+	print_quoted(out, "    ca: ", existing->etcd_ca);
+	print_quoted(out, "    cert: ", existing->etcd_cert);
+	print_quoted(out, "    key: ", existing->etcd_key);
+	print_quoted(out, "    user: ", existing->etcd_user);
+	print_quoted(out, "    password_file: ", existing->etcd_password_file);
+}
+
+static void print_quorum(FILE *out, const struct init_plan *plan, const struct init_machine *m,
+			 const struct layout *dirs)
+{
+	if (plan->existing == NULL &&
+	    (!plan->machines[0].votes || (m->role == INIT_ASYNC && !m->votes)))
+		return;
+	fputs("quorum:\n", out);
+	if (plan->existing != NULL && plan->existing->etcd_endpoint_count != 0) {
+		print_etcd(out, plan->existing);
+		return;
+	}
+	if (m->role != INIT_WITNESS)
+		fprintf(out, "  state: '%s/quorum'\n", dirs->state);
+	print_listener(out, "  listen: ", m, PORT_QUORUM);
+	if (plan->existing != NULL)
+		return;
+	fputs("  members:\n", out);
+	for (enum init_role role = INIT_SITE; role <= INIT_WITNESS; role++)
+		print_entries(out, plan, role, PORT_QUORUM);
+}
+
+void init_print_site_add(FILE *out, const struct init_machine *m)
+{
+	fprintf(out, "  Admit it with: twinshore site add %s ", m->name);
+	if (m->port_offset != 0)
+		init_print_address(out, m->address.host, PORT_REPLICATION + m->port_offset);
+	else
+		fputs(m->address.host, out);
+	fputs("\n  Append --async if it is distant, so that it gets no synchronous replicas.\n",
+	      out);
+}
+
+void init_print_config(FILE *out, const struct init_plan *plan, const struct init_machine *m)
+{
+	struct layout dirs = {"/etc/twinshore", "/var/lib/twinshore", "/run/twinshore"};
+	char own[INIT_PATH_BYTES];
+
+	snprintf(own, sizeof(own), "%s/%s", plan->dir, m->name);
+	if (plan->in_place)
+		dirs = (struct layout){own, own, own};
+	fputs("# Created by 'twinshore init'. See twinshored.yaml(5).\n", out);
+	if (m->role != INIT_WITNESS)
+		print_site(out, plan, m, &dirs);
+	else if (plan->in_place)
+		fprintf(out, "name: %s\nstate: '%s/quorum'\n", m->name, own);
+	else
+		fprintf(out, "name: %s\nstate: /var/lib/twinshore-witness\n", m->name);
+	print_quorum(out, plan, m, &dirs);
+	fprintf(out, "tls:\n  ca: '%s/ca.pem'\n  cert: '%s/%s.pem'\n  key: '%s/%s.key'\n", dirs.etc,
+		dirs.etc, m->name, dirs.etc, m->name);
+	if (plan->crl != NULL)
+		fprintf(out, "  crl: '%s/ca-crl.pem'\n", dirs.etc);
+	if (!plan->in_place)
+		fprintf(out, "metrics:\n  listen: '127.0.0.1:%d'\n", PORT_METRICS + m->port_offset);
+}
+
+/* The unit is sandboxed, so a store file outside its state directory needs a drop-in. */
+static void print_drop_in(FILE *out, const char *settings)
+{
+	fprintf(out,
+		"install -D -m 644 /dev/stdin /etc/systemd/system/$service.service.d/store.conf <<END\n"
+		"[Service]\n%sEND\n"
+		"systemctl daemon-reload\n",
+		settings);
+}
+
+static void print_store_setup(FILE *out, const struct init_plan *plan)
+{
+	static const char state_dir[] = "/var/lib/twinshore/";
+
+	fprintf(out, "\nstore='%s'\n", plan->store);
+	if (plan->store_bytes == 0) {
+		fputs("twinshore store inspect \"$store\" superblock >/dev/null 2>&1 ||\n"
+		      "\ttwinshore store format \"$store\"\n",
+		      out);
+		return;
+	}
+	fprintf(out,
+		"dir=$(dirname \"$store\")\n"
+		"[ -d \"$dir\" ] || install -d -m 700 -o $user -g $user \"$dir\"\n"
+		"if ! runuser -u $user -- test -w \"$dir\"; then\n"
+		"\techo \"cannot use $dir: it must be writable by the user $user\" >&2\n"
+		"\texit 1\n"
+		"fi\n"
+		"[ -s \"$store\" ] || twinshore store format \"$store\" --size %s\n"
+		"chown $user: \"$store\"\n",
+		SIZE_EXACT(plan->store_bytes));
+	if (strncmp(plan->store, state_dir, strlen(state_dir)) != 0)
+		print_drop_in(out, "ReadWritePaths=\"$dir\"\n");
+}
+
+void init_print_installer(FILE *out, const struct init_plan *plan, const struct init_machine *m)
+{
+	fprintf(out,
+		"#!/bin/sh\n"
+		"# Run as root to install the files in this directory and start the service.\n"
+		"# Existing data and configuration are never overwritten.\n"
+		"set -eu\n"
+		"cd \"$(dirname \"$0\")\"\n"
+		"name=%s config=%s service=%s\n"
+		"user=root\n"
+		"if id twinshore >/dev/null 2>&1; then user=twinshore; fi\n\n"
+		"for file in $config ca.pem $name.pem $name.key; do\n"
+		"\tif [ -e /etc/twinshore/$file ] && ! cmp -s $file /etc/twinshore/$file; then\n"
+		"\t\techo \"cannot install /etc/twinshore/$file: a different file exists\" >&2\n"
+		"\t\texit 1\n"
+		"\tfi\n"
+		"done\n"
+		"install -D -m 644 -t /etc/twinshore $config ca.pem $name.pem\n"
+		"install -m 640 -g $user -t /etc/twinshore $name.key\n"
+		"%s"
+		"$service --check >/dev/null\n",
+		m->name, init_config_name(m), init_program_name(m),
+		plan->crl != NULL
+			? "[ -e /etc/twinshore/ca-crl.pem ] || install -m 644 -t /etc/twinshore ca-crl.pem\n"
+			: "");
+	if (m->role != INIT_WITNESS)
+		print_store_setup(out, plan);
+	fputs("\nsystemctl enable --now $service\n", out);
+}

@@ -1,0 +1,690 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `machine add` and `machine replace`.
+ *
+ * Both check the machine, install its packages, issue a certificate, install and start the daemon, and admit
+ * it last.  If the name had a certificate before, that is revoked everywhere before the new one leaves this
+ * machine.  A new site that does not connect is removed again.
+ *
+ * The record of the machine carries an unfinished command: "pending" is set before the certificate is issued,
+ * "former" identifies the certificate that it replaces, and "revoked" says that the cluster refuses that one.
+ * From then on, a member of that name can only be the successor.
+ */
+#include <arpa/inet.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "engine/os/posix/address_input.h"
+#include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/machine.h"
+
+#define CLOCK_ERROR_MAX_S 60
+#define CONNECT_MS (2ULL * MACHINE_MINUTE_MS)
+#define FAILOVER_MS 15000U
+#define DIGEST_CHARACTERS 48U
+
+struct admission {
+	struct server_plan plan;
+	const char *command; /* "add" or "replace" */
+	bool replacing, async;
+	bool finished; /* by an earlier command */
+};
+
+/* The end of a certificate is its signature. */
+static const char *certificate_mark(struct session *s, const struct machine *m)
+{
+	const char *cert = ca_read(s, m->name, ".pem"), *end = strstr(cert, "\n-----END");
+
+	return end != NULL && end - cert > DIGEST_CHARACTERS
+		       ? TEXT(s, "%.*s", (int)DIGEST_CHARACTERS, end - DIGEST_CHARACTERS)
+		       : "none";
+}
+
+static bool has_new_certificate(struct session *s, const struct machine *m, const char *command)
+{
+	const struct pki_request r = {m->kind == MACHINE_CLIENT ? PKI_CLIENT : PKI_SITE,
+				      m->name,
+				      {m->host},
+				      m->kind == MACHINE_CLIENT ? 0 : 1};
+	struct wall_ns end;
+
+	return machine_is_pending(m, command) && !machine_is_revoked(s, m) &&
+	       !same_text(member_text(m->record, "former"), certificate_mark(s, m)) &&
+	       pki_fits(ca_read(s, m->name, ".pem"), &r, &end);
+}
+
+int machine_issue(struct session *s, struct machine *m, const char *command, bool revoke)
+{
+	if (!has_new_certificate(s, m, command) && session_step(s, m, "issue a certificate") &&
+	    (machine_remember(s, m,
+			      WORDS("pending", command, "former", certificate_mark(s, m), "revoked",
+				    "", "admitted", "")) < 0 ||
+	     command_run(s, m->kind == MACHINE_CLIENT
+				    ? WORDS("pki", "client", "--force", "--", s->ca_dir, m->name)
+				    : WORDS("pki", "site", "--force", "--", s->ca_dir, m->name,
+					    m->host)) == NULL))
+		return -1;
+	if (!revoke || member_text(m->record, "revoked")[0] != '\0')
+		return 0;
+	if (session_step(s, m, "revoke its earlier certificates") &&
+	    command_run(s, WORDS("pki", "revoke", "--previous", "--", s->ca_dir, m->name)) == NULL)
+		return -1;
+	return revocations_distribute(s, m) < 0 ? -1
+						: machine_remember(s, m, WORDS("revoked", "yes"));
+}
+
+int machine_finish(struct session *s, struct machine *m)
+{
+	return machine_remember(s, m,
+				WORDS("pending", "", "former", "", "revoked", "", "admitted", "",
+				      "moved", "", "address", "", "witness", "", "written", ""));
+}
+
+int machine_check_system(struct session *s, struct machine *m, const char *least_version)
+{
+	session_step(s, m, "check the machine");
+	if (machine_probe(s, m) < 0)
+		return -1;
+	if (m->clock_error_s > CLOCK_ERROR_MAX_S)
+		return FAIL_HINT(
+			&s->error, "failed", "Enable NTP on both machines.",
+			"cannot set up %s: its clock differs from this machine's by %lld s",
+			m->name, (long long)m->clock_error_s);
+	if (s->release == NULL && m->version[0] == '\0')
+		return FAIL_HINT(&s->error, "failed", "Pass the release directory with --release.",
+				 "cannot set up %s: Twinshore is not installed there", m->name);
+	if (strverscmp(m->version, least_version) < 0 &&
+	    (s->release == NULL || strverscmp(s->release_version, least_version) < 0))
+		return FAIL_HINT(
+			&s->error, "failed", "Pass a newer release directory with --release.",
+			"cannot set up %s: it would run version %s, and the cluster runs %s",
+			m->name, s->release != NULL ? s->release_version : m->version,
+			least_version);
+	return 0;
+}
+
+int machine_provide_packages(struct session *s, struct machine *m)
+{
+	/* An interrupted installation can have the programs, but not yet their user or units. */
+	if (s->release == NULL || (strverscmp(m->version, s->release_version) >= 0 &&
+				   member_text(m->record, "installing")[0] == '\0'))
+		return 0;
+	if (machine_remember(s, m, WORDS("installing", "yes")) < 0 ||
+	    machine_install_release(
+		    s, m, m->kind == MACHINE_CLIENT ? "twinshore-client" : "twinshore") < 0)
+		return -1;
+	return machine_remember(s, m, WORDS("installing", ""));
+}
+
+static int parse_address(struct session *s, struct machine *m, const char *text)
+{
+	uint16_t port = m->kind == MACHINE_WITNESS ? PORT_QUORUM : PORT_REPLICATION;
+	char full[ADDRESS_BYTES_MAX + 1];
+	struct address a;
+
+	if (!address_of_peer(text, port, full, &a) || a.host[0] == '-' || a.port == 0 ||
+	    PORT_NBD + a.port - port > UINT16_MAX)
+		return FAIL(
+			&s->error, "usage",
+			"invalid address '%.80s': expected HOST or HOST:PORT, as other machines can reach it",
+			text);
+	m->host = TEXT(s, "%s", a.host);
+	m->port_offset = a.port - port;
+	for (const struct machine *other = s->machines; other != NULL; other = other->next)
+		if (other != m && other->is_member && same_text(other->host, m->host) &&
+		    abs(other->port_offset - m->port_offset) < 3)
+			return FAIL(&s->error, "exists",
+				    "cannot use %s for %s: it is the address of %s", text, m->name,
+				    other->name);
+	return 0;
+}
+
+static const char *host_in_hex(struct session *s, const char *host)
+{
+	struct in6_addr address = {0};
+	char *hex = region_allocate(&s->memory, 2 * sizeof(address) + 1);
+
+	(void)inet_pton(AF_INET6, host, &address);
+	hex_format(&address, sizeof(address), hex);
+	return hex;
+}
+
+static int call_server(struct session *s, const struct admission *a, const char *function,
+		       const char *purpose)
+{
+	const struct server_plan *p = &a->plan;
+	const struct machine *m = p->machine;
+	bool installs = same_text(function, "install_server"),
+	     issued = has_new_certificate(s, m, a->command);
+	bool has_leftovers = machine_is_pending(m, a->command) && m->cert[0] != '\0';
+	const struct remote_call call = {
+		function, purpose,
+		WORDS("host", m->host, "host_hex", host_in_hex(s, m->host), "ports", p->ports,
+		      "stores", p->stores, "state", p->state, "replacing",
+		      a->replacing || has_leftovers ? "yes" : ""),
+		WORDS("own-ca.pem", s->ca_cert, "ca.pem", p->model->ca, "ca-crl.pem",
+		      ca_read(s, "ca-crl", ".pem"), "config.yaml", p->config, "cert.pem",
+		      issued ? ca_read(s, m->name, ".pem") : "", "key.pem",
+		      installs ? ca_read(s, m->name, ".key") : ""),
+		.timeout_ms = installs ? 24ULL * 60 * MACHINE_MINUTE_MS
+				       : 0}; /* a store file is written in full */
+
+	return installs ? remote_deliver(s, m, &call) : remote_run(s, m, &call);
+}
+
+static struct machine *connected_voter(struct session *s, const struct machine *except)
+{
+	for (struct machine *m = s->machines; m != NULL; m = m->next)
+		if (m != except && cluster_site(s, m->name) != NULL && cluster_is_connected(s, m) &&
+		    member_flag(cluster_voter(s, m->name), "vote"))
+			return m;
+	return NULL;
+}
+
+/* A voter that has lost its state needs `quorum replace`; the leader admits a follower by itself. */
+static int has_joined(struct session *s, struct machine *m)
+{
+	bool replacing = machine_is_pending(m, "replace");
+	const json_t *voter, *follower;
+
+	if (cluster_survey(s) < 0)
+		return 0;
+	if (member_text(m->record, "admitted")[0] == '\0' &&
+	    (replacing || m->kind == MACHINE_WITNESS) && !m->is_distant &&
+	    cluster_follower(s, m->name) == NULL &&
+	    same_text(member_text(s->quorum, "authority"), "members")) {
+		if (cluster_run(s, connected_voter(s, m),
+				WORDS("quorum", replacing ? "replace" : "add", m->name,
+				      machine_address(s, m, PORT_QUORUM)),
+				NULL) == NULL)
+			return 0;
+		if (machine_remember(s, m, WORDS("admitted", "yes")) < 0)
+			return -1;
+	}
+	voter = cluster_voter(s, m->name);
+	follower = cluster_follower(s, m->name);
+	if (cluster_is_connected(s, m) && (follower == NULL || member_flag(follower, "admitted")) &&
+	    (voter == NULL || (member_flag(voter, "reachable") && member_flag(voter, "vote"))))
+		return 1;
+	error_set(&s->error, "timeout", "", "it has not connected%s%s",
+		  member_text(voter, "note")[0] != '\0' ? ": " : "", member_text(voter, "note"));
+	return 0;
+}
+
+static json_t *record_site(struct session *s, const struct admission *a, bool async)
+{
+	const struct machine *m = a->plan.machine;
+
+	return cluster_run(
+		s, NULL,
+		WORDS("site", "add", m->name, machine_address(s, m, PORT_REPLICATION), "--update",
+		      async ? "--async" : "--async=false",
+		      a->plan.zone[0] != '\0' ? TEXT(s, "--zone=%s", a->plan.zone) : NULL),
+		NULL);
+}
+
+static bool differs(const json_t *entry, const char *key, const char *address)
+{
+	return member_text(entry, key)[0] != '\0' && !same_text(member_text(entry, key), address);
+}
+
+/* The key under which a site's file has another address for `m`, or NULL. */
+static const char *stale_list(struct session *s, const struct machine *site,
+			      const struct machine *m)
+{
+	for (const char *const *key = WORDS("sites", "moved_sites"); *key != NULL; key++) {
+		const json_t *entry = item_named(json_object_get(site->config, *key), m->name);
+
+		if (differs(entry, "address", machine_address(s, m, PORT_REPLICATION)) ||
+		    differs(entry, "quorum_address", machine_address(s, m, PORT_QUORUM)))
+			return *key;
+	}
+	return NULL;
+}
+
+/* An address in a site's own file takes precedence there over the quorum's record. */
+static int update_listed_address(struct session *s, struct machine *site, const struct machine *m)
+{
+	const char *address = machine_address(s, m, PORT_REPLICATION),
+		   *quorum_address = machine_address(s, m, PORT_QUORUM), *key;
+
+	if (machine_identify(s, site) < 0)
+		return -1;
+	if (stale_list(s, site, m) == NULL)
+		return remote_run(s, site,
+				  &(struct remote_call){s->dry_run ? "true" : "reload_service",
+							"reload the configuration"});
+	if (!session_step(s, site, "change the address of %s in its configuration", m->name))
+		return 0;
+	site->probed = false;
+	if (remote_run(s, site,
+		       &(struct remote_call){"move_peer", "change the configuration",
+					     WORDS("peer", m->name, "address", address,
+						   "quorum_address", quorum_address)}) < 0 ||
+	    machine_identify(s, site) < 0)
+		return -1;
+	key = stale_list(s, site, m);
+	if (key == NULL)
+		return 0;
+	return FAIL_HINT(
+		&s->error, "failed",
+		TEXT(s,
+		     "Set its address to %s and any quorum_address to %s, and repeat this command.",
+		     address, quorum_address),
+		"cannot change the configuration at %s: the entry for %s in '%s' is not one line that begins with the name",
+		site->name, m->name, key);
+}
+
+static int announce_successor(struct session *s, const struct admission *a)
+{
+	const struct machine *m = a->plan.machine;
+
+	if (m->kind != MACHINE_SITE || !a->plan.moved)
+		return 0;
+	/* This creates the roster if there is none.  The status of 0.6.0 does not say which sites are distant. */
+	if (session_step(s, m, "record its address in the cluster") &&
+	    record_site(s, a, a->async) == NULL &&
+	    (!ts_error_is(&s->error, "exists") || record_site(s, a, !a->async) == NULL))
+		return -1;
+	for (struct machine *site = s->machines; site != NULL; site = site->next) {
+		if (site == m || !site->is_member || site->kind != MACHINE_SITE)
+			continue;
+		if (s->output != NULL || !cluster_is_connected(s, site))
+			session_warn(
+				s,
+				"if the key 'sites' at %s lists %s, change that address and reload",
+				site->name, m->name);
+		else if (update_listed_address(s, site, m) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+/* Leaves the error of the admission, with what the machine has logged. */
+static int withdraw(struct session *s, const struct admission *a)
+{
+	struct machine *m = a->plan.machine;
+	const char *cause = TEXT(s, "%s", s->error.message), *log = "";
+	bool removed = true;
+
+	if (!a->replacing) {
+		session_step(s, m, "take it out of the cluster again");
+		if (cluster_survey(s) < 0 || cluster_site(s, m->name) != NULL ||
+		    cluster_voter(s, m->name) != NULL)
+			removed = cluster_run(s, connected_voter(s, m),
+					      WORDS(m->kind == MACHINE_SITE ? "site" : "quorum",
+						    "remove", m->name),
+					      NULL) != NULL;
+	}
+	if (removed && machine_remember(s, m, WORDS("admitted", "", "written", "")) < 0)
+		return -1;
+	if (!removed)
+		session_warn(s, "%s may still be listed as a member: %s", m->name,
+			     s->error.message);
+	if (s->output == NULL &&
+	    call_server(s, a, removed && !a->replacing ? "withdraw_server" : "show_log",
+			"stop the daemon") == 0)
+		log = remote_fact(s, "log");
+	return FAIL_HINT(
+		&s->error, "failed",
+		TEXT(s,
+		     "Check that its daemon starts and that firewalls pass its ports, such as %d. Then repeat this command.",
+		     PORT_QUORUM + m->port_offset),
+		"cannot %s %s: %s%s%s", a->command, m->name, cause,
+		log[0] != '\0' ? "; its log ends with: " : "", log);
+}
+
+static int admit(struct session *s, const struct admission *a)
+{
+	struct machine *m = a->plan.machine;
+
+	if (!session_step(s, m, "admit it, and wait until it is connected"))
+		return 0;
+	if ((!a->replacing && m->kind == MACHINE_SITE && record_site(s, a, a->async) == NULL) ||
+	    session_wait(s, CONNECT_MS, has_joined, m) < 0)
+		return withdraw(s, a);
+	if (m->kind == MACHINE_WITNESS &&
+	    json_array_size(json_object_get(s->quorum, "members")) % 2 == 0)
+		session_warn(s,
+			     "the number of voters is even; run 'twinshore quorum voters 3', or 5");
+	if (machine_remember(s, m, WORDS("zone", a->plan.zone)) < 0 || machine_finish(s, m) < 0)
+		return -1;
+	session_step(
+		s, m,
+		a->replacing && m->kind == MACHINE_SITE
+			? "done; 'twinshore status --cluster' shows when its copies are in sync"
+			: "done");
+	return 0;
+}
+
+static const char *known_zone(struct session *s, const struct machine *m)
+{
+	const char *reported = member_text(cluster_site(s, m->name), "zone");
+
+	return TEXT(s, "%s", reported[0] != '\0' ? reported : member_text(m->record, "zone"));
+}
+
+static bool lacks_zone(struct session *s, const struct admission *a)
+{
+	if (a->async || a->plan.machine->kind != MACHINE_SITE || a->plan.zone[0] != '\0')
+		return false;
+	EACH(site, json_object_get(s->status, "sites"))
+	{
+		if (known_zone(s, machine_named(s, member_text(site, "name")))[0] != '\0')
+			return true;
+	}
+	return false;
+}
+
+/* Whether an earlier run has shut out all other holders of the name. */
+static bool is_under_way(struct session *s, const struct machine *m, const char *command)
+{
+	return has_new_certificate(s, m, command) &&
+	       (member_text(m->record, "revoked")[0] != '\0' ||
+		ca_read(s, m->name, ".previous")[0] == '\0');
+}
+
+static int prepare(struct session *s, struct admission *a)
+{
+	struct machine *m = a->plan.machine;
+
+	a->plan.revokes =
+		ca_read(s, m->name, ".previous")[0] != '\0' ||
+		(ca_read(s, m->name, ".pem")[0] != '\0' && !has_new_certificate(s, m, a->command));
+	if (server_plan_choose_model(s, &a->plan) < 0 || server_plan_build(s, &a->plan) < 0)
+		return -1;
+	if (lacks_zone(s, a))
+		session_warn(
+			s,
+			"%s has no zone, although other sites have one, so both copies of a group can be placed in its data center; use --zone",
+			m->name);
+	if (s->output != NULL)
+		return 0;
+	if (machine_check_system(s, m, a->plan.model->version) < 0)
+		return -1;
+	return call_server(s, a, "check_server", "set up the daemon");
+}
+
+/* The directory has a private key, so it may have been deleted by now.  A failed admission forgets the record. */
+static bool is_written(struct session *s, const struct machine *m)
+{
+	return same_text(member_text(m->record, "written"), certificate_mark(s, m)) ||
+	       (same_text(session_read(s, TEXT(s, "%s/%s/cert.pem", s->output, m->name)),
+			  ca_read(s, m->name, ".pem")) &&
+		access(TEXT(s, "%s/%s/install.sh", s->output, m->name), F_OK) == 0);
+}
+
+/* With --output, the first run writes the directory, and the second admits the machine. */
+static int install(struct session *s, struct admission *a)
+{
+	struct machine *m = a->plan.machine;
+	bool delivered =
+		s->output != NULL && has_new_certificate(s, m, a->command) && is_written(s, m);
+
+	if (is_under_way(s, m, a->command) && cluster_is_connected(s, m))
+		return admit(s, a); /* it may hold copies by now, so it is not restarted */
+	if (machine_provide_packages(s, m) < 0 ||
+	    machine_issue(s, m, a->command, a->plan.revokes) < 0 ||
+	    machine_remember_destination(s, m) < 0)
+		return -1;
+	if (a->replacing &&
+	    (machine_remember(s, m,
+			      WORDS("moved", a->plan.moved ? "yes" : "", "witness",
+				    m->kind == MACHINE_WITNESS ? "yes" : "", "address",
+				    machine_address(s, m,
+						    m->kind == MACHINE_SITE ? PORT_REPLICATION
+									    : PORT_QUORUM))) < 0 ||
+	     announce_successor(s, a) < 0))
+		return -1;
+	if (delivered)
+		return admit(s, a);
+	if (session_step(s, m,
+			 s->output != NULL ? "write its files, with the settings of %s"
+					   : "install and start it, with the settings of %s",
+			 a->plan.model->name) &&
+	    call_server(s, a, "install_server", "set up the daemon") < 0)
+		return -1;
+	if (s->output == NULL)
+		return admit(s, a);
+	if (machine_remember(s, m, WORDS("written", certificate_mark(s, m))) < 0)
+		return -1;
+	session_step(s, m, "then repeat this command to admit it");
+	return json_object_set_new(s->result, "result", json_string("incomplete"));
+}
+
+static struct machine *parse_name(struct session *s, const char *text, const char **ret_address)
+{
+	const char *equals = strchr(text, '=');
+	const char *name = TEXT(s, "%.*s", (int)strcspn(text, "="), text);
+
+	*ret_address = equals != NULL ? equals + 1 : NULL;
+	if (name_is_valid(name) && !same_text(name, "ca") && !same_text(name, "ca-crl") &&
+	    !same_text(name, "off"))
+		return machine_named(s, name);
+	error_set(&s->error, "usage", "",
+		  "invalid name '%.80s': it is reserved, or has special characters", name);
+	return NULL;
+}
+
+static int plan_addition(struct session *s, struct admission *a, enum machine_kind kind,
+			 const char *text)
+{
+	const char *address, *before;
+	struct machine *m = parse_name(s,
+				       kind == MACHINE_WITNESS && strchr(text, '=') == NULL
+					       ? TEXT(s, "witness=%s", text)
+					       : text,
+				       &address);
+
+	if (m == NULL)
+		return -1;
+	if (address == NULL || !site_name_is_valid(m->name))
+		return FAIL(
+			&s->error, "usage",
+			"invalid machine '%.80s': expected NAME=ADDRESS, such as north=10.0.0.3, with a name of lowercase letters, digits or '-'",
+			text);
+	if (m->kind > MACHINE_WITNESS || (m->is_member && m->kind != kind))
+		return FAIL(&s->error, "exists", "cannot add %s: that name has another role",
+			    m->name);
+	if (kind == MACHINE_WITNESS && !same_text(member_text(s->quorum, "authority"), "members"))
+		return FAIL(&s->error, "unsupported",
+			    "cannot add %s: only the built-in quorum has witnesses", m->name);
+	before = machine_address(s, m, 0);
+	m->kind = kind;
+	a->plan.machine = m;
+	if (parse_address(s, m, address) < 0)
+		return -1;
+	a->finished = m->is_member && !machine_is_pending(m, "add");
+	if (a->finished &&
+	    (!cluster_is_connected(s, m) || !same_text(before, machine_address(s, m, 0))))
+		return FAIL_HINT(
+			&s->error, "exists",
+			"To set up a successor under its name, use 'twinshore machine replace'.",
+			"cannot add %s: it is a member already", m->name);
+	m->is_member = true; /* its address is taken */
+	return a->finished ? 0 : prepare(s, a);
+}
+
+/* All machines are checked before the first is changed. */
+static int add_servers(struct session *s, const char *zone, bool async)
+{
+	static const char *const options[] = {
+		[MACHINE_SITE] = "--site", [MACHINE_WITNESS] = "--witness"};
+	struct admission *all = region_allocate(&s->memory, CTL_VALUES_MAX * sizeof(*all)),
+			 *end = all;
+	const char *text;
+
+	for (enum machine_kind kind = MACHINE_SITE; kind <= MACHINE_WITNESS; kind++) {
+		for (int at = 0; (text = ctl_next(s->ctl, options[kind], &at)) != NULL; end++) {
+			*end = (struct admission){.plan.zone = kind == MACHINE_SITE ? zone : "",
+						  .command = "add",
+						  .async = async};
+			if (cluster_require_quorum(s, "add a member") < 0 ||
+			    plan_addition(s, end, kind, text) < 0)
+				return -1;
+		}
+	}
+	for (struct admission *a = all; a < end; a++) {
+		if (a->finished)
+			session_step(s, a->plan.machine, "it is a member already");
+		else if (install(s, a) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+static int add_all(struct session *s, const char *zone, bool async)
+{
+	const char *text, *host;
+
+	if (zone[0] != '\0' && !site_name_is_valid(zone))
+		return FAIL(&s->error, "usage",
+			    "invalid --zone '%.80s': use 1 to 32 lowercase letters, digits or '-'",
+			    zone);
+	if (session_open(s) < 0 || cluster_open(s, "") < 0 || add_servers(s, zone, async) < 0)
+		return -1;
+	for (int at = 0; (text = ctl_next(s->ctl, "--client", &at)) != NULL;) {
+		struct machine *m = parse_name(s, text, &host);
+
+		if (m == NULL || client_install(s, m, host, false) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+#define SERVER_OPTIONS(s, zone, repeated)                                                     \
+	{"--zone", &(zone)}, {"--store", &(repeated)}, {"--store-size", &(repeated)},         \
+		{"--like", &(repeated)}, {"--release", &(s).release}, {"--ssh", &(repeated)}, \
+		{"--output", &(s).output},                                                    \
+	{                                                                                     \
+		"--dry-run", NULL, &(s).dry_run                                               \
+	}
+
+int cmd_machine_add(struct ctl *ctl, int argc, char **argv)
+{
+	struct session s = {ctl};
+	const char *zone = "", *machine = NULL, *repeated;
+	bool async = false;
+	const struct opt opts[] = {{"--site", &machine},
+				   {"--witness", &machine},
+				   {"--client", &machine},
+				   {"--async", NULL, &async},
+				   SERVER_OPTIONS(s, zone, repeated),
+				   {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &s.directory);
+
+	if (rc == 0 && machine == NULL)
+		rc = ctl_usage(ctl, "specify --site, --witness or --client");
+	return rc != 0 ? rc : session_close(&s, add_all(&s, zone, async));
+}
+
+/* A primary that has just died is replaced by its peer within seconds. */
+static int is_dispensable(struct session *s, struct machine *m)
+{
+	if (cluster_survey(s) < 0 || cluster_require_quorum(s, TEXT(s, "replace %s", m->name)) < 0)
+		return -1;
+	if (cluster_is_connected(s, m) || member_flag(cluster_voter(s, m->name), "reachable"))
+		return is_under_way(s, m, "replace")
+			       ? 1
+			       : FAIL_HINT(
+					 &s->error, "in_use",
+					 "Stop its daemon first. To retire a working site, use 'twinshore site drain'.",
+					 "cannot replace %s: it is connected", m->name);
+	EACH(g, json_object_get(s->status, "groups"))
+	{
+		const char *group = member_text(g, "name");
+		bool is_primary = same_text(member_text(g, "primary"), m->name);
+		bool is_peer = same_text(member_text(g, "peer"), m->name) ||
+			       same_text(member_text(g, "second_peer"), m->name);
+
+		if (!is_primary && (!is_peer || member_number(g, "in_sync") != 0))
+			continue;
+		error_set(
+			&s->error, "refused",
+			TEXT(s,
+			     "Bring it back, or see 'twinshore explain %s' for how to continue without it.",
+			     group),
+			member_number(g, "in_sync") == 0
+				? "cannot replace %s: no running site has a current copy of group %s"
+				: "cannot replace %s: it is still the primary of group %s",
+			m->name, group);
+		return member_number(g, "in_sync") == 0 ? -1 : 0;
+	}
+	return 1;
+}
+
+/* Directories of 0.3.0 and earlier have the certificate only with the machine's files. */
+static int require_certificate(struct session *s, const struct machine *m)
+{
+	if (ca_read(s, m->name, ".pem")[0] != '\0')
+		return 0;
+	return FAIL_HINT(
+		&s->error, "not_found",
+		TEXT(s, "Copy its certificate to %s/%s.pem.", s->ca_dir, m->name),
+		"cannot replace %s: the CA's directory lacks the certificate that must be revoked",
+		m->name);
+}
+
+static int replace(struct session *s, const char *text, const char *zone)
+{
+	struct admission a = {.command = "replace", .replacing = true};
+	const char *address, *before, *old_host;
+	struct machine *m;
+
+	if (zone != NULL && zone[0] != '\0' && !site_name_is_valid(zone))
+		return FAIL(&s->error, "usage",
+			    "invalid --zone '%.80s': use 1 to 32 lowercase letters, digits or '-'",
+			    zone);
+	if (session_open(s) < 0 || (m = parse_name(s, text, &address)) == NULL ||
+	    cluster_open(s, m->name) < 0)
+		return -1;
+	if (m->kind == MACHINE_CLIENT)
+		return client_install(s, m, address, true);
+	/* The quorum drops a voter before it admits the successor. */
+	if (!m->is_member && member_text(m->record, "witness")[0] != '\0') {
+		m->kind = MACHINE_WITNESS;
+		m->is_member = true;
+	}
+	if (address == NULL && member_text(m->record, "address")[0] != '\0')
+		address = TEXT(s, "%s", member_text(m->record, "address"));
+	if (!m->is_member || machine_is_pending(m, "add"))
+		return FAIL_HINT(
+			&s->error, "not_found",
+			"Use 'twinshore machine add' for a new or removed machine.",
+			"cannot replace %s: it is not a site, witness or client of the cluster",
+			m->name);
+	a.plan.machine = m;
+	a.plan.zone = zone != NULL ? zone : known_zone(s, m);
+	a.async = member_flag(cluster_site(s, m->name), "async");
+
+	before = machine_address(s, m, 0);
+	old_host = m->host;
+	if (require_certificate(s, m) < 0 || (address != NULL && parse_address(s, m, address) < 0))
+		return -1;
+	a.plan.moved = !same_text(before, machine_address(s, m, 0)) ||
+		       member_text(m->record, "moved")[0] != '\0';
+	if (!same_text(old_host, m->host))
+		json_object_del(m->record, "ssh");
+	if (session_wait(s, FAILOVER_MS, is_dispensable, m) < 0)
+		return -1;
+	if (zone == NULL && lacks_zone(s, &a))
+		return FAIL_HINT(
+			&s->error, "invalid",
+			"Name it with --zone, or pass --zone '' if it has none.",
+			"cannot replace %s: its zone is not known, and other sites have one",
+			m->name);
+	return prepare(s, &a) < 0 ? -1 : install(s, &a);
+}
+
+int cmd_machine_replace(struct ctl *ctl, int argc, char **argv)
+{
+	struct session s = {ctl};
+	const char *zone = NULL, *repeated, *args[2];
+	const struct opt opts[] = {SERVER_OPTIONS(s, zone, repeated), {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
+
+	if (rc != 0)
+		return rc;
+	s.directory = args[0];
+	return session_close(&s, replace(&s, args[1], zone));
+}

@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `machine add --client`, and the replacement of a client.
+ *
+ * A client gets a certificate and the addresses of the present sites, and is admitted last, to whichever
+ * list each site uses.  A site without any list admits every certificate.  It gets none, because a first entry
+ * would exclude all other clients.
+ */
+#include "engine/os/posix/address_input.h"
+#include "tools/cmd/ctl/machine.h"
+#include "tools/lib/attach/remote.h"
+
+/* Connected sites come first, in case the list is too long. */
+static const char *site_addresses(struct session *s)
+{
+	const char *list = "";
+	uint32_t count = 0;
+
+	for (int connected = 1; connected >= 0; connected--) {
+		for (const struct machine *m = s->machines; m != NULL; m = m->next) {
+			const json_t *site = cluster_site(s, m->name);
+
+			if (site != NULL && m->host[0] != '\0' &&
+			    cluster_is_connected(s, m) == (connected != 0) &&
+			    !member_flag(site, "async") &&
+			    !same_text(member_text(site, "state"), "async") &&
+			    count++ < REMOTE_SITES_MAX)
+				list = TEXT(s, "%s%s'%s'", list, count > 1 ? ", " : "",
+					    machine_address(s, m, PORT_NBD));
+		}
+	}
+	return list;
+}
+
+static bool lists(json_t *entries, const char *name)
+{
+	EACH(entry, entries)
+	{
+		const char *text = json_is_string(entry) ? json_string_value(entry) : "";
+
+		if (starts_with(text, name) &&
+		    (text[strlen(name)] == '\0' || same_text(text + strlen(name), ":ro")))
+			return true;
+	}
+	return false;
+}
+
+static int allow_in_file(struct session *s, struct machine *site, const struct machine *m)
+{
+	if (s->output != NULL) {
+		session_warn(s, "add %s to nbd.allow at %s, and reload", m->name, site->name);
+		return 0;
+	}
+	if (machine_identify(s, site) < 0)
+		return -1;
+	if (!session_step(s, site, "admit %s in nbd.allow", m->name))
+		return 0;
+	return remote_run(
+		s, site,
+		&(struct remote_call){
+			lists(json_object_get(json_object_get(site->config, "nbd"), "allow"),
+			      m->name)
+				? "reload_service"
+				: "allow_client",
+			"change the configuration", WORDS("client", m->name)});
+}
+
+static int allow(struct session *s, const struct machine *m)
+{
+	const json_t *answer = cluster_run(s, NULL, WORDS("allow", "list"), NULL);
+	bool shared = false, in_files = false;
+	const char *absent = NULL;
+
+	if (answer == NULL)
+		return -1;
+	EACH(site, json_object_get(answer, "sites"))
+	{
+		const char *source = member_text(site, "source"), *name = member_text(site, "name");
+
+		shared |= same_text(source, "cluster");
+		in_files |= same_text(source, "file");
+		absent = source[0] == '\0' || same_text(member_text(site, "state"), "down")
+				 ? name
+				 : absent;
+		if (absent != name && same_text(source, "file") &&
+		    allow_in_file(s, machine_named(s, name), m) < 0)
+			return -1;
+	}
+	/* A site that is down applies the cluster's list when it returns. */
+	if (shared && !lists(json_object_get(answer, "clients"), m->name) &&
+	    session_step(s, m, "add it to the cluster's allow list") &&
+	    cluster_run(s, NULL, WORDS("allow", "add", m->name), NULL) == NULL &&
+	    !ts_error_is(&s->error, "incomplete"))
+		return -1;
+	if (absent == NULL || (shared && !in_files))
+		return 0;
+	return FAIL_HINT(&s->error, "incomplete", "Repeat this command when that site is up.",
+			 "cannot admit %s at %s: it is down, or too old to name its allow list",
+			 m->name, absent);
+}
+
+static int check_is_idle(struct session *s, const struct machine *m)
+{
+	for (struct machine *site = s->machines; site != NULL; site = site->next) {
+		const json_t *answer;
+
+		if (cluster_site(s, site->name) == NULL || !cluster_is_connected(s, site))
+			continue;
+		answer = cluster_run(s, site, WORDS("clients"), NULL);
+		if (answer == NULL)
+			return -1;
+		EACH(client, json_object_get(answer, "clients"))
+		{
+			if (same_text(member_text(client, "certificate"), m->name))
+				return FAIL_HINT(&s->error, "in_use", "Detach its volumes first.",
+						 "cannot replace %s: it is connected to %s",
+						 m->name, site->name);
+		}
+	}
+	return 0;
+}
+
+/* `host` is the client's destination for ssh, or NULL. */
+static int choose_destination(struct session *s, struct machine *m, const char *host,
+			      bool replacing)
+{
+	const char *known = TEXT(s, "%s", member_text(m->record, "ssh"));
+
+	if (m->is_member || m->kind == MACHINE_ADMIN ||
+	    (m->kind != MACHINE_CLIENT && m->host[0] != '\0'))
+		return FAIL(&s->error, "exists", "cannot add %s: that name has another role",
+			    m->name);
+	m->kind = MACHINE_CLIENT;
+	if (known[0] == '\0' && same_text(machine_destination(s, m), MACHINE_LOCAL))
+		known = MACHINE_LOCAL;
+	if (host != NULL && (host[0] == '\0' || host[0] == '-' || strpbrk(host, " \t\n") != NULL))
+		return FAIL(&s->error, "usage", "invalid host '%.80s': expected [USER@]HOST", host);
+	if (host != NULL && known[0] != '\0' && !same_text(host, known) && !replacing &&
+	    !machine_is_pending(m, "add") && !machine_is_revoked(s, m))
+		return FAIL_HINT(&s->error, "exists",
+				 "Choose another name, or use 'twinshore machine replace'.",
+				 "cannot add %s: it is the name of the client at %s", m->name,
+				 known);
+	if (host != NULL)
+		json_object_del(m->record, "ssh");
+	m->host = host != NULL ? host : machine_destination(s, m)[0] == '\0' ? m->name : "";
+	return 0;
+}
+
+static int call_client(struct session *s, struct machine *m, const char *function, bool with_key)
+{
+	const struct remote_call call = {
+		function, "set up the client", WORDS("sites", site_addresses(s)),
+		WORDS("own-ca.pem", s->ca_cert, "ca-crl.pem", ca_read(s, "ca-crl", ".pem"),
+		      "cert.pem", with_key ? ca_read(s, m->name, ".pem") : "", "key.pem",
+		      with_key ? ca_read(s, m->name, ".key") : "")};
+
+	return remote_deliver(s, m, &call);
+}
+
+int client_install(struct session *s, struct machine *m, const char *host, bool replacing)
+{
+	const char *command = replacing ? "replace" : "add";
+	bool keeps_certificate;
+
+	if (choose_destination(s, m, host, replacing) < 0 ||
+	    (replacing && member_text(m->record, "revoked")[0] == '\0' && check_is_idle(s, m) < 0))
+		return -1;
+	if (s->output == NULL && (machine_check_system(s, m, "0.6.0") < 0 ||
+				  call_client(s, m, "check_client", false) < 0))
+		return -1;
+	if (m->cert[0] != '\0' && !machine_has_own_certificate(m))
+		return FAIL_HINT(
+			&s->error, "exists",
+			"A machine needs only one name. For a second certificate, use --output.",
+			"cannot add %s: %s is the certificate of another client", m->name,
+			m->cert_path);
+	keeps_certificate = !replacing && m->cert[0] != '\0' && !machine_is_revoked(s, m) &&
+			    same_text(m->cert, ca_read(s, m->name, ".pem"));
+	if (machine_provide_packages(s, m) < 0 ||
+	    (!keeps_certificate && machine_issue(s, m, command, replacing) < 0))
+		return -1;
+	if (session_step(s, m, "install its certificate and the addresses of the sites") &&
+	    (call_client(s, m, "install_client", !keeps_certificate) < 0 ||
+	     (s->output == NULL &&
+	      machine_remember(s, m, WORDS("ssh", machine_destination(s, m))) < 0)))
+		return -1;
+	if (allow(s, m) < 0 || machine_finish(s, m) < 0)
+		return -1;
+	if (!s->dry_run && s->output == NULL)
+		session_step(s, m, "done");
+	return 0;
+}

@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `machine upgrade`: the rolling upgrade of the manual.
+ *
+ * It installs the packages everywhere, checks each configuration with the new programs, and then restarts
+ * the witnesses, the asynchronous sites and the others, one at a time and only while the cluster is healthy.
+ * A daemon needs a restart if its program has been replaced, so a repeated command skips those that are done.
+ *
+ * Before a site enters maintenance, its record notes that, and the groups of which it is the primary.  They
+ * switch back afterwards, so that the upgrade moves no copy and leaves each role where it was.
+ */
+#include <stdlib.h>
+
+#include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/machine.h"
+
+#define HEALTH_MS (30ULL * MACHINE_MINUTE_MS)
+#define SAFE_MS (2ULL * MACHINE_MINUTE_MS)
+#define HINT_CONTINUE "Correct that, and repeat this command to continue."
+
+static int in_the_way(struct session *s, const char *what, const char *name, const char *cause)
+{
+	error_set(&s->error, "failed", HINT_CONTINUE, "%s %s %s", what, name, cause);
+	return 0;
+}
+
+static int members_are_up(struct session *s, const struct machine *except)
+{
+	for (const struct machine *m = s->machines; m != NULL; m = m->next) {
+		const json_t *voter = cluster_voter(s, m->name);
+
+		if (m->is_member && m != except &&
+		    (!cluster_is_connected(s, m) ||
+		     (voter != NULL && !member_flag(voter, "reachable"))))
+			return in_the_way(s, m->kind == MACHINE_SITE ? "site" : "witness", m->name,
+					  "is not connected");
+	}
+	return 1;
+}
+
+static int is_healthy(struct session *s, struct machine *m)
+{
+	if (cluster_survey(s) < 0 || members_are_up(s, NULL) == 0)
+		return 0;
+	if (!member_flag(s->status, "confirmed"))
+		return in_the_way(s, "site", member_text(s->status, "site"), "has no quorum");
+	EACH(g, json_object_get(s->status, "groups"))
+	{
+		int copies = 1 + (member_text(g, "peer")[0] != '\0') +
+			     (member_text(g, "second_peer")[0] != '\0');
+
+		if (member_number(g, "in_sync") < copies)
+			return in_the_way(s, "group", member_text(g, "name"), "is not in sync");
+	}
+	return 1;
+}
+
+static int is_safe_to_stop(struct session *s, struct machine *m)
+{
+	const json_t *answer = cluster_run(s, NULL, WORDS("site", "safe-to-stop", m->name), NULL);
+
+	if (member_flag(answer, "safe") && member_text(answer, "restart_fault")[0] != '\0')
+		return FAIL(&s->error, "failed", "it may not start again: %s",
+			    member_text(answer, "restart_fault"));
+	if (member_flag(answer, "safe") && member_flag(answer, "loses_quorum"))
+		return in_the_way(s, "the quorum needs", m->name, "for its majority");
+	EACH(g, json_object_get(s->refusal, "groups"))
+	{
+		if (member_flag(g, "blocked"))
+			return in_the_way(s, "it would interrupt group",
+					  TEXT(s, "%s:", member_text(g, "name")),
+					  member_text(g, "note"));
+	}
+	return member_flag(answer, "safe");
+}
+
+static int check(struct session *s, struct machine *m, bool *ret_outdated)
+{
+	if (remote_run(s, m,
+		       &(struct remote_call){"check_upgrade",
+					     "check the configuration with the new version"}) < 0)
+		return -1;
+	*ret_outdated = remote_fact(s, "outdated")[0] != '\0' || (s->dry_run && s->release != NULL);
+	return 0;
+}
+
+static int restart(struct session *s, struct machine *m)
+{
+	if (!session_step(s, m, "restart %s", machine_service(m)))
+		return 0;
+	return remote_run(s, m,
+			  &(struct remote_call){"restart_service", "restart the daemon",
+						.timeout_ms = HEALTH_MS});
+}
+
+static const char *groups_served(struct session *s, const struct machine *m)
+{
+	const char *names = "";
+
+	EACH(g, json_object_get(s->status, "groups"))
+	{
+		if (same_text(member_text(g, "primary"), m->name))
+			names = TEXT(s, "%s%s ", names, member_text(g, "name"));
+	}
+	return names;
+}
+
+static int leave_maintenance(struct session *s, struct machine *m)
+{
+	char *names = TEXT(s, "%s", member_text(m->record, "primary_of"));
+
+	if (member_text(m->record, "maintenance")[0] == '\0' ||
+	    !session_step(s, m, "end the maintenance, and give it back its groups"))
+		return 0;
+	if (cluster_run(s, m, WORDS("site", "maintenance", m->name, "--cancel"), NULL) == NULL ||
+	    cluster_survey(s) < 0)
+		return -1;
+	for (const char *name; (name = strsep(&names, " ")) != NULL;) {
+		const char *primary = member_text(cluster_group(s, name), "primary");
+
+		if (primary[0] != '\0' && !same_text(primary, m->name) &&
+		    cluster_run(s, machine_named(s, primary),
+				WORDS("switchover", name, "--to", m->name), NULL) == NULL)
+			session_warn(s, "group %s stays at %s: %s", name, primary,
+				     s->error.message);
+	}
+	return machine_remember(s, m, WORDS("maintenance", "", "primary_of", ""));
+}
+
+/* A mode that the administrator has set stays as it is. */
+static int enter_maintenance(struct session *s, struct machine *m)
+{
+	const json_t *site = cluster_site(s, m->name);
+
+	if (member_text(m->record, "maintenance")[0] == '\0') {
+		if (!same_text(member_text(site, "mode"), "normal") ||
+		    same_text(member_text(site, "state"), "async"))
+			return 0;
+		if (machine_remember(
+			    s, m, WORDS("maintenance", "yes", "primary_of", groups_served(s, m))) <
+		    0)
+			return -1;
+	}
+	if (!session_step(s, m, "enter maintenance, and hand over its groups"))
+		return 0;
+	/* If a group stays, safe-to-stop says whether that matters. */
+	if (cluster_run(s, m,
+			WORDS("site", "maintenance", m->name, "--for", "2h", "--wait", "--timeout",
+			      "30m"),
+			NULL) != NULL)
+		return 0;
+	if (s->refusal == NULL)
+		return -1;
+	session_warn(s, "%s", s->error.message);
+	return 0;
+}
+
+/* Such a client works only until it reconnects, which the handover would make it do. */
+static int check_clients(struct session *s, struct machine *m)
+{
+	const json_t *answer = cluster_run(s, m, WORDS("site", "safe-to-stop", m->name), NULL);
+	const char *clients = member_text(answer != NULL ? answer : s->refusal, "excluded_clients");
+
+	if (clients[0] == '\0')
+		return 0;
+	return FAIL_HINT(
+		&s->error, "in_use", "Detach it or allow it again, and repeat this command.",
+		"cannot restart %s: the allow list excludes %s, which would hang or lose write access",
+		m->name, clients);
+}
+
+static int stop_safely(struct session *s, struct machine *m)
+{
+	struct ts_error cause;
+
+	if (enter_maintenance(s, m) < 0)
+		return -1;
+	if (!session_step(s, m, "check that it is safe to stop") ||
+	    session_wait(s, SAFE_MS, is_safe_to_stop, m) == 0)
+		return 0;
+	cause = s->error;
+	if (leave_maintenance(s, m) < 0)
+		session_warn(s, "%s is still in maintenance: %s", m->name, s->error.message);
+	return FAIL_HINT(
+		&s->error, "in_use",
+		"Correct that, or accept the pause and run 'systemctl restart twinshored' there. Then repeat this command.",
+		"cannot restart %s: %s", m->name, cause.message);
+}
+
+static int upgrade_server(struct session *s, struct machine *m)
+{
+	bool outdated, running;
+
+	if (check(s, m, &outdated) < 0)
+		return -1;
+	running = remote_fact(s, "stopped")[0] == '\0';
+	if (!outdated && member_text(m->record, "restarting")[0] == '\0') {
+		session_step(s, m, "it runs the installed version");
+		return 0;
+	}
+	if (outdated && running && !s->dry_run && session_wait(s, HEALTH_MS, is_healthy, m) < 0)
+		return -1;
+	if ((outdated && running && m->kind == MACHINE_SITE && check_clients(s, m) < 0) ||
+	    machine_remember(s, m, WORDS("restarting", "yes")) < 0 ||
+	    (outdated && running && m->kind == MACHINE_SITE && stop_safely(s, m) < 0) ||
+	    (outdated && restart(s, m) < 0))
+		return -1;
+	if (session_step(s, m, "wait until the cluster is healthy") &&
+	    session_wait(s, HEALTH_MS, is_healthy, m) < 0)
+		return -1;
+	return leave_maintenance(s, m) < 0 ? -1 : machine_remember(s, m, WORDS("restarting", ""));
+}
+
+/* The order of restarts.  One that was interrupted ends first. */
+static int rank(const struct session *s, const struct machine *m)
+{
+	const json_t *site = cluster_site(s, m->name);
+
+	if (member_text(m->record, "restarting")[0] != '\0')
+		return 0;
+	return site == NULL								      ? 1
+	       : member_flag(site, "async") || same_text(member_text(site, "state"), "async") ? 2
+											      : 3;
+}
+
+static int check_machine(struct session *s, struct machine *m)
+{
+	session_step(s, m, "check the machine");
+	if (machine_identify(s, m) < 0)
+		return -1;
+	if (s->release == NULL || strverscmp(m->version, s->release_version) <= 0)
+		return 0;
+	return FAIL(&s->error, "invalid",
+		    "cannot upgrade %s: it has version %s, and the release is the older %s",
+		    m->name, m->version, s->release_version);
+}
+
+static void list_attachments(struct session *s, const struct machine *m, json_t *list)
+{
+	if (remote_run(s, m, &(struct remote_call){"list_attachments", "list the attachments"}) <
+	    0) {
+		session_warn(s, "%s", s->error.message);
+		return;
+	}
+	EACH(a, json_object_get(session_keep(s, json_loads(remote_fact(s, "json"), 0, NULL)),
+				"attached"))
+	{
+		const char *version =
+			remote_fact(s, TEXT(s, "%lld", (long long)member_number(a, "pid")));
+
+		if (version[0] == '\0')
+			continue;
+		json_array_append_new(list,
+				      json_pack("{ssssss}", "machine", m->name, "volume",
+						member_text(a, "volume"), "version", version));
+		session_step(
+			s, m,
+			"the attachment of %s still runs the old program (%s); attach it again, or reboot",
+			member_text(a, "volume"), version);
+	}
+}
+
+/* Only a machine that we can log in to tells the version of its helpers. */
+static void report_attachments(struct session *s)
+{
+	json_t *old = json_array(), *unknown = session_keep(s, json_object());
+
+	json_object_set_new(s->result, "old_attachments", old);
+	for (struct machine *m = s->machines; m != NULL; m = m->next)
+		if (m->is_upgraded && !m->shares_machine)
+			list_attachments(s, m, old);
+	for (struct machine *site = s->machines; site != NULL; site = site->next) {
+		if (cluster_site(s, site->name) == NULL)
+			continue;
+		EACH(c, json_object_get(cluster_run(s, site, WORDS("clients"), NULL), "clients"))
+		{
+			const char *name = member_text(c, "certificate");
+
+			if (!name_is_valid(name) || machine_named(s, name)->is_upgraded ||
+			    json_object_get(unknown, name) != NULL)
+				continue;
+			json_object_set_new(unknown, name, json_true());
+			session_warn(
+				s,
+				"the client %s at %s, which uses %s/%s, was not upgraded; name its machine with --ssh %s=HOST",
+				name, member_text(c, "address"), member_text(c, "group"),
+				member_text(c, "volume"), name);
+		}
+	}
+}
+
+/* A client that is switched off must not hold up the sites. */
+static int select_machines(struct session *s)
+{
+	for (struct machine *m = s->machines; m != NULL; m = m->next) {
+		const char *destination = machine_destination(s, m);
+
+		if (!m->is_member && (m->kind != MACHINE_CLIENT || destination[0] == '\0' ||
+				      machine_is_revoked(s, m)))
+			continue;
+		m->is_upgraded = check_machine(s, m) == 0;
+		if (!m->is_upgraded && m->is_member)
+			return -1;
+		if (!m->is_upgraded)
+			session_warn(s, "%s", s->error.message);
+		for (const struct machine *other = s->machines; other != m; other = other->next)
+			m->shares_machine |= other->is_upgraded &&
+					     same_text(machine_destination(s, other), destination);
+	}
+	return 0;
+}
+
+/* Until the upgrade is complete, the record names the release that the machine has received. */
+static int install(struct session *s, struct machine *m)
+{
+	if (same_text(member_text(m->record, "release"), s->release_mark) &&
+	    same_text(m->version, s->release_version))
+		return 0;
+	return machine_install_release(s, m, "") < 0
+		       ? -1
+		       : machine_remember(s, m, WORDS("release", s->release_mark));
+}
+
+static int upgrade(struct session *s)
+{
+	const struct machine *interrupted = NULL;
+	bool outdated;
+
+	if (session_open(s) < 0 || cluster_open(s, "") < 0)
+		return -1;
+	for (struct machine *m = s->machines; m != NULL; m = m->next) {
+		m->rank = rank(s, m);
+		interrupted = m->is_member && m->rank == 0 ? m : interrupted;
+	}
+	if (members_are_up(s, interrupted) == 0)
+		return FAIL_HINT(&s->error, "failed", "Start, replace or remove it first.",
+				 "cannot upgrade the cluster: %s", s->error.message);
+	if (select_machines(s) < 0)
+		return -1;
+	for (struct machine *m = s->machines; m != NULL && s->release != NULL; m = m->next)
+		if (m->is_upgraded && !m->shares_machine && install(s, m) < 0)
+			return -1;
+	for (struct machine *m = s->machines; m != NULL; m = m->next)
+		if (m->is_member &&
+		    session_step(s, m, "check its configuration with the new version") &&
+		    check(s, m, &outdated) < 0)
+			return -1;
+	for (int turn = 0; turn <= 3; turn++)
+		for (struct machine *m = s->machines; m != NULL; m = m->next)
+			if (m->is_member && m->rank == turn && upgrade_server(s, m) < 0)
+				return -1;
+	if (s->dry_run)
+		return 0;
+	report_attachments(s);
+	for (struct machine *m = s->machines; m != NULL; m = m->next)
+		if (machine_remember(s, m, WORDS("release", "")) < 0)
+			return -1;
+	if (!s->ctl->json)
+		puts("all sites and witnesses run the installed version");
+	return 0;
+}
+
+int cmd_machine_upgrade(struct ctl *ctl, int argc, char **argv)
+{
+	struct session s = {ctl};
+	const char *repeated;
+	const struct opt opts[] = {{"--release", &s.release},
+				   {"--ssh", &repeated},
+				   {"--dry-run", NULL, &s.dry_run},
+				   {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &s.directory);
+
+	return rc != 0 ? rc : session_close(&s, upgrade(&s));
+}

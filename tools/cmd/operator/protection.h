@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The protection that the chart declares: backups, distant sites, warnings, and guards against harmful changes. */
+#ifndef TS_OPERATOR_PROTECTION_H
+#define TS_OPERATOR_PROTECTION_H
+
+#include "tools/cmd/operator/operator.h"
+
+/* These need a pass whose cluster is confirmed. */
+MUST_CHECK int backups_reconcile(struct pass *p);
+MUST_CHECK int warnings_report(struct pass *p);
+void distant_join(struct pass *p);
+
+MUST_CHECK int distant_configure(struct pass *p);
+json_t *distant_driver_sites(const struct pass *p); /* as in csi.yaml */
+
+/* Fails if the settings describe another pool than the one that was installed. */
+MUST_CHECK int guard_identity(struct pass *p);
+/* Fails if a volume of the driver is attached to a node. */
+MUST_CHECK int guard_detached(const char *driver);
+
+#endif

@@ -1,0 +1,396 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `backup create`, `list`, `verify` and `prune`.
+ *
+ * Without a snapshot's name, `create` at the primary takes one named after the target.  It
+ * first completes the backup of the previous such snapshot, which resumes an interrupted command,
+ * and afterwards deletes all of them but the new one, which is the next base.
+ */
+#include <unistd.h>
+
+#include "engine/base/size.h"
+#include "tools/cmd/protect/repository.h"
+#include "tools/cmd/protect/sites.h"
+#include "tools/cmd/protect/target_review.h"
+#include "tools/lib/backup/own_group.h"
+
+static const char *const standings[] = {"current", "discarded", "other"};
+
+json_t *point_document(const struct backup_point *p)
+{
+	return json_pack("{ss ss ss sb ss ss so ss sI sI si sb so sI so ss}", "group", p->group,
+			 "group_id", p->group_id, "site", p->site, "damaged", p->damaged, "name",
+			 p->name, "id", p->id, "time", time_value(p->time_s), "policy", p->policy,
+			 "data_bytes", (json_int_t)p->data_bytes, "stored_bytes",
+			 (json_int_t)p->stored_bytes, "layers", (int)p->layers, "incremental",
+			 p->layers > 1, "locked_until", time_value(p->locked_until_s),
+			 "unreadable_bytes", (json_int_t)p->unreadable_bytes, "last_copy_until",
+			 time_value(p->last_copy_until_s), "history", standings[p->standing]);
+}
+
+int print_transfer(struct invocation *v, const struct backup_result *r, const char *direction,
+		   const char *summary, json_t *document)
+{
+	char key[NAME_BYTES];
+
+	progress_end(&v->progress);
+	if (r->recovered_objects != 0)
+		ctl_note(
+			"someone has deleted or overwritten objects in the bucket; their earlier versions or copies were used");
+	if (r->point.unreadable_bytes != 0)
+		ctl_note(BACKUP_UNREADABLE_FORMAT, r->point.group, r->point.name,
+			 SIZE_SHORT(r->point.unreadable_bytes));
+	if (r->has_unfinished_volume)
+		ctl_note(BACKUP_UNFINISHED_FORMAT, r->point.group, r->point.name);
+	if (r->rival[0] != '\0')
+		ctl_note(
+			"the later backup %s@%s is of a discarded history or another group; see 'twinshore backup list'",
+			r->point.group, r->rival);
+	FORMAT(key, "%s_bytes", direction);
+	json_object_update_new(document,
+			       json_pack("{ss sI sI}", "result", "done", key,
+					 (json_int_t)r->transferred_bytes, "recovered_objects",
+					 (json_int_t)r->recovered_objects));
+	if (!command_print_json(v, document))
+		printf("%s, %s %s\n", summary, SIZE_SHORT(r->transferred_bytes), direction);
+	return 0;
+}
+
+/* Backups within one second borrow later seconds, so that their names stay distinct. */
+static void name_automatic(const struct site_snapshots *old, const char *prefix,
+			   char ret[NAME_BYTES])
+{
+	int64_t now_s = wall_s(), free_s = now_s;
+	char stamp[UTC_BYTES];
+
+	for (int64_t s = now_s; s < free_s + 60; s++) {
+		format_into(ret, NAME_BYTES, "%s%s", prefix, utc_format(s, true, stamp));
+		if (site_snapshot_find(old, ret) != NULL)
+			free_s = s + 1;
+	}
+	format_into(ret, NAME_BYTES, "%s%s", prefix, utc_format(free_s, true, stamp));
+}
+
+static int back_up_current(struct invocation *v, const char *target, bool full,
+			   struct site_snapshots *old, struct backup_result *r)
+{
+	struct backup_source source = {v->group, NULL, NULL, full};
+	struct ts_client *client = v->context.client;
+	char prefix[2 * NAME_BYTES];
+	struct backup_result earlier = {0};
+	struct outcome last;
+
+	FORMAT(prefix, "backup.%s", target);
+	result_load(&v->context, &v->views.items[0], prefix, &last);
+	target_snapshot_prefix(target, prefix);
+	if (site_snapshots(client, v->group, old, &v->error) < 0)
+		return -1;
+	for (size_t i = 0; i < old->count; i++)
+		if (target_owns_snapshot(old->items[i].name, prefix) && old->items[i].readable &&
+		    (int64_t)old->items[i].lsn > last.lsn)
+			source.snapshot = old->items[i].name;
+	if (source.snapshot != NULL &&
+	    backup_create(v->repo, client, &source, &earlier, &v->error) < 0)
+		return -1;
+	source.full = full && source.snapshot == NULL;
+	name_automatic(old, prefix, v->snapshot);
+	source.snapshot = v->snapshot;
+	if (site_snapshot_create(client, v->group, v->snapshot, &v->error) < 0 ||
+	    backup_create(v->repo, client, &source, r, &v->error) < 0)
+		return -1;
+	r->transferred_bytes += earlier.transferred_bytes;
+	r->resumed_bytes += earlier.resumed_bytes;
+	for (size_t i = 0; i < old->count; i++)
+		if (target_owns_snapshot(old->items[i].name, prefix) &&
+		    site_snapshot_delete(client, v->group, old->items[i].name, &v->error) < 0)
+			ctl_note("%s", v->error.message);
+	return 0;
+}
+
+static int back_up(struct invocation *v, const char *target, bool full, struct site_snapshots *list,
+		   struct backup_result *r)
+{
+	if (v->snapshot[0] == '\0' && v->views.items[0].current)
+		return back_up_current(v, target, full, list, r);
+	if (v->snapshot[0] == '\0') {
+		const struct site_snapshot *newest;
+		char time[UTC_BYTES];
+
+		if (site_snapshots(v->context.client, v->group, list, &v->error) < 0)
+			return -1;
+		newest = site_snapshot_find(list, "");
+		if (newest == NULL)
+			return FAIL_HINT(
+				&v->error, "not_found", "Create a snapshot on the primary first.",
+				"cannot back up %s: this site is not its primary and has no snapshot",
+				v->group);
+		COPY(v->snapshot, newest->name);
+		ctl_note("this site is not the primary; using its newest snapshot, from %s",
+			 utc_format(newest->time_s, false, time));
+	}
+	return backup_create(v->repo, v->context.client,
+			     &(struct backup_source){v->group, v->snapshot, NULL, full}, r,
+			     &v->error);
+}
+
+struct review_scope {
+	const char *target;
+	bool reread;
+};
+
+static int review_site(struct invocation *v, void *arg)
+{
+	const struct review_scope *scope = arg;
+
+	for (size_t i = 0; i < v->views.count; i++)
+		if (review_group(&v->context, v->repo, &v->views.items[i], scope->reread,
+				 scope->target, &v->error) < 0)
+			ctl_note("status may be out of date: %s", v->error.message);
+	return 0;
+}
+
+void review_target(struct invocation *v, const char *target, bool reread)
+{
+	const struct ts_error error = v->error;
+
+	if (target[0] != '\0' && v->repo != NULL &&
+	    sites_each(v, review_site, &(struct review_scope){target, reread}) < 0 &&
+	    !ts_error_is(&v->error, "not_found")) /* this site need not have the group */
+		ctl_note("status may be out of date: %s", v->error.message);
+	v->error = error;
+}
+
+static void record_backup(struct invocation *v, const char *target, const struct backup_result *r)
+{
+	const struct backup_point *p = &r->point;
+	char name[2 * NAME_BYTES];
+	struct outcome o;
+
+	FORMAT(name, "backup.%s", target);
+	result_load(&v->context, &v->views.items[0], name, &o);
+	if (p->time_s >= o.point_s || (int64_t)p->lsn >= o.lsn) {
+		o = (struct outcome){.point_s = p->time_s, .lsn = (int64_t)p->lsn};
+		COPY(o.snapshot, p->name);
+		COPY(o.target, target);
+		outcome_note_backup(&o, r);
+	}
+	o.success_s = wall_s();
+	if (r->owner[0] != '\0')
+		ctl_note(BACKUP_UNPAIRED_FORMAT, v->group, r->owner);
+	if (result_save(&v->context, &v->views.items[0], name, &o, &v->error) < 0)
+		ctl_note("the backup is complete, but status will not show it: %s",
+			 v->error.message);
+	context_event(&v->context, v->group, "backup", false, "backed up %s@%s to %s", v->group,
+		      p->name, target);
+	FORMAT(name, "review.%s", target);
+	result_load(&v->context, &v->views.items[0], name, &o);
+	if (o.lsn >= (int64_t)p->lsn)
+		review_target(v, target, false);
+}
+
+int run_backup_create(struct invocation *v)
+{
+	struct target_options o = {0};
+	bool full = false;
+	const struct opt opts[] = {TARGET_OPTIONS(o), {"--full", NULL, &full}, {NULL}};
+	struct site_snapshots list = {0};
+	char summary[PATH_BYTES];
+	struct backup_result r;
+	int rc;
+
+	yield_to_foreground();
+	if (!command_parse(v, opts, 1, 1) || !command_subject(v) || !repository_open(v, &o) ||
+	    !command_load_views(v))
+		return -1;
+	rc = back_up(v, o.target.name, full, &list, &r);
+	free(list.items);
+	if (rc < 0)
+		return -1;
+	if (r.found_damage) {
+		ctl_note(DAMAGE_FOUND_FORMAT, v->group, o.target.name);
+		context_event(&v->context, v->group, "backup", true, DAMAGE_FOUND_FORMAT, v->group,
+			      o.target.name);
+	}
+	if (r.point.standing == BACKUP_DISCARDED)
+		ctl_note("%s@%s is of a discarded history, so it is restored only by name",
+			 v->group, r.point.name);
+	else
+		record_backup(v, o.target.name, &r);
+	FORMAT(summary, "%s@%s: %s in %s", v->group, r.point.name,
+	       r.existed	    ? "already"
+	       : r.point.layers > 1 ? "incremental backup"
+				    : "full backup",
+	       o.target.name);
+	return print_transfer(v, &r, "uploaded", summary,
+			      json_pack("{so sb sI}", "backup", point_document(&r.point), "existed",
+					r.existed, "resumed_bytes", (json_int_t)r.resumed_bytes));
+}
+
+static void add_document(void *arg, const struct backup_point *p)
+{
+	json_array_append_new(arg, point_document(p));
+}
+
+static void add_row(void *arg, const struct backup_point *p)
+{
+	json_array_append_new(arg,
+			      json_pack("[s++ o s s# s o o s o o s]", p->group, "@", p->name,
+					time_value(p->time_s), p->site, p->group_id, 8,
+					p->damaged		   ? "damaged"
+					: p->unreadable_bytes != 0 ? "incomplete"
+					: p->layers == 1	   ? "full"
+								   : "incremental",
+					size_value(p->data_bytes), size_value(p->stored_bytes),
+					p->policy, time_value(p->locked_until_s),
+					time_value(p->last_copy_until_s), standings[p->standing]));
+}
+
+static void note_former_name(struct invocation *v, const struct own_group *own)
+{
+	char name[NAME_BYTES];
+	struct ts_error ignored;
+
+	if (own_group_locate(own, v->repo, v->group, "", name, &ignored) == 0 &&
+	    strcmp(name, v->group) != 0)
+		ctl_note(
+			"the newest backup of %s is filed under its former name; see 'twinshore backup list %s'",
+			v->group, name);
+}
+
+int run_backup_list(struct invocation *v)
+{
+	struct target_options o = {.offers_location = true};
+	const struct opt opts[] = {{"--target", &o.name}, LOCATION_OPTIONS(o), {NULL}};
+	json_t *items, *problem = NULL;
+	struct own_group own;
+	int rc;
+
+	if (!command_parse(v, opts, 0, 1) || !command_name(v, "group", v->args[0], v->group) ||
+	    !repository_open(v, &o))
+		return -1;
+	items = v->ctl.json ? json_array()
+			    : json_pack("[[sssssssssss]]", "BACKUP", "TIME", "SITE", "GROUP ID",
+					"KIND", "DATA", "STORED", "POLICY", "LOCKED UNTIL",
+					"LAST COPY UNTIL", "HISTORY");
+	own_group_load(v->group[0] != '\0' ? v->context.client : NULL, v->group, &own);
+	rc = backup_list_for(v->repo, v->group, own.id, false, v->ctl.json ? add_document : add_row,
+			     items, &v->error);
+	if (rc == 0 && own.former_count > 0)
+		note_former_name(v, &own);
+	if (!v->ctl.json) {
+		table_print(items);
+		return rc;
+	}
+	if (rc < 0) {
+		problem = json_pack("{ss ss ss}", "code", v->error.code, "message",
+				    v->error.message, "hint", v->error.hint);
+		v->exit_code = v->error.exit_code;
+	}
+	command_print_json(v, json_pack("{ss so so*}", "target", o.target.name, "backups", items,
+					"error", problem));
+	return rc;
+}
+
+int run_backup_verify(struct invocation *v)
+{
+	struct target_options o = {.offers_location = true};
+	const struct opt opts[] = {TARGET_OPTIONS(o), LOCATION_OPTIONS(o), {NULL}};
+	char summary[NAME_BYTES];
+	struct backup_result r;
+	int rc;
+
+	if (!command_parse(v, opts, 0, 1) || !command_subject(v) || !repository_open(v, &o))
+		return -1;
+	rc = backup_verify(v->repo, v->group, v->snapshot, &r, &v->error);
+	review_target(v, o.target.name, true);
+	if (rc < 0)
+		return -1;
+	FORMAT(summary, "%u %s intact", r.verified_points,
+	       r.verified_points == 1 ? "backup is" : "backups are");
+	return print_transfer(v, &r, "downloaded", summary,
+			      json_pack("{si}", "verified", (int)r.verified_points));
+}
+
+static void note_removed(void *arg, const struct backup_point *p)
+{
+	add_document(json_object_get(arg, "removed"), p);
+}
+
+static void note_locked(void *arg, const struct backup_point *p)
+{
+	add_document(json_object_get(arg, "locked"), p);
+}
+
+static void note_in_use(void *arg, const struct backup_point *p)
+{
+	add_document(json_object_get(arg, "in_use"), p);
+}
+
+static void print_pruned(const struct backup_retention *rule, uint64_t deleted_bytes)
+{
+	const json_t *removed = json_object_get(rule->arg, "removed"),
+		     *locked = json_object_get(rule->arg, "locked"),
+		     *in_use = json_object_get(rule->arg, "in_use");
+
+	for (size_t i = 0; i < json_array_size(removed); i++)
+		printf("%s %s@%s\n", rule->dry_run ? "would remove" : "removed", rule->group,
+		       member_text(json_array_get(removed, i), "name"));
+	for (size_t i = 0; i < json_array_size(locked); i++)
+		printf("kept %s@%s: locked until %s\n", rule->group,
+		       member_text(json_array_get(locked, i), "name"),
+		       member_text(json_array_get(locked, i), "locked_until"));
+	for (size_t i = 0; i < json_array_size(in_use); i++)
+		printf("kept %s@%s: it is being read\n", rule->group,
+		       member_text(json_array_get(in_use, i), "name"));
+	if (rule->dry_run)
+		puts("dry run; nothing was changed");
+	else
+		printf("%s of objects deleted\n", SIZE_SHORT(deleted_bytes));
+}
+
+int run_backup_prune(struct invocation *v)
+{
+	struct backup_retention rule = {.group = v->group,
+					.removed = note_removed,
+					.locked = note_locked,
+					.in_use = note_in_use};
+	const char *keep = NULL, *within = NULL, *periods[RETAIN_PERIODS] = {0};
+	struct target_options o = {0};
+	const struct opt opts[] = {TARGET_OPTIONS(o),
+				   {"--keep", &keep},
+				   {"--keep-within", &within},
+				   PERIOD_OPTIONS("--keep-", periods),
+				   {"--policy", &rule.policy},
+				   {"--compact", NULL, &rule.compact},
+				   {"--dry-run", NULL, &rule.dry_run},
+				   {NULL}};
+	uint32_t within_s = 0;
+	uint64_t deleted;
+	int rc;
+
+	if (!command_parse(v, opts, 1, 1) || !command_subject(v) ||
+	    !command_count(v, "--keep", keep, INT32_MAX, &rule.keep) ||
+	    !command_periods(v, "--keep-", periods, rule.keep_periods) ||
+	    !command_seconds(v, "--keep-within", within, &within_s))
+		return -1;
+	rule.keep_within_s = within_s;
+	rule.point = v->snapshot[0] != '\0' ? v->snapshot : NULL;
+	if ((rule.point != NULL) ==
+	    (keep != NULL || within != NULL || retention_has_periods(rule.keep_periods)))
+		return FAIL(
+			&v->error, "usage",
+			"specify either GROUP@BACKUP, or GROUP with --keep or another --keep-* option");
+	if (!repository_open(v, &o))
+		return -1;
+	rule.arg = json_pack("{ss sb s[] s[] s[]}", "result", "done", "dry_run", rule.dry_run,
+			     "removed", "locked", "in_use");
+	rc = backup_prune(v->repo, &rule, &deleted, &v->error);
+	if (!rule.dry_run)
+		review_target(v, o.target.name, rc < 0);
+	progress_end(&v->progress);
+	json_object_set_new(rule.arg, "deleted_bytes", json_integer((json_int_t)deleted));
+	if (rc == 0 && !command_print_json(v, json_incref(rule.arg)))
+		print_pruned(&rule, deleted);
+	json_decref(rule.arg);
+	return rc;
+}

@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Restoring a volume into a group.
+ *
+ * We create the volume and write to it over NBD, so the data is replicated like any other.  While it
+ * is incomplete, we are its holder, which keeps all clients out, and two labels record its source and
+ * the last checkpoint.  All three follow the group through a restart or a failover.
+ */
+#include <openssl/pem.h>
+#include <unistd.h>
+
+#include "engine/base/size.h"
+#include "proto/holders.h"
+#include "tools/cmd/protect/restore.h"
+#include "tools/cmd/protect/sites.h"
+#include "tools/lib/backup/nbd_link.h"
+
+#define SOURCE_LABEL BACKUP_RESTORE_SOURCE_LABEL
+#define PROGRESS_LABEL "twinshore.restore.progress"
+#define HOLDER HOLDER_OF_RESTORE
+
+struct destination {
+	struct ts_client *client;
+	char *group, *name;
+	char source[2 * UUID_TEXT_BYTES], progress[BACKUP_PROGRESS_BYTES], token[NAME_BYTES];
+	bool exists,
+		has_new_group; /* the volume, before this run; a group that this run has created */
+	struct nbd_link link;
+};
+
+static const char *label_of(const Adm__Object *o, const char *key)
+{
+	for (size_t i = 0; i < o->n_labels; i++)
+		if (strcmp(o->labels[i]->key, key) == 0)
+			return o->labels[i]->value;
+	return "";
+}
+
+/* Only an unfinished restore that no client can have written to may be continued. */
+static int inspect(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	struct destination *d = arg;
+	const Adm__Object *o;
+	bool held;
+
+	if (response->objects->n_objects == 0)
+		return 0;
+	o = response->objects->objects[0];
+	held = o->holder != NULL && strcmp(o->holder->node, HOLDER) == 0;
+	d->exists = true;
+	if (held && label_of(o, SOURCE_LABEL)[0] != '\0' &&
+	    strcmp(label_of(o, SOURCE_LABEL), d->source) != 0)
+		return FAIL_HINT(
+			error, "exists",
+			"Name that backup to resume it, or release the volume's holder and delete it.",
+			"volume %s/%s holds an unfinished restore of another backup", d->group,
+			d->name);
+	if (strcmp(label_of(o, SOURCE_LABEL), d->source) != 0 ||
+	    (!held && (o->holder != NULL || o->volume == NULL || o->volume->used != 0 ||
+		       label_of(o, PROGRESS_LABEL)[0] != '\0')))
+		return FAIL_HINT(error, "exists",
+				 "Pass --as GROUP/VOLUME to restore it beside the existing volume.",
+				 "volume %s/%s already exists", d->group, d->name);
+	COPY(d->progress, label_of(o, PROGRESS_LABEL));
+	return 0;
+}
+
+/* False if the certificate has no common name, or one that an allow list would not take for a name. */
+static bool read_common_name(const char *path, char ret[NAME_BYTES])
+{
+	BIO *file = path != NULL ? BIO_new_file(path, "r") : NULL;
+	X509 *cert = file != NULL ? PEM_read_bio_X509(file, NULL, NULL, NULL) : NULL;
+	int length = cert != NULL ? X509_NAME_get_text_by_NID(X509_get_subject_name(cert),
+							      NID_commonName, ret, NAME_BYTES)
+				  : -1;
+
+	X509_free(cert);
+	BIO_free(file);
+	return length > 0 && name_is_valid(ret) && ret[strspn(ret, "0123456789.")] != '\0';
+}
+
+/* It admits only root and the caller. */
+static int create_group(struct destination *d, const struct context *site, struct ts_error *error)
+{
+	char allow[2 * NAME_BYTES] = "uid:0", caller[NAME_BYTES];
+
+	d->has_new_group = true;
+	if (site->is_local && geteuid() != 0)
+		FORMAT(allow, "uid:0,uid:%u", (unsigned)geteuid());
+	else if (!site->is_local && read_common_name(site->options.tls_cert, caller))
+		FORMAT(allow, "uid:0,%s", caller);
+	return ADMIN_CALL(d->client, error, GROUP_CREATE_RESTRICTED, group_create_restricted,
+			  .name = d->group, .allow = allow);
+}
+
+static int create_volume(struct destination *d, const struct backup_volume *volume,
+			 struct ts_error *error)
+{
+	Adm__Label *labels = LABEL_OF(SOURCE_LABEL, d->source);
+
+	return ADMIN_CALL(d->client, error, VOLUME_ENSURE, volume_ensure, .group = d->group,
+			  .name = d->name, .bytes = volume->bytes,
+			  .block_bytes = volume->block_bytes, .labels = &labels, .n_labels = 1);
+}
+
+static int take_token(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	const Adm__ObjectsReply *reply = response->objects;
+	struct destination *d = arg;
+
+	if (reply->n_objects == 1 && reply->objects[0]->holder != NULL)
+		COPY(d->token, reply->objects[0]->holder->token);
+	return 0;
+}
+
+static int change_holder(struct destination *d, bool release, struct ts_error *error)
+{
+	return site_stream(d->client,
+			   REQUEST_OF(HOLDER_CHANGE, holder_change, .group = d->group,
+				      .volume = d->name, .node = (char *)HOLDER,
+				      .release = release),
+			   ADM__RESPONSE__BODY_OBJECTS, take_token, d, error);
+}
+
+/* Without a progress, remove both labels. */
+static int change_labels(const struct destination *d, const char *progress, struct ts_error *error)
+{
+	char *keys[] = {(char *)PROGRESS_LABEL, (char *)SOURCE_LABEL};
+	Adm__Label *labels = LABEL_OF(PROGRESS_LABEL, progress);
+
+	return ADMIN_CALL(d->client, error, LABEL_CHANGE, label_change, .group = d->group,
+			  .volume = d->name, .set = &labels, .n_set = progress != NULL,
+			  .remove = keys, .n_remove = progress != NULL ? 0 : 2);
+}
+
+static int volume_write(void *arg, uint64_t offset, const void *data, size_t bytes,
+			struct ts_error *error)
+{
+	return nbd_link_write(&((struct destination *)arg)->link, offset, data, bytes, error);
+}
+
+static int volume_settle(void *arg, struct ts_error *error)
+{
+	return nbd_link_wait(&((struct destination *)arg)->link, error);
+}
+
+static int volume_checkpoint(void *arg, const char *progress, struct ts_error *error)
+{
+	struct destination *d = arg;
+
+	ts_disconnect(d->client); /* the daemon may have closed the idle connection */
+	return nbd_link_flush(&d->link, error) < 0 ? -1 : change_labels(d, progress, error);
+}
+
+static int prepare(struct destination *d, const struct context *site,
+		   const struct backup_volume *volume, struct ts_error *error)
+{
+	Adm__ObjectList *list = OBJECT_QUERY(.kind = ADM__OBJECT_KIND__VOLUME, .group = d->group,
+					     .name = d->name, .authoritative = true);
+
+	if (!site->is_local && site->nbd_address[0] == '\0')
+		return FAIL_HINT(error, "config", "Run the command on that site, or use --image.",
+				 "site %s does not serve NBD over TCP", site->site);
+	if (site->is_local && site->nbd_socket[0] == '\0')
+		return FAIL_HINT(error, "config",
+				 "Add a unix: address to nbd.listen, or use --image.",
+				 "site %s does not serve NBD on a Unix socket", site->site);
+	if (context_list(site, list, inspect, d, error) < 0 &&
+	    (!ts_error_is(error, "not_found") || create_group(d, site, error) < 0))
+		return -1;
+	if (!d->exists && create_volume(d, volume, error) < 0)
+		return -1;
+	return change_holder(d, false, error);
+}
+
+/* Deletes what this run has created, if it could not begin to copy. */
+static bool undo(const struct destination *d, const struct context *site, struct ts_error *error)
+{
+	char remedy[sizeof(error->hint)];
+	struct ts_error ignored;
+
+	if (d->exists ||
+	    ADMIN_CALL(d->client, &ignored, VOLUME_DELETE, volume_delete, .group = d->group,
+		       .name = d->name, .holder = (char *)HOLDER, .purge = true) < 0)
+		return false;
+	if (d->has_new_group)
+		(void)!ADMIN_CALL(d->client, &ignored, GROUP_DELETE, group_delete, .name = d->group,
+				  .purge = true);
+	if (d->has_new_group && !site->is_local) {
+		COPY(remedy, error->hint);
+		FORMAT(error->hint,
+		       "%s To use the cluster's list, run 'twinshore group create %s' before you repeat the command.",
+		       remedy, d->group);
+	}
+	return true;
+}
+
+int restore_to_volume(struct backup_reader *reader, const struct backup_volume *volume,
+		      const struct context *site, const char *group, const char *name,
+		      struct ts_error *error)
+{
+	struct destination d = {site->client, (char *)group, (char *)name};
+	const struct backup_sink sink = {volume_write, volume_settle, volume_checkpoint, &d};
+	char export[PATH_BYTES], remedy[sizeof(error->hint)];
+	int rc;
+
+	FORMAT(d.source, "%s/%s", backup_reader_contents(reader)->point.id,
+	       UUID_TEXT(&volume->uuid));
+	if (prepare(&d, site, volume, error) < 0)
+		return -1;
+	FORMAT(export, "%s/%s+%s", group, name, d.token);
+	rc = sites_open_export(site, export, NULL, &d.link, error);
+	if (rc < 0 && undo(&d, site, error))
+		return -1;
+	if (rc == 0)
+		rc = backup_reader_copy(reader, volume, d.progress, &sink, error);
+	if (rc == 0)
+		rc = nbd_link_flush(&d.link, error);
+	nbd_link_close(&d.link);
+	ts_disconnect(d.client);
+	if (rc == 0 && change_holder(&d, true, error) == 0)
+		return change_labels(&d, NULL, error);
+	COPY(remedy, error->hint);
+	FORMAT(error->hint,
+	       "%s%sRepeat the command to resume, or release the holder of %s/%s and delete it.",
+	       remedy, remedy[0] != '\0' ? " " : "", group, name);
+	return -1;
+}

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tools/lib/attach/device.c
+ * Purpose.     Speak to the nbd driver of the kernel.
+ * Invariants.  D1  The driver gets a socket that is in transmission already: the handshake is ours.
+ *              D2  It has no timeout of its own: the helper keeps every request, and its socket breaks only when the helper
+ *                  ends.  Then the device waits DEAD_SECONDS for the next one.  That holds for one connection only: of several,
+ *                  the driver ends each on which a request has waited for 30 s, whatever timeout it was given (Linux 6.1).
+ *              D3  A device never gets smaller: who has heard of an older size changes nothing.
+ *              D4  It is told a new size only while it is connected: newer kernels let no request wait meanwhile (6.12).
+ * Failure.     What the driver says, as a sentence.
+ */
+#include "tools/lib/attach/device.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <linux/nbd-netlink.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "engine/base/assert.h"
+#include "engine/base/err.h"
+#include "engine/base/log.h"
+#include "engine/base/vformat.h"
+#include "engine/os/uring/socket.h"
+#include "proto/nbd.h"
+#include "tools/lib/attach/genl.h"
+
+#define DEAD_SECONDS 3600u
+#define SETTLE_MS \
+	500 /* the driver has noticed by then that its last socket is dead: else it ignores the new one */
+#define WAIT_SECONDS 10
+#define GROW_ATTEMPTS 10u
+#define GROW_STACK_BYTES (128u << 10) /* all of it is locked memory */
+
+PRINTF_LIKE(3, 4)
+static int fail(int rc, char reason[DEVICE_REASON_BYTES], const char *fmt, ...)
+{
+	VFORMAT(reason, DEVICE_REASON_BYTES, fmt);
+	return rc;
+}
+
+int device_index(const char *device)
+{
+	static const char begin[] = "/dev/nbd";
+	size_t n = sizeof(begin) - 1;
+
+	if (strncmp(device, begin, n) != 0 || strlen(device) < n + 1 || strlen(device) > n + 4 ||
+	    strspn(device + n, "0123456789") != strlen(device + n))
+		return -ERR_INVALID;
+	return (int)strtoul(device + n, NULL, 10);
+}
+
+/* --- the driver --- */
+
+int device_driver(int *ret_family, char reason[DEVICE_REASON_BYTES])
+{
+	int fd = genl_open(NBD_GENL_FAMILY_NAME, ret_family);
+
+	if (fd >= 0)
+		return fd;
+	return fail(-ERR_UNSUPPORTED, reason,
+		    "the nbd driver is not loaded; run 'modprobe nbd' or use --socket");
+}
+
+int device_refused(int rc, const char *device, char reason[DEVICE_REASON_BYTES])
+{
+	if (rc == -EPERM || rc == -EACCES)
+		return fail(-ERR_PERMISSION, reason,
+			    "%s: permission denied; run this command as root", device);
+	if (rc == -EINVAL) /* it keeps its name for as long as something has it open */
+		return fail(-ERR_CLOSED, reason,
+			    "%s was disconnected; unmount it, detach it and attach it again",
+			    device);
+	return fail(rc == -EBUSY ? -ERR_IN_USE : -ERR_IO, reason, "%s: nbd driver error: %s",
+		    device, strerror(-rc));
+}
+
+void device_begin(struct genl_message *m, int family, uint8_t command, int index,
+		  const char *backend)
+{
+	genl_begin(m, family, command);
+	if (index >= 0)
+		mnl_attr_put_u32(&m->head, NBD_ATTR_INDEX, (uint32_t)index);
+	mnl_attr_put_strz(&m->head, NBD_ATTR_BACKEND_IDENTIFIER, backend);
+}
+
+void device_socket(struct genl_message *m, int fd)
+{
+	struct nlattr *sockets = mnl_attr_nest_start(&m->head, NBD_ATTR_SOCKETS);
+	struct nlattr *item = mnl_attr_nest_start(&m->head, NBD_SOCK_ITEM);
+
+	mnl_attr_put_u32(&m->head, NBD_SOCK_FD, (uint32_t)fd); /* D1 */
+	mnl_attr_nest_end(&m->head, item);
+	mnl_attr_nest_end(&m->head, sockets);
+}
+
+/* --- the handshake: the only export, as the driver will use it --- */
+
+static int read_all(int fd, void *data, size_t bytes)
+{
+	return recv(fd, data, bytes, MSG_WAITALL) == (ssize_t)bytes ? 0 : -ERR_IO;
+}
+
+static int greet(int fd, uint64_t *ret_bytes, uint16_t *ret_flags)
+{
+	uint8_t in[NBD_GREETING_BYTES], out[NBD_CLIENT_FLAGS_BYTES + NBD_OPTION_BYTES];
+	struct cursor c;
+
+	if (read_all(fd, in, sizeof(in)) < 0)
+		return -ERR_IO;
+	cursor_init(&c, out, sizeof(out));
+	put_u32_be(&c, NBD_FLAG_FIXED_NEWSTYLE | NBD_FLAG_NO_ZEROES);
+	nbd_put_option(&c, NBD_OPT_EXPORT_NAME, 0);
+	if (send(fd, out, sizeof(out), MSG_NOSIGNAL) != (ssize_t)sizeof(out) ||
+	    read_all(fd, in, 10) < 0)
+		return -ERR_IO;
+	cursor_init_read(&c, in, 10);
+	*ret_bytes = get_u64_be(&c);
+	*ret_flags = get_u16_be(&c);
+	return 0;
+}
+
+static int helper_connect(const char *path, uint64_t *ret_bytes, uint16_t *ret_flags)
+{
+	const struct timeval wait = {.tv_sec = WAIT_SECONDS}, forever = {0};
+	struct sockaddr_un to = {.sun_family = AF_UNIX};
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	if (fd < 0)
+		return -ERR_IO;
+	socket_enlarge_buffer(fd);
+	(void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof(wait));
+	snprintf(to.sun_path, sizeof(to.sun_path), "%s", path);
+	if (connect(fd, (const struct sockaddr *)(const void *)&to, sizeof(to)) == 0 &&
+	    greet(fd, ret_bytes, ret_flags) == 0 &&
+	    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &forever, sizeof(forever)) == 0) /* D2 */
+		return fd;
+	close(fd);
+	return -ERR_IO;
+}
+
+/* --- the device --- */
+
+bool device_backend(int index, char backend[DEVICE_BACKEND_BYTES])
+{
+	char path[64];
+	FILE *f;
+
+	snprintf(path, sizeof(path), "/sys/block/nbd%d/pid", index);
+	if (index < 0 || access(path, F_OK) < 0)
+		return false;
+	snprintf(path, sizeof(path), "/sys/block/nbd%d/backend", index);
+	backend[0] = '\0';
+	f = fopen(path, "re");
+	if (f != NULL) {
+		if (fgets(backend, DEVICE_BACKEND_BYTES, f) != NULL)
+			backend[strcspn(backend, "\n")] = '\0';
+		fclose(f);
+	}
+	return true;
+}
+
+void device_resolve(char device[DEVICE_NAME_BYTES], const char *backend)
+{
+	DIR *devices = strcmp(device, DEVICE_AUTO) == 0 ? opendir("/sys/block") : NULL;
+	const struct dirent *entry;
+
+	if (devices == NULL)
+		return;
+	while ((entry = readdir(devices)) != NULL) {
+		char name[DEVICE_NAME_BYTES] = "", present[DEVICE_BACKEND_BYTES];
+
+		snprintf(name, sizeof(name), "/dev/%.10s", entry->d_name);
+		if (device_backend(device_index(name), present) && strcmp(present, backend) == 0) {
+			memcpy(device, name, sizeof(name));
+			break;
+		}
+	}
+	closedir(devices);
+}
+
+uint64_t device_bytes(int index)
+{
+	unsigned long long sectors = 0;
+	char path[64];
+	FILE *f;
+
+	snprintf(path, sizeof(path), "/sys/block/nbd%d/size", index);
+	f = fopen(path, "re");
+	if (f == NULL)
+		return 0;
+	if (fscanf(f, "%llu", &sectors) != 1)
+		sectors = 0;
+	fclose(f);
+	return sectors * 512;
+}
+
+/* D3.  0: it has them. */
+static int device_size(const char *device, const char *backend, uint64_t bytes,
+		       char reason[DEVICE_REASON_BYTES])
+{
+	int family = 0, driver, rc;
+	struct genl_message m;
+
+	if (device_bytes(device_index(device)) >= bytes)
+		return 0;
+	driver = device_driver(&family, reason);
+	if (driver < 0)
+		return driver;
+	device_begin(&m, family, NBD_CMD_RECONFIGURE, device_index(device), backend);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_SIZE_BYTES, bytes);
+	rc = genl_exchange(driver, &m);
+	close(driver);
+	return rc < 0 ? device_refused(rc, device, reason) : 0;
+}
+
+int device_connect(const char *device, const char *path, const char *backend, uint32_t block_bytes,
+		   char reason[DEVICE_REASON_BYTES])
+{
+	const struct timespec settle = {0, SETTLE_MS * 1000000L};
+	int index = device_index(device), family = 0, driver, fd, rc;
+	uint64_t bytes = 0;
+	uint16_t flags = 0;
+	struct genl_message m;
+	char present[DEVICE_BACKEND_BYTES];
+	bool again;
+
+	driver = device_driver(&family, reason);
+	if (driver < 0)
+		return driver;
+	again = device_backend(index, present);
+	if (again && strcmp(present, backend) != 0) {
+		close(driver);
+		return fail(-ERR_IN_USE, reason, "%s is already connected to another export",
+			    device);
+	}
+	fd = helper_connect(path, &bytes, &flags);
+	if (fd < 0) {
+		close(driver);
+		return fail(fd, reason, "the helper is not responding at %s", path);
+	}
+	if (again)
+		(void)nanosleep(&settle, NULL);
+	device_begin(&m, family, again ? NBD_CMD_RECONFIGURE : NBD_CMD_CONNECT, index, backend);
+	if (!again) /* else when its requests have somewhere to go: D4 */
+		mnl_attr_put_u64(&m.head, NBD_ATTR_SIZE_BYTES, bytes);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_BLOCK_SIZE_BYTES, block_bytes);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, 0); /* D2 */
+	mnl_attr_put_u64(&m.head, NBD_ATTR_DEAD_CONN_TIMEOUT, DEAD_SECONDS);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_SERVER_FLAGS, flags);
+	device_socket(&m, fd);
+	rc = genl_exchange(driver, &m);
+	close(fd); /* the driver has its own hold of it */
+	close(driver);
+	if (rc < 0)
+		return device_refused(rc, device, reason);
+	return again ? device_size(device, backend, bytes, reason) : 0;
+}
+
+/* --- growth --- */
+
+struct growth {
+	char device[16], backend[DEVICE_BACKEND_BYTES];
+	uint64_t bytes;
+	struct log *log;
+};
+
+/* It may be on its way to being connected: a few attempts. */
+static void *grow(void *arg)
+{
+	const struct timespec pause = {.tv_sec = 1};
+	char reason[DEVICE_REASON_BYTES] = "";
+	struct growth *g = arg;
+	int rc = -ERR_AGAIN;
+
+	for (uint32_t i = 0; i <= GROW_ATTEMPTS && rc < 0; i++) {
+		if (i > 0)
+			(void)nanosleep(&pause, NULL);
+		device_resolve(g->device, g->backend);
+		rc = device_size(g->device, g->backend, g->bytes, reason);
+	}
+	if (rc < 0)
+		log_error(g->log, "attach", "cannot resize %s until it is attached again: %s",
+			  g->device, reason);
+	else
+		log_info(g->log, "attach", "resized %s to %" PRIu64 " MiB", g->device,
+			 g->bytes >> 20);
+	free(g);
+	return NULL;
+}
+
+void device_grow(const char *device, const char *backend, uint64_t bytes, struct log *log)
+{
+	struct growth *g = calloc(1, sizeof(*g));
+	pthread_attr_t attr;
+	pthread_t thread;
+	int error = ENOMEM;
+
+	if (g != NULL && pthread_attr_init(&attr) == 0) {
+		snprintf(g->device, sizeof(g->device), "%s", device);
+		snprintf(g->backend, sizeof(g->backend), "%s", backend);
+		g->bytes = bytes;
+		g->log = log;
+		(void)pthread_attr_setstacksize(&attr, GROW_STACK_BYTES);
+		(void)pthread_attr_setdetachstate(&attr, PTHREAD_CREATE_DETACHED);
+		error = pthread_create(&thread, &attr, grow, g);
+		pthread_attr_destroy(&attr);
+	}
+	if (error == 0)
+		return;
+	free(g);
+	log_error(log, "attach", "cannot resize %s until it is attached again: %s", device,
+		  strerror(error));
+}
+
+int device_end(const char *device, char reason[DEVICE_REASON_BYTES])
+{
+	int family = 0, driver = device_driver(&family, reason), rc;
+	struct genl_message m;
+
+	if (driver < 0)
+		return driver;
+	genl_begin(&m, family, NBD_CMD_DISCONNECT);
+	mnl_attr_put_u32(&m.head, NBD_ATTR_INDEX, (uint32_t)device_index(device));
+	rc = genl_exchange(driver, &m);
+	close(driver);
+	return rc < 0 ? device_refused(rc, device, reason) : 0;
+}

@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tools/lib/attach/export.c
+ * Purpose.     What the front door asks of a volume, answered by a remote one.
+ * Ownership.   A buf belongs to its request until that is answered; the door keeps it for as long.
+ */
+#include "tools/lib/attach/export.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "tools/lib/attach/remote.h"
+
+static int export_find(void *context, const char *name, uint32_t name_bytes,
+		       struct volume **ret_volume, char *message, uint32_t message_bytes)
+{
+	struct export *v = context;
+	struct remote_view view;
+
+	if (name_bytes != 0 &&
+	    (name_bytes != strlen(v->name) || memcmp(name, v->name, name_bytes) != 0))
+		return -ERR_NOT_FOUND;
+	if (v->remote == NULL)
+		return -ERR_CLOSED;
+	remote_view(v->remote, &view);
+	if (view.state == REMOTE_FAILED) {
+		snprintf(message, message_bytes, "%s", view.reason);
+		return -ERR_STALE;
+	}
+	*ret_volume = context;
+	return 0;
+}
+
+static void export_info(const struct volume *handle, struct volume_info *ret)
+{
+	const struct export *v = (const void *)handle;
+	struct remote_view view;
+
+	remote_view(v->remote, &view);
+	memset(ret, 0, sizeof(*ret));
+	snprintf(ret->name, sizeof(ret->name), "%s", v->name);
+	ret->uuid = view.export.uuid;
+	ret->read_only = v->read_only;
+	ret->restricted = v->read_only && strchr(v->name, '@') == NULL;
+	ret->bytes = view.export.bytes;
+	ret->block_bytes = view.export.block_bytes;
+	ret->content_generation = view.export.content;
+}
+
+static bool export_list(void *context, uint32_t index, struct volume_info *ret)
+{
+	struct export *v = context;
+
+	if (index > 0 || v->remote == NULL)
+		return false;
+	export_info(context, ret);
+	return true;
+}
+
+/* An attachment exports one volume and no snapshots. */
+static bool export_list_snapshots(void *context, const char *name, uint32_t *cursor,
+				  struct volume_info *ret)
+{
+	return false;
+}
+
+static int export_attach(struct volume *v, struct volume_client *client)
+{
+	client->volume = v;
+	return 0;
+}
+
+static void export_detach(struct volume_client *client)
+{
+	if (completion_armed(&client->revoked))
+		completion_fire(&client->revoked, -ERR_CANCELED);
+	client->volume = NULL;
+}
+
+/* Nothing waits for a turn here: what was asked for goes on to the server, and ends. */
+static void export_forsake(struct volume_client *client)
+{
+	assert(client->volume != NULL);
+}
+
+static void export_submit(struct volume_client *client, struct volume_io *io)
+{
+	struct export *v = (void *)client->volume;
+
+	memory_use(&v->memory);
+	if (v->remote != NULL)
+		remote_submit(v->remote, io);
+	else
+		completion_fire(&io->done, -ERR_CLOSED);
+}
+
+struct bdev export_bdev(struct export *export)
+{
+	static const struct bdev_ops ops = {
+		.find = export_find,
+		.info = export_info,
+		.list = export_list,
+		.list_snapshots = export_list_snapshots,
+		.attach = export_attach,
+		.detach = export_detach,
+		.forsake = export_forsake,
+		.submit = export_submit,
+	};
+
+	return (struct bdev){&ops, export};
+}

@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which backups form the current history of a name.
+ *
+ * Several groups can have backups under one name.  A line is one group, or all the owners that the
+ * ownership records name.  A restored group continues the line of its origin if it has taken that
+ * one's place.  The caller's own group selects the current line.  Without one, there must be exactly
+ * one line that nothing continues; otherwise no backup is current.
+ *
+ * Within a line, a backup is discarded if it holds writes that a failover has given up: those of a
+ * branch, those of an owner after the recovery point from which the next one started, and those of a
+ * primary after the LSN from which a forced failover continued (ancestry.c).  This is never stored,
+ * because another forced failover can return to the discarded history.
+ */
+#include "tools/lib/backup/catalog.h"
+
+#define RECORDED "recorded" /* the line of the owners; any other is named by its group's UUID */
+
+static bool same(const char *a, const char *b)
+{
+	return strcmp(a, b) == 0;
+}
+
+static bool is_takeover(const struct ownership *r)
+{
+	return r->final[0] == '\0';
+}
+
+const struct ownership *lineage_owner(const struct catalog *c)
+{
+	for (size_t i = c->record_count; i-- > 0;)
+		if (is_takeover(&c->records[i]))
+			return &c->records[i];
+	return NULL;
+}
+
+/* A group that obeys no records is a line of its own, unless they name it now or it has rejoined. */
+static bool is_independent(const struct catalog *c, const struct point *p)
+{
+	for (size_t i = 0; p->left_pairing && i < c->record_count; i++) {
+		const struct ownership *r = &c->records[i];
+
+		if (is_takeover(r) && same(r->group_id, p->info.group_id) &&
+		    (i + 1 == c->record_count || r->first_lsn > (int64_t)p->info.lsn))
+			return false;
+	}
+	return p->left_pairing;
+}
+
+/* Backups from before a group's first takeover count with that, except those that it made as a standby. */
+static int64_t takeover_of(const struct catalog *c, const struct point *p)
+{
+	int64_t found = 0;
+
+	for (size_t i = 0; i < c->record_count; i++) {
+		const struct ownership *r = &c->records[i];
+		bool is_earlier = p->generation != 0 && p->generation < r->generation;
+
+		if (!is_takeover(r) || !same(r->group_id, p->info.group_id))
+			continue;
+		if (found == 0 && is_earlier)
+			found = p->generation;
+		else if (found == 0 || (!is_earlier && (int64_t)p->info.lsn >= r->first_lsn))
+			found = r->generation;
+	}
+	return is_independent(c, p) ? 0 : found;
+}
+
+/* The clusters' clocks need not agree.  Points of other lines keep their places. */
+static void order_by_takeover(struct catalog *c)
+{
+	for (size_t i = 1; i < c->point_count; i++) {
+		struct point moved = c->points[i];
+		size_t to = i;
+
+		for (size_t k = i; moved.takeover != 0 && k-- > 0;) {
+			if (c->points[k].takeover == 0)
+				continue;
+			if (c->points[k].takeover <= moved.takeover)
+				break;
+			c->points[to] = c->points[k];
+			to = k;
+		}
+		c->points[to] = moved;
+	}
+}
+
+static const char *line_of(const struct point *p)
+{
+	return p->takeover != 0 ? RECORDED : p->info.group_id;
+}
+
+/* NULL if the group has neither backups nor records. */
+static const char *line_of_group(const struct catalog *c, const char *id)
+{
+	for (size_t i = c->point_count; i-- > 0;)
+		if (same(c->points[i].info.group_id, id))
+			return line_of(&c->points[i]);
+	for (size_t i = 0; i < c->record_count; i++)
+		if (same(c->records[i].group_id, id))
+			return RECORDED;
+	return NULL;
+}
+
+/* A restore at another site may be a test, and so may one whose origin has gone on. */
+static const char *replaced_line(const struct catalog *c, const struct point *first)
+{
+	const char *origin = line_of_group(c, first->restored_from);
+	bool same_site = false;
+
+	for (const struct point *p = c->points; origin != NULL && p < c->points + c->point_count;
+	     p++) {
+		if (!same(line_of(p), origin))
+			continue;
+		if (p >= first)
+			return "";
+		same_site |= same(p->info.site, first->info.site);
+	}
+	return same_site ? origin : "";
+}
+
+/* `lines` maps each line to the one that it continues.  The result is "" if the choice is ambiguous. */
+static const char *current_line(const struct catalog *c, json_t *lines)
+{
+	const char *own = c->own_id != NULL ? line_of_group(c, c->own_id) : NULL;
+	const char *last = line_of(&c->points[c->point_count - 1]);
+	size_t joined = 0;
+
+	if (own != NULL)
+		return own;
+	for (const char *line = last; line[0] != '\0'; line = member_text(lines, line))
+		joined++;
+	return joined == json_object_size(lines) ? last : "";
+}
+
+static void mark_current_line(struct catalog *c)
+{
+	json_t *lines = json_object();
+
+	for (struct point *p = c->points; p < c->points + c->point_count; p++) {
+		p->info.standing = BACKUP_OTHER;
+		if (json_object_get(lines, line_of(p)) == NULL)
+			json_object_set_new(lines, line_of(p), json_string(replaced_line(c, p)));
+	}
+	for (const char *line = current_line(c, lines); line[0] != '\0';
+	     line = member_text(lines, line))
+		for (struct point *p = c->points; p < c->points + c->point_count; p++)
+			if (same(line_of(p), line))
+				p->info.standing = BACKUP_CURRENT;
+	json_decref(lines);
+}
+
+static void discard(struct point *p)
+{
+	if (p->info.standing == BACKUP_CURRENT)
+		p->info.standing = BACKUP_DISCARDED;
+}
+
+/* Records of 0.5.0 name no base, and a base can have been pruned.  Its time decides then. */
+static void discard_after_record(struct catalog *c, const struct ownership *r)
+{
+	const struct point *base = catalog_point(c, is_takeover(r) ? r->base : r->final);
+	bool has_moved = r > c->records && !same(r[-1].group_id, r->group_id);
+
+	for (struct point *p = c->points; p < c->points + c->point_count; p++) {
+		if (p->takeover == 0 || p->takeover >= r->generation)
+			continue;
+		if (r->replaced == r->generation ||
+		    (base != NULL ? p > base : has_moved && p->info.time_s > r->point_s))
+			discard(p);
+	}
+}
+
+/* A snapshot from before a forced failover can have a higher LSN than those after it. */
+static void discard_branches(struct catalog *c)
+{
+	const struct point *forced = NULL;
+
+	for (struct point *p = c->points; p < c->points + c->point_count; p++) {
+		bool predates = forced != NULL && same(forced->info.group_id, p->info.group_id) &&
+				p->ancestry.forced_epoch < forced->ancestry.forced_epoch &&
+				p->info.time_s < forced->info.time_s;
+
+		if (p->of_branch || (predates && p->info.policy[0] == '\0'))
+			discard(p);
+		else if (p->ancestry.forced_epoch != 0)
+			forced = p;
+	}
+}
+
+static bool is_same_ownership(const struct point *a, const struct point *b)
+{
+	return a->takeover == b->takeover && same(a->info.group_id, b->info.group_id);
+}
+
+static bool is_takeover_base(const struct catalog *c, const struct point *p)
+{
+	for (size_t i = 0; i < c->record_count; i++)
+		if (is_takeover(&c->records[i]) && c->records[i].generation > p->takeover &&
+		    same(c->records[i].base, p->info.id))
+			return true;
+	return false;
+}
+
+/* The end of the surviving history among the current points of one group and takeover, from `first` on. */
+static struct ancestry find_head(const struct catalog *c, const struct point *first)
+{
+	struct ancestry head = first->ancestry;
+
+	for (const struct point *p = first; p < c->points + c->point_count; p++) {
+		uint64_t inherited;
+
+		if (p->info.standing != BACKUP_CURRENT || !is_same_ownership(p, first))
+			continue;
+		if (is_takeover_base(c, p))
+			return p->ancestry;
+		if (ancestry_contains(&head, &p->ancestry) ||
+		    ancestry_discards(&head, &p->ancestry))
+			continue;
+		/* A point may not know of a forced failover that its predecessor records. */
+		inherited = ancestry_contains(&p->ancestry, &head) ? head.forced_epoch : 0;
+		head = p->ancestry;
+		if (head.forced_epoch < inherited)
+			head.forced_epoch = inherited;
+	}
+	return head;
+}
+
+static void discard_deposed_of(struct catalog *c, struct point *first, bool *visited)
+{
+	const struct ancestry head = find_head(c, first);
+
+	for (struct point *p = first; p < c->points + c->point_count; p++) {
+		if (!is_same_ownership(p, first))
+			continue;
+		visited[p - c->points] = true;
+		if (ancestry_discards(&head, &p->ancestry))
+			discard(p);
+	}
+}
+
+static void discard_deposed(struct catalog *c)
+{
+	bool *visited = allocate(c->point_count * sizeof(*visited));
+
+	for (size_t i = 0; i < c->point_count; i++)
+		if (!visited[i] && c->points[i].info.standing == BACKUP_CURRENT)
+			discard_deposed_of(c, &c->points[i], visited);
+	free(visited);
+}
+
+void lineage_trace(struct catalog *c)
+{
+	if (c->point_count == 0)
+		return;
+	for (size_t i = 0; i < c->point_count; i++)
+		c->points[i].takeover = takeover_of(c, &c->points[i]);
+	order_by_takeover(c);
+	mark_current_line(c);
+	for (size_t i = 0; i < c->record_count; i++)
+		discard_after_record(c, &c->records[i]);
+	discard_branches(c);
+	discard_deposed(c);
+}
+
+struct point *lineage_newest(const struct catalog *c)
+{
+	for (size_t i = c->point_count; i-- > 0;)
+		if (c->points[i].info.standing == BACKUP_CURRENT)
+			return &c->points[i];
+	return NULL;
+}
+
+bool lineage_is_deposed(const struct catalog *c, const struct point *p)
+{
+	for (const struct point *q = c->points; q < c->points + c->point_count; q++)
+		if (q->info.standing == BACKUP_CURRENT && is_same_ownership(p, q) &&
+		    q->ancestry.forced_epoch > ancestry_epoch(&p->ancestry) &&
+		    ancestry_contains(&q->ancestry, &p->ancestry))
+			return true;
+	return p->info.standing == BACKUP_DISCARDED;
+}
+
+const char *lineage_rival(const struct catalog *c)
+{
+	const struct point *last = c->point_count > 0 ? &c->points[c->point_count - 1] : NULL;
+
+	return last != NULL && last->info.standing != BACKUP_CURRENT ? last->info.name : "";
+}

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What a runner does next.
+ *
+ * The service runs where the hold is, not where the primary is.  A runner that hears nothing therefore changes
+ * nothing: its I/O waits, its addresses lapse, and it continues if a primary later confirms its holds.  It stops
+ * only when it is told to, or knows that its volumes are lost.
+ */
+#include "tools/lib/service/decide.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/base/saturate.h"
+
+#define FRESH_NS (3 * SEC_NS)
+#define YIELD_MS 2000U
+/* The kernel looks for expired addresses at most once a second. */
+#define LEASE_MARGIN_NS (1250 * MS_NS)
+/* After a cut, `attach` may need its own timeout to notice that its connection is dead. */
+#define RECONNECT_MS 15000U
+#define EXIT_WAIT_NS (5 * SEC_NS)
+#define BACKOFF_NS_MIN (5 * SEC_NS)
+#define BACKOFF_NS_MAX (300 * SEC_NS)
+
+void service_view_from_reply(const Adm__ServiceReply *reply, const char *machine, uint64_t asked_ns,
+			     struct service_view *ret)
+{
+	const Adm__Service *s = reply->service;
+
+	*ret = (struct service_view){.asked_ns = asked_ns};
+	if (s == NULL)
+		return;
+	ret->generation = reply->generation;
+	ret->silent_ms = reply->silent_ms;
+	ret->available_ms = reply->available_ms;
+	ret->lease_ms = reply->lease_ms;
+	ret->standbys = s->standbys;
+	ret->failures = s->failures;
+	ret->member = reply->member;
+	ret->owner = reply->owner;
+	ret->stopped = s->stopped;
+	ret->available = reply->available;
+	ret->distant = reply->distant;
+	ret->yields = reply->yields;
+	ret->moves_here = strcmp(s->target, machine) == 0;
+	ret->moves_away = s->target[0] != '\0' && !ret->moves_here;
+	for (size_t i = 0; i < reply->n_tokens && i < SERVICE_VOLUMES_MAX; i++)
+		snprintf(ret->tokens.items[ret->tokens.count++], sizeof(ret->tokens.items[0]), "%s",
+			 reply->tokens[i]);
+}
+
+static bool has_holds(const struct service_facts *f)
+{
+	return f->view.owner && f->tokens.count != 0 &&
+	       memcmp(&f->tokens, &f->view.tokens, sizeof(f->tokens)) == 0;
+}
+
+uint32_t service_lease_s(const struct service_facts *f)
+{
+	uint64_t end_ns = f->view.asked_ns + f->view.lease_ms * MS_NS;
+
+	return has_holds(f) ? (uint32_t)(sub_or_zero(end_ns, f->now_ns + LEASE_MARGIN_NS) / SEC_NS)
+			    : 0;
+}
+
+uint64_t service_backoff_ns(uint32_t failures)
+{
+	uint64_t ns = BACKOFF_NS_MIN;
+
+	while (failures-- > 1 && ns < BACKOFF_NS_MAX)
+		ns *= 2;
+	return min_u64(ns, BACKOFF_NS_MAX);
+}
+
+static bool is_wanted_here(const struct service_facts *f)
+{
+	return f->exit_ns == 0 && f->view.member && !f->view.stopped && !f->view.moves_away;
+}
+
+static enum service_action decide_idle(const struct service_facts *f)
+{
+	const struct service_view *v = &f->view;
+	bool fresh = v->asked_ns > f->changed_ns && f->now_ns - v->asked_ns < FRESH_NS;
+
+	if (f->exit_ns != 0 &&
+	    (f->now_ns - f->exit_ns >= EXIT_WAIT_NS || (!v->owner && (fresh || !f->must_release))))
+		return SERVICE_EXIT;
+	if (!fresh)
+		return SERVICE_WAIT;
+	if (v->owner)
+		return is_wanted_here(f) && !f->must_release && v->tokens.count != 0
+			       ? SERVICE_START
+			       : SERVICE_RELEASE;
+	if (!v->available || !is_wanted_here(f))
+		return SERVICE_WAIT;
+	if (v->moves_here)
+		return SERVICE_TAKE;
+	return v->distant || f->now_ns < f->backoff_ns || (v->yields && v->available_ms < YIELD_MS)
+		       ? SERVICE_WAIT
+		       : SERVICE_TAKE;
+}
+
+static bool has_lasted(const struct service_facts *f, uint64_t since_ns, uint64_t ms)
+{
+	return since_ns != 0 && f->now_ns - since_ns >= ms * MS_NS;
+}
+
+/* The primary answers the runner, but has not heard its attachments. */
+static bool is_cut_off_from_volumes(const struct service_facts *f)
+{
+	uint64_t limit_ms = (uint64_t)f->after_ms + RECONNECT_MS;
+
+	return f->view.silent_ms >= limit_ms && has_lasted(f, f->answered_ns, limit_ms);
+}
+
+static struct service_decision decide_abort(const struct service_facts *f)
+{
+	if (f->view.asked_ns != 0 && !has_holds(f))
+		return (struct service_decision){SERVICE_ABORT, "this machine is fenced"};
+	if (f->attachment_failed)
+		return (struct service_decision){SERVICE_ABORT, "an attachment has failed",
+						 .restart = true};
+	if (has_lasted(f, f->denied_ns, f->after_ms))
+		return (struct service_decision){SERVICE_ABORT,
+						 "this machine is no longer admitted"};
+	if (is_cut_off_from_volumes(f) && (f->view.standbys != 0 || f->phase == SERVICE_STOPPING))
+		return (struct service_decision){SERVICE_ABORT,
+						 "it cannot reach the primary's NBD port",
+						 .is_failure = true};
+	return (struct service_decision){SERVICE_WAIT};
+}
+
+struct service_decision service_decide(const struct service_facts *f)
+{
+	struct service_decision d = {SERVICE_WAIT};
+
+	if (f->phase == SERVICE_IDLE)
+		return (struct service_decision){decide_idle(f)};
+	if (!f->aborting)
+		d = decide_abort(f);
+	if (d.action != SERVICE_WAIT || f->phase == SERVICE_STOPPING)
+		return d;
+	if (f->exit_ns != 0)
+		return (struct service_decision){SERVICE_STOP, "the runner was told to exit"};
+	if (f->view.stopped || f->view.moves_away)
+		return (struct service_decision){SERVICE_STOP, f->view.stopped ? "it is to stop"
+									       : "it is to move"};
+	return d;
+}

@@ -1,0 +1,302 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The file in which `service add` records a service.
+ *
+ * Units, mount points and addresses are only here, and never in the cluster: whoever could change them could
+ * run programs as root.  For the same reason, the runner refuses a file that anybody else may write.
+ */
+#include "tools/lib/service/definition.h"
+
+#include <errno.h>
+#include <glob.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "engine/base/size.h"
+#include "engine/os/posix/file.h"
+#include "proto/label_terms.h"
+#include "tools/lib/common/util.h"
+#include "tools/lib/service/address.h"
+
+#define INSTANCE_FILE SERVICE_RUN_DIRECTORY "/instance"
+#define REPAIR_HINT \
+	"Correct the file, or copy it from another machine of the service and change \"machine\"."
+#define UNIT_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.@\\-"
+
+static const struct {
+	const char *key;
+	size_t offset;
+} lists[] = {
+	{"volumes", offsetof(struct service_definition, volumes)},
+	{"mounts", offsetof(struct service_definition, mounts)},
+	{"addresses", offsetof(struct service_definition, addresses)},
+	{"units", offsetof(struct service_definition, units)},
+	{"admin", offsetof(struct service_definition, admin)},
+	{"sites", offsetof(struct service_definition, sites)},
+};
+
+const char *service_name(const struct service_definition *d, char separator,
+			 char ret[SERVICE_NAME_BYTES])
+{
+	format_into(ret, (size_t)SERVICE_NAME_BYTES, "%s%c%s", d->group, separator,
+		    d->volumes.items[0]);
+	return ret;
+}
+
+int service_list_add(struct service_list *list, const char *what, const char *text,
+		     struct ts_error *error)
+{
+	if (list->count == SERVICE_LIST_MAX)
+		return FAIL(error, "usage", "a service has at most %u %s", SERVICE_LIST_MAX, what);
+	if (strlen(text) >= SERVICE_TEXT_BYTES)
+		return FAIL(error, "usage", "'%.40s...' is longer than %u bytes", text,
+			    SERVICE_TEXT_BYTES - 1);
+	COPY(list->items[list->count], text);
+	list->count++;
+	return 0;
+}
+
+bool service_list_has(const struct service_list *list, const char *text)
+{
+	for (uint32_t i = 0; i < list->count; i++)
+		if (strcmp(list->items[i], text) == 0)
+			return true;
+	return false;
+}
+
+/* The path goes into a unit file, and is compared with the kernel's list of mounts. */
+static int check_path(const char *what, const char *path, struct ts_error *error)
+{
+	char closed[SERVICE_TEXT_BYTES + 1];
+
+	FORMAT(closed, "%s/", path);
+	if (path[0] != '/' || strstr(closed, "//") != NULL || strstr(closed, "/./") != NULL ||
+	    strstr(closed, "/../") != NULL)
+		return FAIL(error, "usage",
+			    "invalid %s '%s': expected an absolute path such as /srv/db", what,
+			    path);
+	if (strpbrk(path, " %\"'\\") != NULL || !label_value_is_valid(path))
+		return FAIL(error, "usage",
+			    "invalid %s '%s': it must not contain spaces, quotes, '\\' or '%%'",
+			    what, path);
+	return 0;
+}
+
+static int check_volume(const struct service_definition *d, uint32_t index, struct ts_error *error)
+{
+	const char *mount = d->mounts.items[index];
+	size_t length = strlen(mount);
+
+	if (!name_is_valid(d->volumes.items[index]))
+		return FAIL(error, "usage", "invalid volume name '%s'", d->volumes.items[index]);
+	if (length != 0 && check_path("mount point", mount, error) < 0)
+		return -1;
+	for (uint32_t i = 0; i < index; i++) {
+		const char *earlier = d->mounts.items[i];
+
+		if (strcmp(d->volumes.items[i], d->volumes.items[index]) == 0)
+			return FAIL(error, "usage", "volume %s is named twice",
+				    d->volumes.items[i]);
+		if (length != 0 && starts_with(earlier, mount) &&
+		    (earlier[length] == '\0' || earlier[length] == '/'))
+			return FAIL(error, "usage", "the mount point %s would hide %s", mount,
+				    earlier);
+	}
+	return 0;
+}
+
+static int check_units_and_addresses(const struct service_definition *d, struct ts_error *error)
+{
+	struct service_address address;
+
+	for (uint32_t i = 0; i < d->units.count; i++) {
+		const char *unit = d->units.items[i];
+
+		if (unit[0] == '\0' || unit[0] == '-' || unit[0] == '.' ||
+		    unit[strspn(unit, UNIT_CHARACTERS)] != '\0')
+			return FAIL(error, "usage",
+				    "invalid unit '%s': expected a name such as nginx.service",
+				    unit);
+	}
+	for (uint32_t i = 0; i < d->addresses.count; i++)
+		if (service_address_parse(d->addresses.items[i], &address, error) < 0)
+			return -1;
+	return 0;
+}
+
+int service_definition_check(const struct service_definition *d, struct ts_error *error)
+{
+	if (!name_is_valid(d->machine))
+		return FAIL(
+			error, "usage",
+			"invalid machine name '%s': use --machine with up to 63 letters, digits, "
+			"'.', '_' or '-'",
+			d->machine);
+	if (d->near[0] != '\0' && !site_name_is_valid(d->near))
+		return FAIL(error, "usage", "invalid site name '%s'", d->near);
+	if (d->after_ms < SERVICE_AFTER_MS_MIN || d->after_ms > SERVICE_AFTER_MS_MAX)
+		return FAIL(error, "usage", "invalid --after: expected a duration from 5s to 1h");
+	if (d->volumes.count == 0 || d->volumes.count > SERVICE_VOLUMES_MAX ||
+	    d->mounts.count != d->volumes.count)
+		return FAIL(error, "usage", "a service has 1 to %u volumes", SERVICE_VOLUMES_MAX);
+	if (d->admin.count == 0)
+		return FAIL(error, "usage", "the service has no admin address of a site");
+	if (d->socket[0] != '\0' && d->mounts.items[0][0] != '\0')
+		return FAIL(error, "usage", "--socket cannot be combined with --mount");
+	if (d->socket[0] != '\0' && check_path("socket", d->socket, error) < 0)
+		return -1;
+	for (uint32_t i = 0; i < d->volumes.count; i++)
+		if (check_volume(d, i, error) < 0)
+			return -1;
+	return check_units_and_addresses(d, error);
+}
+
+static void path_of(const char *group, const char *volume, char ret[PATH_BYTES])
+{
+	format_into(ret, PATH_BYTES, SERVICE_CONFIG_DIRECTORY "/%s:%s.json", group, volume);
+}
+
+static json_t *encode(const struct service_definition *d)
+{
+	json_t *document = json_pack(
+		"{ss ss ss sI ss ss}", "group", d->group, "machine", d->machine, "near", d->near,
+		"after_ms", (json_int_t)d->after_ms, "socket", d->socket, "tls_certs", d->certs);
+
+	for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
+		const struct service_list *list = (const void *)((const char *)d + lists[i].offset);
+		json_t *array = json_array();
+
+		for (uint32_t k = 0; k < list->count; k++)
+			json_array_append_new(array, json_string(list->items[k]));
+		json_object_set_new(document, lists[i].key, array);
+	}
+	return document;
+}
+
+static int decode(const json_t *document, struct service_definition *ret, struct ts_error *error)
+{
+	int64_t after_ms = member_number(document, "after_ms");
+
+	memset(ret, 0, sizeof(*ret));
+	COPY(ret->group, member_text(document, "group"));
+	COPY(ret->machine, member_text(document, "machine"));
+	COPY(ret->near, member_text(document, "near"));
+	COPY(ret->socket, member_text(document, "socket"));
+	COPY(ret->certs, member_text(document, "tls_certs"));
+	ret->after_ms = after_ms > 0 && after_ms <= SERVICE_AFTER_MS_MAX ? (uint32_t)after_ms : 0;
+	for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
+		const json_t *array = json_object_get(document, lists[i].key);
+
+		if (!json_is_array(array))
+			return FAIL(error, "usage", "%s must be a list of strings", lists[i].key);
+		for (size_t k = 0; k < json_array_size(array); k++) {
+			const char *text = json_string_value(json_array_get(array, k));
+
+			if (text == NULL)
+				return FAIL(error, "usage", "%s must be a list of strings",
+					    lists[i].key);
+			if (service_list_add((void *)((char *)ret + lists[i].offset), lists[i].key,
+					     text, error) < 0)
+				return -1;
+		}
+	}
+	return service_definition_check(ret, error);
+}
+
+static int load(const char *path, struct service_definition *ret, struct ts_error *error)
+{
+	char expected[PATH_BYTES];
+	json_t *document;
+	struct stat st;
+	int rc;
+
+	if (stat(path, &st) < 0)
+		return errno == ENOENT ? FAIL(error, "not_found", "there is no file %s", path)
+				       : FAIL_ERRNO(error, "read", path);
+	if ((st.st_uid != 0 && st.st_uid != geteuid()) || (st.st_mode & 022) != 0)
+		return FAIL(error, "permission",
+			    "cannot use %s: users other than root can change it", path);
+	document = document_load(path, error);
+	if (document == NULL && ts_error_is(error, "corrupt"))
+		COPY(error->hint, REPAIR_HINT);
+	if (document == NULL)
+		return -1;
+	rc = decode(document, ret, error);
+	json_decref(document);
+	if (rc < 0)
+		return FAIL_HINT(error, "config", REPAIR_HINT, "cannot use %s: %s", path,
+				 error->message);
+	path_of(ret->group, ret->volumes.items[0], expected);
+	return strcmp(path, expected) == 0
+		       ? 0
+		       : FAIL(error, "config", "cannot use %s: it describes another service", path);
+}
+
+int service_definition_load(const char *group, const char *volume, struct service_definition *ret,
+			    struct ts_error *error)
+{
+	char path[PATH_BYTES];
+
+	path_of(group, volume, path);
+	return load(path, ret, error);
+}
+
+bool service_definition_next(size_t *cursor, struct service_definition *ret)
+{
+	struct ts_error ignored; /* its runner reports that */
+	glob_t files = {0};
+	bool found = false;
+
+	(void)glob(SERVICE_CONFIG_DIRECTORY "/*.json", 0, NULL, &files);
+	while (!found && *cursor < files.gl_pathc)
+		found = load(files.gl_pathv[(*cursor)++], ret, &ignored) == 0;
+	globfree(&files);
+	return found;
+}
+
+int service_definition_save(const struct service_definition *d, struct ts_error *error)
+{
+	char path[PATH_BYTES];
+
+	path_of(d->group, d->volumes.items[0], path);
+	if (directory_create(SERVICE_CONFIG_DIRECTORY, error) < 0)
+		return -1;
+	/* The file would otherwise get the owner of /etc/twinshore, who may be the daemon's user. */
+	if (chown(SERVICE_CONFIG_DIRECTORY, geteuid(), getegid()) < 0)
+		return FAIL_ERRNO(error, "change the owner of", SERVICE_CONFIG_DIRECTORY);
+	return document_save(path, encode(d), error);
+}
+
+void service_definition_delete(const struct service_definition *d)
+{
+	char path[PATH_BYTES];
+
+	path_of(d->group, d->volumes.items[0], path);
+	(void)unlink(path);
+}
+
+bool service_definition_equal(const struct service_definition *a,
+			      const struct service_definition *b)
+{
+	json_t *x = encode(a), *y = encode(b);
+	bool equal = json_equal(x, y) != 0;
+
+	json_decref(x);
+	json_decref(y);
+	return equal;
+}
+
+int service_instance(char ret[SERVICE_INSTANCE_BYTES + 1], struct ts_error *error)
+{
+	uint8_t random[SERVICE_INSTANCE_BYTES / 2];
+
+	random_fill(random, sizeof(random));
+	hex_format(random, sizeof(random), ret);
+	if (directory_create(SERVICE_RUN_DIRECTORY, error) < 0 ||
+	    (file_publish(INSTANCE_FILE, ret, SERVICE_INSTANCE_BYTES, true, error) < 0 &&
+	     !ts_error_is(error, "exists")))
+		return -1;
+	if (file_read(INSTANCE_FILE, ret, SERVICE_INSTANCE_BYTES) != (int)SERVICE_INSTANCE_BYTES)
+		return FAIL(error, "io", "cannot read %s", INSTANCE_FILE);
+	return 0;
+}

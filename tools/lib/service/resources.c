@@ -1,0 +1,543 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Starting, watching and stopping what a service consists of.
+ *
+ * A plan is a list of steps, most of which run a command.  A step is skipped if its result is already there.
+ * So a restarted runner adopts a running service by starting it, and the harsher steps of a stop simply follow
+ * the gentle ones.
+ *
+ * A stop flushes the volumes, and so needs a primary.  An abort does not: it disconnects the devices, which
+ * fails the I/O that keeps the units and mounts from ending.  The volumes are then as after a power cut.  A stop
+ * that takes too long becomes an abort, and an abort always ends, because the holds fence whatever it leaves.
+ */
+#include "tools/lib/service/resources.h"
+
+#include <mntent.h>
+#include <stdarg.h>
+
+#include "engine/base/assert.h"
+#include "engine/base/utf8.h"
+#include "tools/lib/service/address.h"
+
+#define START_NS (3600 * SEC_NS) /* of one step; a database may have to recover first */
+#define STOP_NS (900 * SEC_NS)
+#define STOP_UNSERVED_NS (120 * SEC_NS)
+#define ABORT_NS (10 * SEC_NS)
+#define PROBE_NS (2 * SEC_NS)
+#define PROBE_TIMEOUT_NS (60 * SEC_NS)
+#define PROBE_MISSES 2U /* a restart by systemd passes through a moment in which the unit is down */
+#define EXIT_TIMEOUT 5	/* of twinshore */
+
+enum step_kind {
+	STEP_ATTACH,
+	STEP_MOUNT,
+	STEP_ADD_ADDRESSES,
+	STEP_RESET_UNITS,
+	STEP_START_UNIT,
+	STEP_QUEUE_STOP,
+	STEP_STOP_UNIT,
+	STEP_KILL_UNITS,
+	STEP_REMOVE_ADDRESSES,
+	STEP_UNMOUNT,
+	STEP_KILL_USERS,
+	STEP_UNMOUNT_LAZILY,
+	STEP_DETACH,
+	STEP_DISCONNECT,
+};
+
+struct command_line {
+	const char *argv[TASK_ARGUMENTS_MAX];
+	uint32_t count;
+};
+
+const char *mount_source(const char *path, char ret[PATH_BYTES])
+{
+	FILE *table = setmntent("/proc/self/mounts", "re");
+	char text[4 * PATH_BYTES];
+	struct mntent entry;
+
+	ret[0] = '\0';
+	while (table != NULL && getmntent_r(table, &entry, text, sizeof(text)) != NULL)
+		if (strcmp(entry.mnt_dir, path) == 0)
+			format_into(ret, PATH_BYTES, "%s", entry.mnt_fsname);
+	if (table != NULL)
+		endmntent(table);
+	return ret;
+}
+
+/* After a disconnect the attachment is gone, so its device is not known. */
+static bool is_mounted(const struct resources *r, uint32_t index)
+{
+	const char *path = r->definition->mounts.items[index];
+	char source[PATH_BYTES];
+
+	return path[0] != '\0' && starts_with(mount_source(path, source), "/dev/nbd");
+}
+
+static const char *volume_name(const struct resources *r, uint32_t index,
+			       char ret[SERVICE_NAME_BYTES])
+{
+	format_into(ret, (size_t)SERVICE_NAME_BYTES, "%s/%s", r->definition->group,
+		    r->definition->volumes.items[index]);
+	return ret;
+}
+
+static bool find_attachment(struct resources *r, uint32_t index, struct attachment *ret)
+{
+	const char *token = r->tokens.items[index];
+	struct attachment a;
+	bool found = r->keys[index][0] != '\0' &&
+		     attachment_load(ATTACHMENT_FOLDER, r->keys[index], ret) == 0 &&
+		     strcmp(ret->holder_token, token) == 0;
+
+	if (found)
+		return true;
+	for (void *at = NULL; attachment_next(ATTACHMENT_FOLDER, &at, &a);) {
+		if (strcmp(a.holder_token, token) != 0)
+			continue;
+		COPY(r->keys[index], a.key);
+		*ret = a;
+		found = true;
+	}
+	return found;
+}
+
+/* The first failure explains the later ones.  It becomes a label, and so one line of valid text. */
+PRINTF_LIKE(2, 3)
+static void fail(struct resources *r, const char *fmt, ...)
+{
+	char text[2 * PATH_BYTES];
+	size_t length;
+	va_list ap;
+
+	if (r->failure[0] != '\0')
+		return;
+	va_start(ap, fmt);
+	vsnprintf(text, sizeof(text), fmt, ap);
+	va_end(ap);
+	for (char *c = text; (c = strchr(c, '\n')) != NULL;)
+		*c = ' ';
+	for (length = strlen(text); length > 0 && text[length - 1] == ' ';)
+		text[--length] = '\0';
+	utf8_escape(text, r->failure, sizeof(r->failure));
+}
+
+/* --- plans --- */
+
+static void add_step(struct resources *r, enum step_kind kind, uint32_t index)
+{
+	assert(r->step_count < RESOURCE_STEPS_MAX);
+	r->steps[r->step_count++] = (struct resource_step){(uint8_t)kind, (uint8_t)index};
+}
+
+static void add_forward(struct resources *r, enum step_kind kind, uint32_t count)
+{
+	for (uint32_t i = 0; i < count; i++)
+		add_step(r, kind, i);
+}
+
+static void add_backward(struct resources *r, enum step_kind kind, uint32_t count)
+{
+	while (count-- > 0)
+		add_step(r, kind, count);
+}
+
+static void add_unmounts(struct resources *r)
+{
+	for (uint32_t i = r->definition->volumes.count; i-- > 0;) {
+		add_step(r, STEP_UNMOUNT, i);
+		add_step(r, STEP_KILL_USERS, i);
+		add_step(r, STEP_UNMOUNT, i);
+		add_step(r, STEP_UNMOUNT_LAZILY, i);
+	}
+}
+
+static void write_plan(struct resources *r, enum resource_plan plan)
+{
+	uint32_t volumes = r->definition->volumes.count, units = r->definition->units.count;
+
+	r->plan = plan;
+	r->step_count = r->next = 0;
+	r->began = r->abort_is_due = false;
+	r->leased_ns = monotonic_ns();
+	if (plan == PLAN_START) {
+		add_forward(r, STEP_ATTACH, volumes);
+		add_forward(r, STEP_MOUNT, volumes);
+		add_step(r, STEP_ADD_ADDRESSES, 0);
+		add_forward(r, STEP_RESET_UNITS, units != 0);
+		add_forward(r, STEP_START_UNIT, units);
+	} else if (plan == PLAN_STOP) {
+		add_backward(r, STEP_STOP_UNIT, units);
+		add_step(r, STEP_REMOVE_ADDRESSES, 0);
+		add_unmounts(r);
+		add_backward(r, STEP_DETACH, volumes);
+		add_backward(r, STEP_DISCONNECT, volumes);
+	} else {
+		add_step(r, STEP_REMOVE_ADDRESSES, 0);
+		add_forward(r, STEP_QUEUE_STOP, units != 0);
+		add_backward(r, STEP_DISCONNECT, volumes);
+		add_backward(r, STEP_STOP_UNIT, units);
+		add_forward(r, STEP_KILL_UNITS, units != 0);
+		add_unmounts(r);
+		add_backward(r, STEP_DISCONNECT, volumes);
+	}
+}
+
+static bool remove_addresses(struct resources *r)
+{
+	struct service_address address;
+	struct ts_error error;
+	bool removed = true;
+
+	r->has_addresses = false;
+	for (uint32_t i = 0; i < r->definition->addresses.count; i++)
+		removed &= service_address_parse(r->definition->addresses.items[i], &address,
+						 &error) == 0 &&
+			   service_address_remove(&address, &error) == 0;
+	return removed;
+}
+
+/* `attach` ends by itself within seconds.  If it were killed, a helper might appear after the detach. */
+void resources_plan(struct resources *r, enum resource_plan plan)
+{
+	bool attaches =
+		r->began && r->next < r->step_count && r->steps[r->next].kind == STEP_ATTACH;
+
+	service_task_abandon(&r->probe);
+	memset(r->misses, 0, sizeof(r->misses));
+	r->probe.began_ns = 0;
+	if (plan == PLAN_ABORT)
+		(void)remove_addresses(r);
+	if (!attaches)
+		service_task_abandon(&r->task);
+	write_plan(r, plan);
+}
+
+bool resources_are_aborting(const struct resources *r)
+{
+	return r->plan == PLAN_ABORT;
+}
+
+/* --- steps --- */
+
+static void add_words(struct command_line *c, const char *const *words)
+{
+	for (; *words != NULL; words++) {
+		assert(c->count + 1 < TASK_ARGUMENTS_MAX);
+		c->argv[c->count++] = *words;
+	}
+}
+
+#define ADD(c, ...) add_words(c, (const char *const[]){__VA_ARGS__, NULL})
+
+static void add_units(struct command_line *c, const struct service_definition *d)
+{
+	ADD(c, "--");
+	for (uint32_t i = 0; i < d->units.count; i++)
+		ADD(c, d->units.items[i]);
+}
+
+/* The configured sites may have been retired since, but the primary leads to the current ones. */
+static void add_sites(struct command_line *c, const struct resources *r)
+{
+	const struct service_list *sites = &r->definition->sites;
+	char primary[ENDPOINT_BYTES + sizeof("tcp:")];
+	uint32_t count = 0;
+
+	FORMAT(primary, "tcp:%s", r->primary);
+	if (r->primary[0] != '\0' && !service_list_has(sites, primary) &&
+	    !service_list_has(sites, r->primary)) {
+		ADD(c, "--site", r->primary);
+		count++;
+	}
+	for (uint32_t i = 0; i < sites->count && count++ < REMOTE_SITES_MAX; i++)
+		ADD(c, "--site", sites->items[i]);
+}
+
+static bool start_attach(struct resources *r, uint32_t index)
+{
+	const struct service_definition *d = r->definition;
+	char volume[SERVICE_NAME_BYTES];
+	struct command_line c = {0};
+	struct attachment a;
+
+	if (find_attachment(r, index, &a) && a.running &&
+	    (a.device[0] == '\0' || attachment_owns_device(&a)))
+		return false;
+	ADD(&c, r->program, "attach", volume_name(r, index, volume), "--holder-token",
+	    r->tokens.items[index]);
+	if (index == 0 && d->socket[0] != '\0')
+		ADD(&c, "--socket", d->socket);
+	else
+		ADD(&c, "--device", "auto");
+	if (d->certs[0] != '\0')
+		ADD(&c, "--tls-certs", d->certs);
+	add_sites(&c, r);
+	service_task_start(&r->task, c.argv);
+	return true;
+}
+
+/* Whether the volume is mounted.  The mount unit finds it by a link, so this checks that it was the right device. */
+static bool check_mount(struct resources *r, uint32_t index)
+{
+	const char *path = r->definition->mounts.items[index];
+	char source[PATH_BYTES];
+	struct attachment a;
+
+	if (mount_source(path, source)[0] == '\0')
+		return false;
+	if (!find_attachment(r, index, &a) || strcmp(source, a.device) != 0)
+		fail(r, "cannot use %s: %s is mounted there, which is not its volume", path,
+		     source);
+	return true;
+}
+
+static bool start_mount(struct resources *r, uint32_t index)
+{
+	const char *path = r->definition->mounts.items[index];
+	struct command_line c = {0};
+
+	if (path[0] == '\0' || check_mount(r, index))
+		return false;
+	ADD(&c, "systemctl", "start", path);
+	service_task_start(&r->task, c.argv);
+	return true;
+}
+
+static bool start_unmount(struct resources *r, enum step_kind kind, uint32_t index)
+{
+	const char *path = r->definition->mounts.items[index];
+	struct command_line c = {0};
+
+	if (!is_mounted(r, index))
+		return false;
+	if (kind == STEP_UNMOUNT)
+		ADD(&c, "systemctl", "stop", path);
+	else if (kind == STEP_KILL_USERS)
+		ADD(&c, "fuser", "--kill", "--ismountpoint", "--mount", path);
+	else
+		ADD(&c, "umount", "--lazy", "--no-canonicalize", path);
+	service_task_start(&r->task, c.argv);
+	return true;
+}
+
+static bool start_detach(struct resources *r, enum step_kind kind, uint32_t index)
+{
+	struct command_line c = {0};
+	struct attachment a;
+
+	if (!find_attachment(r, index, &a))
+		return false;
+	ADD(&c, r->program, "detach", a.socket);
+	if (kind == STEP_DISCONNECT)
+		ADD(&c, "--force");
+	service_task_start(&r->task, c.argv);
+	return true;
+}
+
+static bool start_systemctl(struct resources *r, enum step_kind kind, uint32_t index)
+{
+	struct command_line c = {0};
+
+	ADD(&c, "systemctl");
+	if (kind == STEP_RESET_UNITS)
+		ADD(&c, "reset-failed");
+	else if (kind == STEP_QUEUE_STOP)
+		ADD(&c, "stop", "--no-block");
+	else if (kind == STEP_KILL_UNITS)
+		ADD(&c, "kill", "--signal=KILL");
+	if (kind == STEP_START_UNIT || kind == STEP_STOP_UNIT)
+		ADD(&c, kind == STEP_START_UNIT ? "start" : "stop", "--",
+		    r->definition->units.items[index]);
+	else
+		add_units(&c, r->definition);
+	service_task_start(&r->task, c.argv);
+	return true;
+}
+
+/* Whether it has started a command. */
+static bool begin_step(struct resources *r, struct resource_step step)
+{
+	switch ((enum step_kind)step.kind) {
+	case STEP_ATTACH:
+		return start_attach(r, step.index);
+	case STEP_MOUNT:
+		return start_mount(r, step.index);
+	case STEP_ADD_ADDRESSES:
+		r->has_addresses = true;
+		return false;
+	case STEP_REMOVE_ADDRESSES:
+		return !remove_addresses(r);
+	case STEP_UNMOUNT:
+	case STEP_KILL_USERS:
+	case STEP_UNMOUNT_LAZILY:
+		return start_unmount(r, step.kind, step.index);
+	case STEP_DETACH:
+	case STEP_DISCONNECT:
+		return start_detach(r, step.kind, step.index);
+	case STEP_RESET_UNITS:
+	case STEP_START_UNIT:
+	case STEP_QUEUE_STOP:
+	case STEP_STOP_UNIT:
+	case STEP_KILL_UNITS:
+		break;
+	}
+	return start_systemctl(r, step.kind, step.index);
+}
+
+static bool is_overdue(const struct resources *r)
+{
+	uint64_t now_ns = monotonic_ns();
+
+	if (r->plan == PLAN_STOP)
+		return now_ns - r->step_ns >= STOP_NS || now_ns - r->leased_ns >= STOP_UNSERVED_NS;
+	return now_ns - r->step_ns >= (r->plan == PLAN_START ? START_NS : ABORT_NS);
+}
+
+/* False if the step is to be repeated.  If the primary stays out of reach, decide.c ends that. */
+static bool judge_start(struct resources *r, struct resource_step step)
+{
+	const struct service_definition *d = r->definition;
+	const char *output = r->task.output;
+
+	if (r->task.status == 0 && step.kind == STEP_MOUNT && !check_mount(r, step.index))
+		fail(r, "cannot mount %s: its unit has mounted nothing",
+		     d->mounts.items[step.index]);
+	if (r->task.status == 0 || step.kind == STEP_RESET_UNITS)
+		return true;
+	if (step.kind == STEP_ATTACH && r->task.status == EXIT_TIMEOUT)
+		return false;
+	if (step.kind == STEP_ATTACH)
+		fail(r, "%s",
+		     output + (starts_with(output, "twinshore: ") ? strlen("twinshore: ") : 0));
+	else if (step.kind == STEP_MOUNT)
+		fail(r, "cannot mount %s (does the volume have a filesystem?): %s",
+		     d->mounts.items[step.index], output);
+	else
+		fail(r, "cannot start %s: %s", d->units.items[step.index], output);
+	return true;
+}
+
+/* An address that cannot be removed is waited for, because the release lets another machine add it. */
+static bool is_in_progress(struct resources *r, struct resource_step step)
+{
+	if (step.kind == STEP_REMOVE_ADDRESSES)
+		return !remove_addresses(r) &&
+		       monotonic_ns() - r->step_ns < r->definition->after_ms * MS_NS;
+	if (!service_task_is_running(&r->task))
+		return false;
+	if (!is_overdue(r))
+		return true;
+	service_task_abandon(&r->task);
+	r->abort_is_due = r->plan == PLAN_STOP;
+	return false;
+}
+
+bool resources_advance(struct resources *r, bool leased)
+{
+	if (leased)
+		r->leased_ns = monotonic_ns();
+	service_tasks_collect(&r->task, &r->probe);
+	while (r->next < r->step_count && (r->plan != PLAN_START || r->failure[0] == '\0')) {
+		struct resource_step step = r->steps[r->next];
+
+		if (!r->began) {
+			if (service_task_is_running(&r->task) ||
+			    (r->plan == PLAN_START && step.kind != STEP_ATTACH && !leased))
+				return false;
+			r->step_ns = monotonic_ns();
+			r->began = begin_step(r, step);
+			r->next += !r->began;
+			/* The units may need the addresses, which the runner adds next. */
+			if (step.kind == STEP_ADD_ADDRESSES)
+				return false;
+			continue;
+		}
+		if (is_in_progress(r, step))
+			return false;
+		r->began = false;
+		r->next += r->plan != PLAN_START || judge_start(r, step);
+		if (r->abort_is_due)
+			resources_plan(r, PLAN_ABORT);
+	}
+	return r->next == r->step_count;
+}
+
+/* --- watching --- */
+
+/* One line for each unit, in order.  Other lines are warnings. */
+static void judge_probe(struct resources *r)
+{
+	const struct service_list *units = &r->definition->units;
+	char *rest = r->probe.output;
+	uint32_t index = 0;
+
+	for (const char *line; index < units->count && (line = strsep(&rest, "\n")) != NULL;) {
+		bool failed = strcmp(line, "failed") == 0;
+
+		if (line[0] == '\0' || strchr(line, ' ') != NULL)
+			continue;
+		r->misses[index] =
+			failed || strcmp(line, "inactive") == 0 ? r->misses[index] + 1 : 0;
+		if (r->misses[index] >= PROBE_MISSES)
+			fail(r, "%s %s", units->items[index],
+			     failed ? "has failed" : "has stopped");
+		index++;
+	}
+}
+
+static void probe(struct resources *r)
+{
+	const struct service_definition *d = r->definition;
+	uint64_t now_ns = monotonic_ns();
+	struct command_line c = {0};
+
+	if (service_task_is_running(&r->probe)) {
+		if (now_ns - r->probe.began_ns >= PROBE_TIMEOUT_NS)
+			service_task_abandon(&r->probe);
+		return;
+	}
+	if (r->probe.began_ns != 0) {
+		judge_probe(r);
+		r->probe.began_ns = 0;
+		r->probed_ns = now_ns;
+	}
+	if (now_ns - r->probed_ns < PROBE_NS)
+		return;
+	r->probed_ns = now_ns;
+	for (uint32_t i = 0; i < d->volumes.count; i++)
+		if (d->mounts.items[i][0] != '\0' && !is_mounted(r, i))
+			fail(r, "%s was unmounted", d->mounts.items[i]);
+	if (d->units.count == 0)
+		return;
+	ADD(&c, "systemctl", "is-active");
+	add_units(&c, d);
+	service_task_start(&r->probe, c.argv);
+}
+
+static bool is_past_attach(const struct resources *r)
+{
+	return r->plan != PLAN_START || r->next >= r->definition->volumes.count;
+}
+
+void resources_watch(struct resources *r, bool running)
+{
+	bool lacks_helper = false;
+
+	r->attachment_failed = false;
+	for (uint32_t i = 0; i < r->definition->volumes.count && is_past_attach(r); i++) {
+		char volume[SERVICE_NAME_BYTES];
+		struct attachment a;
+
+		if (find_attachment(r, i, &a)) {
+			r->attachment_failed |= a.state == REMOTE_FAILED;
+			lacks_helper |= !a.running && a.state != REMOTE_FAILED;
+		} else if (r->plan == PLAN_START) {
+			fail(r, "%s was detached", volume_name(r, i, volume));
+		}
+	}
+	if (lacks_helper && r->plan == PLAN_START)
+		resources_plan(r, PLAN_START);
+	else if (running)
+		probe(r);
+}

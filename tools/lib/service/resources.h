@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Starting, watching and stopping the attachments, mounts, addresses and units of a service; see resources.c. */
+#ifndef TS_SERVICE_RESOURCES_H
+#define TS_SERVICE_RESOURCES_H
+
+#include "tools/lib/service/decide.h"
+#include "tools/lib/service/definition.h"
+#include "tools/lib/service/task.h"
+
+#define RESOURCE_STEPS_MAX 64U
+
+enum resource_plan { PLAN_START, PLAN_STOP, PLAN_ABORT };
+
+struct resources {
+	const struct service_definition *definition;
+	struct service_tokens tokens;
+	char program[PATH_BYTES];     /* that attaches */
+	char primary[ENDPOINT_BYTES]; /* its NBD address, or "" */
+	/* The results. */
+	bool has_addresses; /* they are to be renewed */
+	bool attachment_failed;
+	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* "": none */
+	/* Private. */
+	enum resource_plan plan;
+	struct resource_step {
+		uint8_t kind, index;
+	} steps[RESOURCE_STEPS_MAX];
+	uint32_t step_count, next;
+	bool began, abort_is_due;
+	struct service_task task, probe;
+	uint64_t step_ns, probed_ns, leased_ns;
+	uint32_t misses[SERVICE_LIST_MAX]; /* probes in a row that found the unit down */
+	char keys[SERVICE_VOLUMES_MAX][ATTACHMENT_KEY_BYTES];
+};
+
+/* Replaces the current plan.  Each step leaves alone what is already as it should be. */
+void resources_plan(struct resources *r, enum resource_plan plan);
+/* Does what can be done without waiting.  `leased`: the primary has confirmed the holds.  True at the end. */
+bool resources_advance(struct resources *r, bool leased);
+/* Sets the results, and resumes an attachment whose helper has died.  `running`: the start is complete. */
+void resources_watch(struct resources *r, bool running);
+bool resources_are_aborting(const struct resources *r);
+
+/* What is mounted there, or "". */
+const char *mount_source(const char *path, char ret[PATH_BYTES]);
+
+#endif

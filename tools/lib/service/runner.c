@@ -1,0 +1,429 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The process that runs a service on this machine, or stands by for it.
+ *
+ * Its loop gathers the facts, lets decide.c choose an action, and advances the plan of resources.c.  While the
+ * service is here, nothing in the loop waits, so the addresses are renewed whatever the units do.
+ *
+ * The tokens in use are kept in a file under /run.  A runner that finds it has crashed or was killed, together with
+ * its helpers, and resumes the attachments before it has heard from any site.
+ */
+#include "tools/lib/service/runner.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "engine/os/posix/notify.h"
+#include "tools/lib/client/request.h"
+#include "tools/lib/service/address.h"
+#include "tools/lib/service/primary.h"
+#include "tools/lib/service/resources.h"
+
+#define TICK_NS (100 * MS_NS)
+#define WATCHDOG_NS (2 * SEC_NS)
+#define CHANGE_TIMEOUT_MS 3000U
+#define STABLE_NS (600 * SEC_NS)
+#define COMPLAIN_NS (3 * SEC_NS) /* a failover is shorter, and not worth a message */
+/* Neighbors can miss an announcement, so the first renewals repeat it, and later ones do so rarely. */
+#define ANNOUNCEMENTS_FIRST 5U
+#define ANNOUNCE_NS (30 * SEC_NS)
+
+#define PHASE(name) ADM__SERVICE_REQUEST__PHASE__##name
+
+struct runner {
+	const struct service_definition *definition;
+	struct primary_watch *watch;
+	struct primary_news news;
+	struct service_facts facts;
+	struct resources resources;
+	struct site_cache sites;
+	char state_path[PATH_BYTES];
+	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* for the release */
+	bool restart;				     /* likewise */
+	bool is_outsider;			     /* it has said so */
+	uint32_t failures;			     /* in a row on this machine */
+	uint64_t running_ns, notified_ns, heard_ns, sites_version;
+	uint64_t renewed_ns; /* the view from which the addresses have their lifetime */
+	uint64_t lapse_ns, announced_ns;
+	uint32_t announcements;
+	char complaint[sizeof(((struct ts_error *)NULL)->code)];
+};
+
+PRINTF_LIKE(2, 3)
+static void say(const struct runner *r, const char *fmt, ...)
+{
+	char text[PATH_BYTES], status[sizeof(text) + sizeof("STATUS=")];
+	va_list ap;
+
+	va_start(ap, fmt);
+	format_escaped(text, sizeof(text), fmt, ap);
+	va_end(ap);
+	fprintf(stderr, "%s: %s\n", SERVICE_NAME(r->definition), text);
+	FORMAT(status, "STATUS=%s", text);
+	uring_notify(status);
+}
+
+/* --- the state file --- */
+
+static int save_tokens(const struct runner *r, struct ts_error *error)
+{
+	json_t *tokens = json_array();
+
+	for (uint32_t i = 0; i < r->facts.tokens.count; i++)
+		json_array_append_new(tokens, json_string(r->facts.tokens.items[i]));
+	return document_save(r->state_path, json_pack("{so}", "tokens", tokens), error);
+}
+
+static bool load_tokens(const struct runner *r, struct service_tokens *ret)
+{
+	struct ts_error ignored;
+	json_t *document = document_load(r->state_path, &ignored);
+	const json_t *tokens = json_object_get(document, "tokens");
+
+	*ret = (struct service_tokens){0};
+	while (ret->count < r->definition->volumes.count &&
+	       json_string_length(json_array_get(tokens, ret->count)) == HOLDER_TOKEN_BYTES) {
+		COPY(ret->items[ret->count], json_string_value(json_array_get(tokens, ret->count)));
+		ret->count++;
+	}
+	json_decref(document);
+	return ret->count == r->definition->volumes.count;
+}
+
+/* --- actions --- */
+
+static void request_change(struct runner *r, Adm__ServiceRequest__Action action)
+{
+	Adm__ServiceRequest m = ADM__SERVICE_REQUEST__INIT;
+	Adm__Response *response;
+	struct ts_error error;
+
+	m.action = action;
+	m.generation = r->facts.view.generation;
+	if (action == ADM__SERVICE_REQUEST__ACTION__RELEASE && r->facts.exit_ns == 0) {
+		m.failure = r->failure;
+		m.restart = r->restart && !r->facts.view.distant;
+	}
+	if (primary_watch_call(r->watch, &m, CHANGE_TIMEOUT_MS, &response, &error) < 0) {
+		say(r, "%s", error.message);
+		sleep_ns(5 * TICK_NS);
+	}
+	ts_response_free(response);
+	r->facts.changed_ns = monotonic_ns();
+}
+
+static void begin_stop(struct runner *r, enum resource_plan plan, const char *reason)
+{
+	say(r, "%s, because %s", plan == PLAN_ABORT ? "aborting" : "stopping", reason);
+	r->facts.phase = SERVICE_STOPPING;
+	resources_plan(&r->resources, plan);
+}
+
+static void begin_start(struct runner *r, const struct service_tokens *tokens)
+{
+	struct ts_error error;
+
+	r->facts.tokens = r->resources.tokens = *tokens;
+	r->facts.phase = SERVICE_STARTING;
+	r->failure[0] = r->resources.failure[0] = '\0';
+	r->restart = r->resources.attachment_failed = false;
+	r->renewed_ns = r->lapse_ns = 0;
+	resources_plan(&r->resources, PLAN_START);
+	if (tokens->count != r->definition->volumes.count)
+		COPY(r->resources.failure,
+		     "the service has other volumes than this machine's file");
+	else if (save_tokens(r, &error) < 0)
+		FORMAT(r->resources.failure, "%.200s", error.message);
+}
+
+static void end_stop(struct runner *r)
+{
+	struct service_facts *f = &r->facts;
+
+	(void)unlink(r->state_path);
+	f->phase = SERVICE_IDLE;
+	f->tokens = (struct service_tokens){0};
+	f->must_release = true;
+	f->exit_ns = f->exit_ns != 0 ? monotonic_ns() : 0;
+	if (r->failure[0] != '\0')
+		f->backoff_ns = monotonic_ns() + service_backoff_ns(++r->failures);
+	say(r, "stopped");
+}
+
+/* A fence or a rollback also makes units fail.  It comes first, and is no fault of this machine. */
+static void act(struct runner *r, struct service_decision d)
+{
+	bool is_active = r->facts.phase == SERVICE_STARTING || r->facts.phase == SERVICE_RUNNING;
+
+	if (d.action == SERVICE_TAKE) {
+		request_change(r, ADM__SERVICE_REQUEST__ACTION__TAKE);
+	} else if (d.action == SERVICE_RELEASE) {
+		request_change(r, ADM__SERVICE_REQUEST__ACTION__RELEASE);
+	} else if (d.action == SERVICE_START) {
+		say(r, "starting");
+		begin_start(r, &r->facts.view.tokens);
+	} else if (d.action == SERVICE_STOP || d.action == SERVICE_ABORT) {
+		if (is_active || d.restart)
+			COPY(r->failure, d.is_failure ? d.reason : "");
+		r->restart = d.restart;
+		begin_stop(r, d.action == SERVICE_ABORT ? PLAN_ABORT : PLAN_STOP, d.reason);
+	} else if (is_active && r->resources.failure[0] != '\0') {
+		COPY(r->failure, r->resources.failure);
+		begin_stop(r, PLAN_STOP, r->failure);
+	}
+}
+
+/* --- addresses --- */
+
+static void announce(struct runner *r)
+{
+	const struct service_list *list = &r->definition->addresses;
+	struct service_address address;
+	struct ts_error ignored;
+
+	if (r->announcements >= ANNOUNCEMENTS_FIRST &&
+	    r->facts.now_ns - r->announced_ns < ANNOUNCE_NS)
+		return;
+	r->announcements++;
+	r->announced_ns = r->facts.now_ns;
+	for (uint32_t i = 0; i < list->count; i++)
+		if (service_address_parse(list->items[i], &address, &ignored) == 0)
+			service_address_announce(&address);
+}
+
+static uint32_t lease_now_s(struct runner *r)
+{
+	r->facts.now_ns = monotonic_ns();
+	return service_lease_s(&r->facts);
+}
+
+/* Returns false if this process was delayed in the call for so long that the lifetime is too long. */
+static bool renew_one(struct runner *r, const char *text)
+{
+	uint32_t lifetime_s = lease_now_s(r);
+	struct service_address address;
+	struct ts_error error;
+
+	if (lifetime_s == 0 || service_address_parse(text, &address, &error) < 0)
+		return false;
+	if (service_address_renew(&address, lifetime_s, &error) < 0 &&
+	    r->resources.failure[0] == '\0')
+		FORMAT(r->resources.failure, "%.200s", error.message);
+	r->lapse_ns = r->facts.now_ns + lifetime_s * SEC_NS;
+	if (lease_now_s(r) == lifetime_s)
+		return true;
+	lifetime_s = lease_now_s(r);
+	if (lifetime_s == 0 || service_address_renew(&address, lifetime_s, &error) < 0)
+		(void)!service_address_remove(&address, &error);
+	return lifetime_s != 0;
+}
+
+static void renew_addresses(struct runner *r)
+{
+	const struct service_list *list = &r->definition->addresses;
+	bool renewed = true;
+
+	if (!r->resources.has_addresses || r->facts.view.asked_ns == r->renewed_ns)
+		return;
+	if (r->facts.now_ns >= r->lapse_ns)
+		r->announcements = 0;
+	for (uint32_t i = 0; i < list->count; i++)
+		renewed &= renew_one(r, list->items[i]);
+	r->renewed_ns = r->facts.view.asked_ns;
+	if (renewed)
+		announce(r);
+}
+
+/* --- the loop --- */
+
+static void note_membership(struct runner *r)
+{
+	const struct service_view *view = &r->facts.view;
+
+	if (view->asked_ns == 0 || r->is_outsider != view->member)
+		return;
+	r->is_outsider = !view->member;
+	if (view->member)
+		say(r, "standing by as %s", r->definition->machine);
+	else
+		say(r,
+		    "not standing by, because %s is not one of its machines; repeat 'twinshore "
+		    "service add', or run 'twinshore service remove'",
+		    r->definition->machine);
+}
+
+static void note_contact(struct runner *r)
+{
+	const struct ts_error *error = &r->news.error;
+
+	if (error->code[0] == '\0') {
+		if (r->complaint[0] != '\0')
+			say(r, "%s answers as the primary", r->news.site);
+		r->complaint[0] = '\0';
+		r->heard_ns = r->facts.now_ns;
+		note_membership(r);
+	} else if (r->facts.now_ns - r->heard_ns >= COMPLAIN_NS &&
+		   strcmp(r->complaint, error->code) != 0) {
+		say(r, "no primary answers: %s", error->message);
+		COPY(r->complaint, error->code);
+	}
+	if (r->news.sites_version != r->sites_version) {
+		r->sites_version = r->news.sites_version;
+		primary_watch_sites(r->watch, &r->sites);
+		service_sites_save(r->definition, &r->sites);
+	}
+}
+
+static void gather_facts(struct runner *r)
+{
+	struct service_facts *f = &r->facts;
+
+	if (f->phase != SERVICE_IDLE)
+		resources_watch(&r->resources, f->phase == SERVICE_RUNNING);
+	primary_watch_news(r->watch, &r->news);
+	f->now_ns = monotonic_ns();
+	f->view = r->news.view;
+	f->answered_ns = r->news.answered_ns;
+	f->denied_ns = r->news.denied_ns;
+	f->attachment_failed = r->resources.attachment_failed;
+	f->aborting = resources_are_aborting(&r->resources);
+	if (f->view.asked_ns != 0 && !f->view.owner && f->must_release) {
+		f->must_release = r->restart = false;
+		r->failure[0] = '\0';
+		f->backoff_ns = f->view.failures != 0 ? f->backoff_ns : 0;
+	}
+	/* `service start` and a stable run both clear the count. */
+	if (f->view.asked_ns != 0 && f->view.failures == 0 && !f->must_release)
+		f->backoff_ns = r->failures = 0;
+	COPY(r->resources.primary, r->news.nbd);
+	note_contact(r);
+}
+
+static void advance(struct runner *r)
+{
+	struct service_facts *f = &r->facts;
+
+	if (f->phase == SERVICE_IDLE)
+		return;
+	renew_addresses(r);
+	if (!resources_advance(&r->resources, lease_now_s(r) != 0))
+		return;
+	if (f->phase == SERVICE_STOPPING) {
+		end_stop(r);
+	} else if (f->phase == SERVICE_STARTING && r->resources.failure[0] == '\0') {
+		f->phase = SERVICE_RUNNING;
+		r->running_ns = f->now_ns;
+		say(r, "running");
+	}
+}
+
+static void report_phase(struct runner *r)
+{
+	static const Adm__ServiceRequest__Phase phases[] = {PHASE(STANDBY), PHASE(STARTING),
+							    PHASE(RUNNING), PHASE(STOPPING)};
+	const struct service_facts *f = &r->facts;
+	Adm__ServiceRequest__Phase phase = phases[f->phase];
+
+	if (f->phase == SERVICE_IDLE && (f->exit_ns != 0 || f->must_release))
+		phase = PHASE(STOPPING);
+	else if (f->phase == SERVICE_IDLE && f->now_ns < f->backoff_ns)
+		phase = PHASE(BACKOFF);
+	primary_watch_set_phase(r->watch, phase,
+				f->phase == SERVICE_RUNNING &&
+					f->now_ns - r->running_ns >= STABLE_NS);
+	if (f->now_ns - r->notified_ns >= WATCHDOG_NS) {
+		uring_notify("WATCHDOG=1");
+		r->notified_ns = f->now_ns;
+	}
+}
+
+static void loop(struct runner *r, const sigset_t *signals)
+{
+	const struct timespec tick = {0, (long)TICK_NS};
+
+	for (;;) {
+		struct service_decision d;
+		int signal;
+
+		gather_facts(r);
+		d = service_decide(&r->facts);
+		if (d.action == SERVICE_EXIT)
+			return;
+		act(r, d);
+		advance(r);
+		report_phase(r);
+		signal = sigtimedwait(signals, NULL, &tick);
+		if ((signal == SIGTERM || signal == SIGINT) && r->facts.exit_ns == 0)
+			r->facts.exit_ns = monotonic_ns();
+	}
+}
+
+/* The descriptor holds the lock.  Children must not inherit it, because helpers can outlive us. */
+static int lock_service(const struct service_definition *d, struct ts_error *error)
+{
+	char path[PATH_BYTES];
+	int fd;
+
+	FORMAT(path, SERVICE_RUN_DIRECTORY "/%s.lock", SERVICE_FILE_NAME(d));
+	fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return FAIL_ERRNO(error, "open", path);
+	if (flock(fd, LOCK_EX | LOCK_NB) == 0)
+		return fd;
+	close(fd);
+	return FAIL(error, "locked", "cannot run service %s: another runner is running",
+		    SERVICE_NAME(d));
+}
+
+static int prepare(struct runner *r, const char *instance, struct ts_error *error)
+{
+	const struct service_definition *d = r->definition;
+	struct service_tokens tokens;
+
+	r->facts.after_ms = d->after_ms;
+	r->heard_ns = monotonic_ns();
+	r->resources.definition = d;
+	if (readlink("/proc/self/exe", r->resources.program, sizeof(r->resources.program) - 1) < 0)
+		return FAIL_ERRNO(error, "read", "/proc/self/exe");
+	FORMAT(r->state_path, SERVICE_RUN_DIRECTORY "/%s.json", SERVICE_FILE_NAME(d));
+	service_sites_load(d, &r->sites);
+	r->watch = primary_watch_open(d, instance, true, &r->sites, error);
+	if (r->watch == NULL)
+		return -1;
+	uring_notify("READY=1");
+	say(r, "standing by as %s", d->machine);
+	if (load_tokens(r, &tokens)) {
+		say(r, "resuming after a restart of the runner");
+		begin_start(r, &tokens);
+		report_phase(r);
+	}
+	return 0;
+}
+
+int service_run(const struct service_definition *d, struct ts_error *error)
+{
+	char instance[SERVICE_INSTANCE_BYTES + 1];
+	int lock = service_instance(instance, error) == 0 ? lock_service(d, error) : -1, rc;
+	struct runner *r;
+	sigset_t signals;
+
+	if (lock < 0)
+		return -1;
+	sigemptyset(&signals);
+	sigaddset(&signals, SIGTERM);
+	sigaddset(&signals, SIGINT);
+	sigaddset(&signals, SIGCHLD);
+	pthread_sigmask(SIG_BLOCK, &signals, NULL);
+	r = array_extend(NULL, 0, sizeof(*r));
+	r->definition = d;
+	rc = prepare(r, instance, error);
+	if (rc == 0)
+		loop(r, &signals);
+	primary_watch_close(r->watch);
+	free(r);
+	close(lock);
+	return rc;
+}

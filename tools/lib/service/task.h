@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A child process for which the runner does not wait, because it must keep renewing its addresses. */
+#ifndef TS_SERVICE_TASK_H
+#define TS_SERVICE_TASK_H
+
+#include <sys/types.h>
+
+#include "tools/lib/common/util.h"
+
+#define TASK_ARGUMENTS_MAX 48U
+
+/* All zero is a task that does not run. */
+struct service_task {
+	pid_t pid;
+	int output_fd;
+	uint64_t began_ns;
+	int status;	   /* when it has ended: its exit status, or -1 */
+	char output[1024]; /* and the end of what it has printed */
+};
+
+/* The program is searched in PATH.  One that cannot start ends at once, with the cause as its output. */
+void service_task_start(struct service_task *t, const char *const *argv);
+bool service_task_is_running(struct service_task *t);
+/* Kills it, and does not wait: it may be blocked on a volume. */
+void service_task_abandon(struct service_task *t);
+/* Collects the children that were abandoned.  `a` and `b` are the tasks that may run. */
+void service_tasks_collect(const struct service_task *a, const struct service_task *b);
+
+#endif
