@@ -13,7 +13,7 @@ import sys
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "tests/process"))
+sys.path.insert(0, os.path.join(ROOT, "tests/process/lib"))
 from alone import Alone  # noqa: E402
 from cluster import SITES, Cluster, Failed, wait_for  # noqa: E402
 from load import attached  # noqa: E402

@@ -22,7 +22,8 @@ OUTCOME = pytest.StashKey[str]()
 
 def pytest_configure(config):
     crash_log.create()
-    os.environ.update(TS_BUILD=BUILD, PYTHONPATH=str(ROOT / "tests/process"), no_proxy="127.0.0.1,localhost",
+    os.environ.update(TS_BUILD=BUILD, PYTHONPATH=f"{ROOT}/tests/process:{ROOT}/tests/process/lib",
+                      no_proxy="127.0.0.1,localhost",
                       GRPC_ENABLE_FORK_SUPPORT="0", TWINSHORE_CLIENT_CONFIG="")
     with contextlib.suppress(ValueError):  # xdist does not always use the main thread
         signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -41,7 +41,7 @@ PROGRAMS = [
     ("install-source", "install full", "tests/install/install_test.py BUILD source"),
     ("power-cut-40", "power-cut may_skip full", "tests/process/stores/power_cut_test.py BUILD --points 40"),
     ("switchover", "full", f"{FAILOVER} --rounds 6 --kinds switch,switch,takeover"),
-    ("chaos", "full", "tests/process/chaos.py --build BUILD --rounds 4 --seed 3"),
+    ("chaos", "full", "tests/process/lib/chaos.py --build BUILD --rounds 4 --seed 3"),
     ("csi-serve", "full", "tests/csi/serve_test.py BUILD"),
     ("csi-encryption", "vm", "tests/csi/encryption_test.py BUILD"),
     ("operations-stores", "full asan tsan", f"{OPERATIONS} --seeds 3 --steps 30 --stores 2"),

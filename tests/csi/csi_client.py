@@ -13,7 +13,7 @@ import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path += [f"{ROOT}/tests/process", f"{ROOT}/tests/vm"]
+sys.path += [f"{ROOT}/tests/process/lib", f"{ROOT}/tests/vm"]
 from cluster import Failed, wait_for  # noqa: E402
 from scenes import expect  # noqa: E402
 

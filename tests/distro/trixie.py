@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests" / name) for name in ("process", "vm", "install")]
+sys.path[:0] = [str(ROOT / "tests" / name) for name in ("process", "process/lib", "vm", "install")]
 from install_test import copy_sources  # noqa: E402
 from machine import Skipped, sh  # noqa: E402
 

@@ -88,7 +88,7 @@ def test_a_hidden_crash_fails_a_script(build, code, name):
                     "-Wl,--wrap=sigaction,--wrap=sigfillset,--wrap=pthread_create"],
                    input=CRASHER % code, text=True, check=True)
     script = f"import daemons, subprocess; subprocess.run('{program}', capture_output=True)"
-    result = subprocess.run([sys.executable, "-c", script], cwd=ROOT / "tests/process", env={}, capture_output=True)
+    result = subprocess.run([sys.executable, "-c", script], cwd=ROOT / "tests/process/lib", env={}, capture_output=True)
     program.unlink()
     assert result.returncode == 1 and f"crashed with {name}".encode() in result.stderr
 

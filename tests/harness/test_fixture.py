@@ -67,7 +67,8 @@ def test_a_sanitizer_report_fails():
 
 def test_a_script_fails_if_its_daemon_has_exited(tmp_path):
     script = f"import daemons; daemons.Daemon(['false'], '{tmp_path}/log').wait()"
-    result = subprocess.run([sys.executable, "-c", script], cwd=ROOT / "tests/process", capture_output=True, text=True)
+    result = subprocess.run([sys.executable, "-c", script], cwd=ROOT / "tests/process/lib", capture_output=True,
+                            text=True)
     assert result.returncode == 1 and "exited unexpectedly with status 1" in result.stderr
 
 

@@ -21,7 +21,7 @@ test('slow', find_program(check), args: 'slow', suite: ['unit', 'full'])
 class Project:
     def __init__(self, root):
         self.root, self.output = root, ""
-        for pattern in ("pytest.ini", "meson_options.txt", "tools/test", "tests/conftest.py", "tests/process/*.py",
+        for pattern in ("pytest.ini", "meson_options.txt", "tools/test", "tests/conftest.py", "tests/process/lib/*.py",
                         "tests/harness/[!t]*.py"):
             for path in ROOT.glob(pattern):
                 self.write(path.relative_to(ROOT), path.read_text())

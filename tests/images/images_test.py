@@ -20,7 +20,7 @@ import sys
 import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "../process"))
+sys.path.insert(0, os.path.join(HERE, "../process/lib"))
 from alone import Alone, find_bin  # noqa: E402
 from cluster import Cluster, Failed, serves, wait_for  # noqa: E402
 

@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/process"))
+sys.path.insert(0, str(ROOT / "tests/process/lib"))
 from cluster import Cluster  # noqa: E402
 from scenes import Checks, Writer, Writes, count  # noqa: E402
 
@@ -107,7 +107,7 @@ def use_library(t, root):
     libdir = next(root.glob("usr/lib*/**/libtwinshore.so")).parent
     flags = sh(["pkg-config", f"--define-variable=prefix={root}/usr", "--cflags", "--libs",
                 f"{libdir}/pkgconfig/twinshore.pc"]).split()
-    sh(["cc", "-Wall", "-Werror", "-pthread", f"{ROOT}/tests/process/library_user.c", "-o", f"{root}/user", *flags])
+    sh(["cc", "-Wall", "-Werror", "-pthread", f"{ROOT}/tests/process/lib/library_user.c", "-o", f"{root}/user", *flags])
     out = sh([f"{root}/user", ",".join(t.c.path(site, "admin") for site in t.c.sites)], input="\n",
              env={"LD_LIBRARY_PATH": libdir})
     t.check("a program built with pkg-config finds the primary", out == "west 5\n", out)

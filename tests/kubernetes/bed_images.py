@@ -18,7 +18,7 @@ import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path += [f"{ROOT}/tests/{name}" for name in ("vm", "process", "csi")]
+sys.path += [f"{ROOT}/tests/{name}" for name in ("vm", "process/lib", "csi")]
 from machine import Skipped, kernel, put, sh  # noqa: E402
 
 CACHE = os.environ.get("TS_KUBERNETES_CACHE", f"{ROOT}/build/kubernetes")

@@ -4,7 +4,7 @@
  *
  * A test build links this file into every installed program.  If TS_CRASH_LOG names a file, a
  * process that receives a fatal signal appends one line to it, and then handles the signal as it
- * would have otherwise.  tests/process/crash_log.py reads the file.
+ * would have otherwise.  tests/process/lib/crash_log.py reads the file.
  *
  * The linker redirects three calls here (--wrap), because each could hide a crash: a program may
  * install a handler of its own, block all signals, or start a thread that overflows its stack.

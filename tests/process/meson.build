@@ -1,19 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 # The programs that the process tests use.  pytest finds the tests themselves.
-executable('wan_relay', 'wan_relay.c')
+executable('wan_relay', 'lib/wan_relay.c')
 dep_nbd = dependency('libnbd', include_type: sys, required: false)
 if dep_nbd.found()
-  executable('ack_writer', 'ack_writer.c', dependencies: [dep_nbd])
+  executable('ack_writer', 'lib/ack_writer.c', dependencies: [dep_nbd])
 endif
 if get_option('tests')
-  executable('library_typed_user', 'library_typed_user.c', link_with: client_stable,
+  executable('library_typed_user', 'lib/library_typed_user.c', link_with: client_stable,
              include_directories: include_directories('../../tools/lib/client'))
-  executable('library_user', 'library_user.c', admin_pb[1], c_args: admin_c_args, link_with: client_shared,
+  executable('library_user', 'lib/library_user.c', admin_pb[1], c_args: admin_c_args, link_with: client_shared,
              include_directories: [root_inc, '../../tools/lib/client'], dependencies: [dep_protobuf, dep_threads])
-  executable('library_follower', 'library_user.c', 'library_follow.c', admin_pb[1], c_args: admin_c_args,
+  executable('library_follower', 'lib/library_user.c', 'lib/library_follow.c', admin_pb[1], c_args: admin_c_args,
              link_with: client_shared, link_args: '-Wl,--wrap=ts_open',
              include_directories: [root_inc, '../../tools/lib/client'], dependencies: [dep_protobuf, dep_threads])
-  shared_module('clock_step', 'clock_step.c', override_options: ['b_sanitize=none'])
-  shared_module('refusing_curl', 'refusing_curl.c', dependencies: dep_curl, override_options: ['b_sanitize=none'])
-  shared_module('fake_nbd_driver', 'fake_nbd_driver.c', override_options: ['b_sanitize=none'])
+  shared_module('clock_step', 'lib/clock_step.c', override_options: ['b_sanitize=none'])
+  shared_module('refusing_curl', 'lib/refusing_curl.c', dependencies: dep_curl, override_options: ['b_sanitize=none'])
+  shared_module('fake_nbd_driver', 'lib/fake_nbd_driver.c', override_options: ['b_sanitize=none'])
 endif

@@ -15,17 +15,19 @@ import random
 import subprocess
 import sys
 import time
+from pathlib import Path
 
-import topology
-from cluster import Failed
-from operations.audit import audit
-from operations.client import Disconnected
-from operations.commands import OPERATIONS, group_create, pick
-from operations.faults import Faults
-from operations.pool import run_pool_seed
-from operations.run import Run
-from operations.sparse import sparse_clones
-from operations import sites  # noqa: F401 (it registers its operations)
+sys.path.insert(0, str(Path(__file__).resolve().with_name("lib")))
+import topology  # noqa: E402
+from cluster import Failed  # noqa: E402
+from operations.audit import audit  # noqa: E402
+from operations.client import Disconnected  # noqa: E402
+from operations.commands import OPERATIONS, group_create, pick  # noqa: E402
+from operations.faults import Faults  # noqa: E402
+from operations.pool import run_pool_seed  # noqa: E402
+from operations.run import Run  # noqa: E402
+from operations.sparse import sparse_clones  # noqa: E402
+from operations import sites  # noqa: E402, F401 (it registers its operations)
 
 TOPOLOGIES = (topology.STANDALONE, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT, topology.SYNC_PAIR,
               topology.ASYNC_WITNESS, topology.SYNC_PAIR, topology.ASYNC_PAIR, topology.SYNC_DISTANT,

@@ -6,7 +6,7 @@ metrics.  The test takes the same inventory of BUILD, from its help, its manual 
 and fails for each listed line that is missing.  After a release, add the inventory of its build and
 source tree to the list.  Lines are never removed.
 
-    PYTHONPATH=tests/process TS_BUILD=BUILD python3 tests/process/admin/test_interface.py --record SOURCE
+    PYTHONPATH=tests/process/lib TS_BUILD=BUILD python3 tests/process/admin/test_interface.py --record SOURCE
 """
 import json
 import re

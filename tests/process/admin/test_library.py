@@ -65,7 +65,7 @@ def test_the_released_interfaces_are_unchanged():
                 for s in symbols(LIBRARIES / "libtwinshore-stable.so") if not s.startswith("TWINSHORE_")}
     expect("exactly the header's functions are exported, with a version", declared == exported, declared ^ exported)
     # test_remote_admin.py and the installation test compile and run it.
-    program = (ROOT / "tests/process/library_user.c").read_bytes()
+    program = (ROOT / "tests/process/lib/library_user.c").read_bytes()
     expect("the program of 0.3.0 has not been adapted", hashlib.sha256(program).hexdigest() == RELEASED_PROGRAM)
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`detach --force` while the device's socket is full.  tests/process/fake_nbd_driver.c plays the kernel."""
+"""`detach --force` while the device's socket is full.  tests/process/lib/fake_nbd_driver.c plays the kernel."""
 import contextlib
 import os
 import select

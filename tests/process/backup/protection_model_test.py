@@ -18,7 +18,7 @@ import random
 import signal
 import sys
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib"))
 from cases import MIB  # noqa: E402
 from cluster import Failed, wait_for  # noqa: E402
 from protection import Protected, SteppedClock  # noqa: E402

@@ -23,7 +23,7 @@ import random
 import sys
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), name) for name in ("", "lib")]
 from admin.test_app_commands import TOKEN, Api  # noqa: E402
 from cases import MIB  # noqa: E402
 from cluster import wait_for  # noqa: E402

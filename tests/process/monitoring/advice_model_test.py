@@ -16,7 +16,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 from advice import CONSENT  # noqa: E402
 from cluster import BACK_SOON, Cluster, Failed, serves, wait_for  # noqa: E402
 

@@ -17,7 +17,7 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib"))
 from cluster import expect, wait_for  # noqa: E402
 from scenes import count, play  # noqa: E402
 from service_bed import RUNNER, UNIT, Bed  # noqa: E402

@@ -18,7 +18,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib"))
 from cluster import Failed, expect  # noqa: E402
 from kept_space import LITTER_TAG, NEAR, OPERATIONS, Bed  # noqa: E402
 from scenes import count, play  # noqa: E402

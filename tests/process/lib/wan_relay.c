@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/process/wan_relay.c: a long line between sites, where the kernel has no netem.
+ * tests/process/lib/wan_relay.c: a long line between sites, where the kernel has no netem.
  *
  *   wan_relay relay [LINE] FROM=TO...   forwards TCP; FROM and TO are [NETNS/]ADDRESS:PORT
  *   wan_relay echo AT                   answers each request of `ping`
@@ -628,7 +628,7 @@ int main(int argc, char **argv)
 		disk(argv[2], count);
 	} else {
 		fprintf(stderr,
-			"usage: wan_relay relay|echo|ping|disk ...: see tests/process/wan_relay.c\n");
+			"usage: wan_relay relay|echo|ping|disk ...: see tests/process/lib/wan_relay.c\n");
 		return 2;
 	}
 	return 0;

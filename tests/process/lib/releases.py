@@ -11,7 +11,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8", "b897dd4")  # rolling upgrades from each of these must work
 PROGRAMS = ("twinshored", "twinshore-witness", "twinshore")
 

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-RULES = Path(__file__).resolve().parents[2] / "tools/monitoring/alerts.yaml"
+RULES = Path(__file__).resolve().parents[3] / "tools/monitoring/alerts.yaml"
 USED = set(re.findall(r"twinshore_\w+", RULES.read_text()))
 
 

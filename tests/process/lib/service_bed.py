@@ -25,7 +25,7 @@ from pathlib import Path
 from cluster import BUILD, Cluster, Failed, expect, find_bin, wait_for
 from daemons import Daemon, die_with_parent
 
-HERE = Path(__file__).resolve().parent / "services"
+HERE = Path(__file__).resolve().parents[1] / "services"
 HOSTS = {"east": 1, "west": 2, "witness": 3, "south": 4}
 ADDRESS, ADDRESS6, SOCKET, UNIT = "10.78.0.50", "fd78::50", "/run/db.sock", "counter.service"
 RUNNER = "twinshore-service@pg:db.service"

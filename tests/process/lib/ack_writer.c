@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/process/ack_writer.c: writes through NBD, keeps its own record of what was acknowledged, follows
+ * tests/process/lib/ack_writer.c: writes through NBD, keeps its own record of what was acknowledged, follows
  * the primary across sites, and verifies the record against a volume.
  *
  *   ack_writer write  --record FILE --seconds S [--count N] [--depth 16] [--seed N] [--window-mib N]
