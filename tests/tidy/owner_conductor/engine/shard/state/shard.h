@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 struct conductor {
-	/* Written by engine/state. */
+	/* Written by engine/shard/state. */
 	int started, stopping;
 };
