@@ -4,11 +4,11 @@
  * I/O of the recovery that follows.  Allowed: the journal recovers to a prefix of what was appended
  * that holds everything acknowledged; a recovery that was interrupted ends like one that was not.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/journal_bench.h"
 
 static void commit_durable(struct bench *b)
@@ -145,22 +145,16 @@ START_TEST(any_failed_read_of_recovery_is_told)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("fault/journal_crash");
 	TCase *c = tcase_create("journal_crash");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 200);
 	tcase_add_test(c, power_fails_at_every_io);
 	tcase_add_test(c, power_fails_at_every_io_of_recovery);
 	tcase_add_test(c, any_failed_read_of_recovery_is_told);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -5,9 +5,9 @@
  * Only records whose chunks are durable use the third and fourth write, and an even disk rarely lets that
  * happen.  So these tests hold back the writes to segments, and let those of chunks pass.
  */
-#include <check.h>
 
 #include "engine/store/journal/journal_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/journal_bench.h"
 
 #define SMALL_BLOCKS 99u /* five such records fill a segment of the usual size */
@@ -106,20 +106,15 @@ START_TEST(damage_to_the_first_of_the_longest_writes_makes_a_hole_not_a_cut)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("fault/journal_writes");
 	TCase *c = tcase_create("journal_writes");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_loop_test(c, a_power_failure_during_all_writes_keeps_a_prefix, 0, 5);
 	tcase_add_loop_test(c, damage_to_the_first_of_the_longest_writes_makes_a_hole_not_a_cut, 0,
 			    4);
 	tcase_set_timeout(c, 120);
 	suite_add_tcase(s, c);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

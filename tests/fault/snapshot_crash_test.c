@@ -6,13 +6,13 @@
  * And at every I/O around the deletion of a snapshot whose chunks are then written: with the seeded bug
  * ghost-at-once some of these power failures bring the snapshot back with blocks that were overwritten.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/store/state/store_parts.h"
 #include "tests/fault/every.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 
@@ -303,12 +303,10 @@ START_TEST(tree_given_back_before_its_deletion_is_durable_is_found)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("fault/snapshot");
 	TCase *c = tcase_create("snapshot");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 600);
 	tcase_add_loop_test(c, crash_at_every_io_of_snapshots_a_rollback_and_a_clone, 0, 3);
@@ -316,10 +314,6 @@ int main(void)
 	tcase_add_test(c, snapshot_is_whole_wherever_the_power_fails_around_its_deletion);
 	tcase_add_test(c, tree_given_back_before_its_deletion_is_durable_is_found);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -4,13 +4,13 @@
  * checkpoint, a full copy's switch, a delete; then the check must be clean and nothing acknowledged lost.
  * And every single I/O fails once: the store stops or goes on, and reopening loses nothing.
  */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/store/state/store_state.h"
 #include "tests/fault/every.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 #include "tests/unit/store/stage_bench.h"
@@ -330,12 +330,10 @@ START_TEST(crash_at_every_io_of_formatting_gives_a_store_or_none)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("fault/store");
 	TCase *c = tcase_create("store");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 600);
 	tcase_add_test(c, crash_at_every_io_of_fold_and_checkpoint);
@@ -355,10 +353,6 @@ int main(void)
 	tcase_add_test(c, crash_at_every_io_of_opening);
 	tcase_add_test(c, crash_at_every_io_of_formatting_gives_a_store_or_none);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

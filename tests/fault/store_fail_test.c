@@ -4,12 +4,12 @@
  * Allowed when an I/O fails: the call that needed it answers an error, or the store is FAILED and
  * stays so; nothing acknowledged is lost when it is opened again; content read is right or refused.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "tests/fault/every.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/replica_bench.h"
 
 /* Every step of this many is tried; all of them with TS_FAULT_ALL=1. */
@@ -199,12 +199,10 @@ START_TEST(folding_beyond_commit_is_found)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("fault/store_fail");
 	TCase *c = tcase_create("store_fail");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 400);
 	tcase_add_test(c, any_failed_write_is_told_and_loses_nothing);
@@ -215,10 +213,6 @@ int main(void)
 	tcase_add_test(c, trimming_before_the_checkpoint_is_found);
 	tcase_add_test(c, folding_beyond_commit_is_found);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

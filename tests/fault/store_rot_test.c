@@ -8,7 +8,6 @@
  *
  * TS_FAULT_ALL=1 goes through all of them; else some, of metadata more than of payload.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +16,7 @@
 #include "engine/store/check.h"
 #include "proto/store.h"
 #include "tests/fault/every.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/replica_bench.h"
 
 #define SECTOR 512u
@@ -233,22 +233,16 @@ START_TEST(every_misdirected_write_is_found_or_harmless)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("fault/store_rot");
 	TCase *c = tcase_create("store_rot");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 0);
 	tcase_add_test(c, every_flipped_sector_is_found_or_harmless);
 	tcase_add_test(c, every_block_at_another_place_is_found_or_harmless);
 	tcase_add_test(c, every_misdirected_write_is_found_or_harmless);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

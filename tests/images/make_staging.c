@@ -7,10 +7,10 @@
  * usage: IMAGE=FILE make_staging
  * By hand, by the build whose format an image is to keep (README.md).
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/stage_bench.h"
 
 static int dump(struct rb *b, const char *path)
@@ -54,19 +54,13 @@ START_TEST(the_image_is_made)
 END_TEST
 
 /* The benches assert through check: hence a suite of one. */
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("make_staging");
 	TCase *c = tcase_create("make_staging");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(c, the_image_is_made);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

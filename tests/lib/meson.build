@@ -19,5 +19,7 @@ alloc_fault_dep = declare_dependency(link_with: alloc_fault_lib, include_directo
                                      link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc',
                                                  '-Wl,--wrap=aligned_alloc'])
 
-mark_lib = static_library('ts_mark', 'mark.c', 'one_case.c', dependencies: [dep_check], build_by_default: false)
-dep_check = declare_dependency(dependencies: dep_check, link_with: mark_lib, link_args: '-Wl,--wrap=_mark_point,--wrap=_tcase_add_test')
+mark_lib = static_library('ts_mark', 'mark.c', 'one_case.c', 'test_main.c', include_directories: root_inc, dependencies: [dep_check],
+                          build_by_default: false)
+dep_check = declare_dependency(dependencies: dep_check, link_with: mark_lib, include_directories: root_inc,
+                               link_args: '-Wl,--wrap=_mark_point,--wrap=_tcase_add_test')

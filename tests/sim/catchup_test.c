@@ -3,10 +3,10 @@
  * A synchronous pair under a client that never pauses, in simulated time: a returning peer rejoins,
  * a hopeless one does not stall the client, and a full journal at the secondary is only backpressure.
  */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/test_main.h"
 #include "tests/sim/site_sim.h"
 
 #define MIB (1ull << 20)
@@ -194,12 +194,10 @@ START_TEST(a_stall_of_both_disks_does_not_drop_the_peer)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("catchup");
 	TCase *cases = tcase_create("catchup");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(cases, 120);
 	tcase_add_loop_test(cases, a_returning_peer_rejoins_and_the_client_keeps_its_share, 0,
@@ -209,8 +207,5 @@ int main(void)
 	tcase_add_loop_test(cases, a_full_journal_at_the_secondary_is_backpressure, 0, 2);
 	tcase_add_test(cases, a_stall_of_both_disks_does_not_drop_the_peer);
 	suite_add_tcase(suite, cases);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/sim/client_test.c: the real front door over memory volumes, under a bad network. */
-#include <check.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/nbd/nbd_server.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/client.h"
 #include "tests/unit/nbd/fake_volume.h"
 
@@ -159,12 +159,10 @@ START_TEST(equal_seeds_have_equal_traces)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("client");
 	TCase *c = tcase_create("client");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, client_reads_what_it_wrote_over_a_good_network);
@@ -172,9 +170,5 @@ int main(void)
 	tcase_add_test(c, client_notices_a_changed_sector);
 	tcase_add_test(c, equal_seeds_have_equal_traces);
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -5,13 +5,13 @@
  * The groups ship snapshots to a distant site.  Work is counted in steps of operations and in the
  * lengths of the lists that the engine walks, never in time.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/saturate.h"
 #include "engine/shard/group/group.h"
 #include "engine/store/state/store_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/site_sim.h"
 
 #define FEW 4U
@@ -205,12 +205,10 @@ START_TEST(silence_is_noticed_as_soon_for_an_omitted_group)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("idle-groups");
 	TCase *cases = tcase_create("idle-groups");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(cases, 120);
 	tcase_add_loop_test(cases, an_idle_group_takes_about_one_step_a_second_at_each_site, 0, 2);
@@ -219,8 +217,5 @@ int main(void)
 	tcase_add_loop_test(cases, the_next_ping_reports_a_change_of_an_omitted_group, 0, 4);
 	tcase_add_test(cases, silence_is_noticed_as_soon_for_an_omitted_group);
 	suite_add_tcase(suite, cases);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -5,12 +5,12 @@
  *
  * Work is counted in wake-ups of a site's threads and in steps of operations, never in time.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/shard/controller/cluster.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/cluster_run.h"
 
 #define REPLICAS_PER_SITE 16U
@@ -176,12 +176,10 @@ START_TEST(a_group_outlives_more_sites_than_a_cluster_can_hold)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("idle_sites");
 	TCase *tc = tcase_create("idle_sites");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	suite_add_tcase(s, tc);
 	tcase_set_timeout(tc, 200);
@@ -189,8 +187,5 @@ int main(void)
 	tcase_add_test(tc, a_dormant_link_stays_up_and_notices_silence);
 	tcase_add_test(tc, a_store_at_its_limit_gets_no_group_until_one_moves_away);
 	tcase_add_test(tc, a_group_outlives_more_sites_than_a_cluster_can_hold);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

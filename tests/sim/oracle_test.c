@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/sim/oracle_test.c: the judge is judged. */
-#include <check.h>
 #include <string.h>
 
+#include "tests/lib/test_main.h"
 #include "tests/sim/oracle.h"
 
 #define BYTES (1u << 20)
@@ -198,12 +198,10 @@ START_TEST(a_prefix_with_trims_and_unanswered_writes)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("oracle");
 	TCase *c = tcase_create("oracle");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(c, acked_write_is_the_only_value);
 	tcase_add_test(c, unanswered_write_may_be_there_or_not);
@@ -216,9 +214,5 @@ int main(void)
 	tcase_add_test(c, a_prefix_has_all_that_was_acked_before_its_newest_write);
 	tcase_add_test(c, a_prefix_with_trims_and_unanswered_writes);
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -5,11 +5,11 @@
  * The test stands in for engine/daemon/settings.  An image is a set of bits that survives a crash, and a merge
  * is their union.  The site with the highest bit has the longest image.
  */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/shard/core/settings_exchange.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/cluster_run.h"
 
 #define SITES 5U
@@ -125,18 +125,13 @@ START_TEST(every_change_reaches_every_site)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("settings");
 	TCase *c = tcase_create("settings");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_loop_test(c, every_change_reaches_every_site, 1, 5);
 	suite_add_tcase(suite, c);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

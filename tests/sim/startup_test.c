@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A distant site may connect before the primary has loaded its groups.  That must not delay it. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/shard/group/group.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/site_sim.h"
 
 static uint64_t counts[SIM_KINDS];
@@ -39,18 +39,13 @@ START_TEST(a_group_created_after_a_slow_start_is_announced_at_once)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("startup");
 	TCase *cases = tcase_create("startup");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(cases, 120);
 	tcase_add_loop_test(cases, a_group_created_after_a_slow_start_is_announced_at_once, 2, 6);
 	suite_add_tcase(suite, cases);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

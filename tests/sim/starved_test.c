@@ -5,11 +5,11 @@
  * A starved site alternates between long pauses and short runs.  The pauses outlast a lease, so each site
  * keeps finding the other one silent.
  */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/counters.h"
 #include "engine/shard/state/sickness.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/cluster_run.h"
 
 #define GROUPS 4U
@@ -132,12 +132,10 @@ START_TEST(a_site_that_was_starved_still_replaces_a_dead_primary)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("starved");
 	TCase *t = tcase_create("starved");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_loop_test(t, starved_sites_stop_failing_over_to_each_other, 0, 4);
@@ -145,9 +143,5 @@ int main(void)
 	tcase_add_test(t, starvation_is_reported_while_it_lasts_and_a_single_pause_is_not);
 	tcase_add_loop_test(t, a_site_that_was_starved_still_replaces_a_dead_primary, 0, 2);
 	suite_add_tcase(s, t);
-	runner = srunner_create(s);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

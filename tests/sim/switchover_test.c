@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A client can connect to the target as soon as a switchover returns, even if its disk is slow. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/shard/group/group.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/site_sim.h"
 
 static uint64_t counts[SIM_KINDS];
@@ -33,18 +33,13 @@ START_TEST(the_target_serves_when_the_command_returns)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("switchover");
 	TCase *cases = tcase_create("switchover");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(cases, 120);
 	tcase_add_loop_test(cases, the_target_serves_when_the_command_returns, 0, 8);
 	suite_add_tcase(suite, cases);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

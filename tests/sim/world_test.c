@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/sim/world_test.c: the simulated ports keep their contracts. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 
 static struct buf *filled(struct fake *f, uint8_t byte)
 {
@@ -294,12 +294,10 @@ START_TEST(paused_node_runs_nothing_until_resumed)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("world");
 	TCase *c = tcase_create("world");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(c, 60);
 	tcase_add_test(c, disk_write_is_read_back);
@@ -313,9 +311,5 @@ int main(void)
 	tcase_add_test(c, equal_seeds_give_equal_traces);
 	tcase_add_test(c, paused_node_runs_nothing_until_resumed);
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

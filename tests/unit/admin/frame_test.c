@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +6,7 @@
 #include "proto/admin/frame.h"
 #include "engine/daemon/admin/text.h"
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 
 START_TEST(frame_is_not_there_before_its_last_byte)
 {
@@ -152,12 +152,10 @@ START_TEST(text_that_did_not_fit_stays_failed)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("admin-frame");
 	TCase *t = tcase_create("all");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, frame_is_not_there_before_its_last_byte);
 	tcase_add_test(t, frame_of_no_bytes_or_too_many_is_refused_by_its_head);
@@ -168,8 +166,5 @@ int main(void)
 	tcase_add_test(t, arena_gives_no_more_than_its_bound);
 	tcase_add_test(t, text_that_did_not_fit_stays_failed);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

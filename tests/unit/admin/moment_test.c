@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Moments as people write them. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/base/types.h"
+#include "tests/lib/test_main.h"
 #include "tools/lib/cli/moment.h"
 
 static void check_time(const char *text, uint64_t ns)
@@ -99,21 +99,15 @@ START_TEST(what_is_not_wholly_a_moment_is_refused)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("admin/moment");
 	TCase *c = tcase_create("moment");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(c, times_are_read);
 	tcase_add_test(c, ages_and_positions_are_read);
 	tcase_add_test(c, what_is_not_wholly_a_moment_is_refused);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What `explain` says of each row of the table of faults: what happens next, when, and what can be done. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/daemon/admin/status.h"
 #include "engine/daemon/admin/server_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/admin/fake_rooms.h"
 
 #define SECONDARY GROUP_ROLE_SECONDARY
@@ -112,18 +112,13 @@ START_TEST(every_row_says_what_is_next_and_what_to_do)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("admin-outlook");
 	TCase *t = tcase_create("rows");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_loop_test(t, every_row_says_what_is_next_and_what_to_do, 0,
 			    (int)(sizeof(rows) / sizeof(rows[0])));
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

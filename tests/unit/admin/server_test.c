@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The whole server over a simulated network, with rooms that are plain data. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,7 @@
 #include "engine/base/err.h"
 #include "tests/lib/fakes.h"
 #include "tests/lib/requests.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/admin/fake_rooms.h"
 #include "tests/unit/nbd/raw_client.h"
 
@@ -791,12 +791,10 @@ START_TEST(every_command_has_a_role_and_viewers_change_nothing)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("admin-server");
 	TCase *t = tcase_create("all");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_checked_fixture(t, setup, teardown);
 	tcase_set_timeout(t, 60);
@@ -824,8 +822,5 @@ int main(void)
 	tcase_add_test(t, a_viewer_cannot_send_large_frames);
 	tcase_add_test(t, every_command_has_a_role_and_viewers_change_nothing);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a fake conductor says, as the JSON document and the table that users see. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +7,7 @@
 #include "engine/daemon/admin/server_state.h"
 #include "engine/daemon/admin/status.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/admin/fake_rooms.h"
 #include "tools/lib/cli/json.h"
 #include "tools/lib/cli/show.h"
@@ -286,12 +286,10 @@ START_TEST(a_certificate_that_ends_soon_is_a_line)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("admin-show");
 	TCase *t = tcase_create("all");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_checked_fixture(t, setup, NULL);
 	tcase_add_test(t, status_json_has_the_fields_of_the_contract);
@@ -304,8 +302,5 @@ int main(void)
 	tcase_add_test(t, a_certificate_that_ends_soon_is_a_line);
 	tcase_add_test(t, a_loss_is_a_number_only_when_it_is_known);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -7,6 +7,7 @@
 #include <check.h>
 #undef fail /* Check's deprecated macro */
 
+#include "tests/lib/test_main.h"
 #include "tools/cmd/app/backup_rules.h"
 #include "tools/cmd/app/survival.h"
 #include "tools/cmd/app/undelete.h"
@@ -297,7 +298,7 @@ START_TEST(an_undelete_takes_the_volume_that_a_claim_had_last)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	const TTest *const tests[] = {
 		a_paired_cluster_protects_only_what_a_schedule_has_carried_away,
@@ -309,15 +310,10 @@ int main(void)
 	};
 	Suite *suite = suite_create("app answers");
 	TCase *answers = tcase_create("answers");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(answers, 120);
 	for (size_t i = 0; i < ARRAY_COUNT(tests); i++)
 		tcase_add_test(answers, tests[i]);
 	suite_add_tcase(suite, answers);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed != 0;
+	return suite;
 }

@@ -3,6 +3,7 @@
 #include <check.h>
 #undef fail /* Check's deprecated macro */
 
+#include "tests/lib/test_main.h"
 #include "tools/cmd/app/group.h"
 #include "tools/cmd/app/protection_view.h"
 #include "tools/cmd/app/recovery_progress.h"
@@ -516,7 +517,7 @@ START_TEST(metrics_give_the_objects_times_and_conditions)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	const TTest *const tests[] = {
 		a_run_is_continued_only_until_something_else_happens,
@@ -540,15 +541,10 @@ int main(void)
 	};
 	Suite *suite = suite_create("app objects");
 	TCase *rules = tcase_create("rules");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(rules, 120);
 	for (size_t i = 0; i < ARRAY_COUNT(tests); i++)
 		tcase_add_test(rules, tests[i]);
 	suite_add_tcase(suite, rules);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed != 0;
+	return suite;
 }

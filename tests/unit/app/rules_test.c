@@ -3,6 +3,7 @@
 #include <check.h>
 #undef fail /* Check's deprecated macro */
 
+#include "tests/lib/test_main.h"
 #include "tools/cmd/app/archive.h"
 #include "tools/cmd/app/heartbeat.h"
 #include "tools/cmd/app/omission.h"
@@ -349,7 +350,7 @@ START_TEST(a_hook_succeeds_only_with_a_whole_status)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	const TTest *const tests[] = {
 		key_files_survive_editors_and_rotation,
@@ -369,15 +370,10 @@ int main(void)
 	};
 	Suite *suite = suite_create("app");
 	TCase *rules = tcase_create("rules");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(rules, 120);
 	for (size_t i = 0; i < ARRAY_COUNT(tests); i++)
 		tcase_add_test(rules, tests[i]);
 	suite_add_tcase(suite, rules);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed != 0;
+	return suite;
 }

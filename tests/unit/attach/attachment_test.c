@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What is remembered of an attachment, and who is its helper. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +7,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tools/lib/attach/attachment.h"
 #include "tools/lib/attach/device.h"
 
@@ -90,20 +90,15 @@ START_TEST(only_nbd_devices_are_devices)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("attach_attachment");
 	TCase *tc = tcase_create("attachment");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	suite_add_tcase(s, tc);
 	tcase_add_checked_fixture(tc, setup, teardown);
 	tcase_add_test(tc, an_attachment_is_read_as_it_was_written);
 	tcase_add_test(tc, one_helper_at_a_time_and_others_know_its_process);
 	tcase_add_test(tc, only_nbd_devices_are_devices);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

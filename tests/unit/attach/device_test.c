@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the kernel's nbd driver says, from a kernel that is played here: it sends an ACK after an answer, if it was asked for one. */
-#include <check.h>
 #include <errno.h>
 #include <linux/genetlink.h>
 #include <linux/netlink.h>
@@ -10,6 +9,7 @@
 #include <sys/time.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tools/lib/attach/device.h"
 
 #define FAMILY 40
@@ -115,18 +115,12 @@ START_TEST(what_the_driver_refuses_is_told)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("attach device");
 	TCase *t = tcase_create("device");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(t, what_the_driver_refuses_is_told);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -3,7 +3,6 @@
  * A device of the kernel that follows its volume from site to site: two real front doors over volumes in memory, in the
  * simulated world, and a driver that does what Linux 6.1 does.  A takeover copies what the old primary has done.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,7 @@
 #include "engine/nbd/nbd_server.h"
 #include "proto/nbd.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 #include "tests/sim/sim_net.h"
 #include "tests/unit/nbd/fake_volume.h"
@@ -735,12 +735,10 @@ START_TEST(an_unusable_local_socket_leads_back_to_tls)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("attach_direct");
 	TCase *tc = tcase_create("direct");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	suite_add_tcase(s, tc);
 	tcase_add_checked_fixture(tc, setup, teardown);
@@ -763,8 +761,5 @@ int main(void)
 	tcase_add_test(tc, a_forwarded_write_is_answered_before_the_driver_reaches_the_site);
 	tcase_add_loop_test(tc, an_unusable_local_socket_leads_back_to_tls, 0, 3);
 	tcase_add_loop_test(tc, a_storm_leaves_every_write_in_its_place, 0, 10);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

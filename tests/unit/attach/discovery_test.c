@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An attachment that is given one site and learns the others, in the simulated world. */
-#include <check.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/nbd/fake_volume.h"
 #include "tools/lib/attach/discovery.h"
 #include "tools/lib/attach/remote.h"
@@ -194,12 +194,10 @@ START_TEST(a_list_with_a_socket_path_is_ignored)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("attach_discovery");
 	TCase *tc = tcase_create("discovery");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	suite_add_tcase(s, tc);
 	tcase_add_checked_fixture(tc, setup, teardown);
@@ -209,8 +207,5 @@ int main(void)
 	tcase_add_test(tc, another_volume_at_a_learned_address_is_neither_used_nor_fatal);
 	tcase_add_test(tc, a_second_address_of_a_site_that_answers_is_not_tried);
 	tcase_add_test(tc, a_list_with_a_socket_path_is_ignored);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

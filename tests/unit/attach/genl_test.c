@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Messages to a part of the kernel: their bytes, and which of its answers counts. */
-#include <check.h>
 #include <errno.h>
 #include <linux/genetlink.h>
 #include <linux/nbd-netlink.h>
@@ -9,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/lib/test_main.h"
 #include "tools/lib/attach/device.h"
 #include "tools/lib/attach/driver.h"
 #include "tools/lib/attach/genl.h"
@@ -104,12 +104,10 @@ START_TEST(direct_devices_need_a_driver_that_knows_backend_identifiers)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("attach genl");
 	TCase *t = tcase_create("genl");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(
 		t,
@@ -118,9 +116,5 @@ int main(void)
 	tcase_add_test(t, the_kernel_resolves_a_family);
 	tcase_add_loop_test(t, direct_devices_need_a_driver_that_knows_backend_identifiers, 0, 3);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The client's half of the protocol: what it says, what it believes, and in which order requests may leave. */
-#include <check.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tools/lib/attach/answer.h"
 #include "tools/lib/attach/errand.h"
 #include "tools/lib/attach/talk.h"
@@ -238,12 +238,10 @@ START_TEST(what_was_sent_is_sent_again_in_order_and_late_changes_wait)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("attach_parts");
 	TCase *tc = tcase_create("parts");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	suite_add_tcase(s, tc);
 	tcase_add_test(tc, the_talk_ends_with_the_volume_known_however_the_bytes_come);
@@ -253,8 +251,5 @@ int main(void)
 	tcase_add_test(tc, another_server_is_not_taken_for_a_site);
 	tcase_add_test(tc, a_chunk_is_taken_whole_or_not_at_all);
 	tcase_add_test(tc, what_was_sent_is_sent_again_in_order_and_late_changes_wait);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

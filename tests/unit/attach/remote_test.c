@@ -3,7 +3,6 @@
  * A volume that is followed from site to site: two real front doors over volumes in memory, in the simulated world.
  * A takeover copies what the old primary has done, and closes or cuts off its clients.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,7 @@
 #include "engine/nbd/nbd_server.h"
 #include "proto/nbd.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 #include "tests/unit/nbd/fake_volume.h"
 #include "tools/lib/attach/line.h"
@@ -591,12 +591,10 @@ START_TEST(large_reads_are_received_in_place)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("attach_remote");
 	TCase *tc = tcase_create("remote"), *tls = tcase_create("tls");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	suite_add_tcase(s, tc);
 	tcase_add_checked_fixture(tc, setup, teardown);
@@ -622,8 +620,5 @@ int main(void)
 	tcase_set_timeout(tls, 60);
 	tcase_add_test(tls, who_is_refused_over_tls_by_all_that_answer_is_told_at_once);
 	tcase_add_test(tls, another_site_that_answers_may_become_the_primary);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

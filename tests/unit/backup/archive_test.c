@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about archives of snapshots: from one site alone, with the real store, to another. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,7 @@
 #include "engine/store/snapshot.h"
 #include "engine/store/stage_progress.h"
 #include "proto/archive.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/volume/volume_bench.h"
 
@@ -437,12 +437,10 @@ START_TEST(no_changed_or_cut_archive_is_imported)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("backup-archive");
 	TCase *tcase = tcase_create("archive");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(tcase, 200);
 	tcase_add_test(tcase, an_import_has_the_content_and_survives_a_power_cut);
@@ -453,9 +451,5 @@ int main(void)
 	tcase_add_test(tcase, an_interrupted_import_is_kept_until_it_resumes_or_clients_need_its_space);
 	tcase_add_test(tcase, no_changed_or_cut_archive_is_imported);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return suite;
 }

@@ -4,6 +4,7 @@
 #include <signal.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/base/base_test.h"
 
 static const struct buf_pool_sizes sizes = {{[BUF_4K] = 2, [BUF_64K] = 1, [BUF_1M] = 1}};
@@ -145,12 +146,10 @@ START_TEST(buf_pool_close_aborts_when_a_buf_is_out)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("base-buf");
 	TCase *tcase = tcase_create("base-buf");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(tcase, buf_take_gives_the_smallest_class_that_is_free);
 	tcase_add_test(tcase, buf_is_free_after_its_last_reference);
@@ -158,12 +157,8 @@ int main(void)
 	tcase_add_test(tcase, buf_give_wakes_every_waiter_in_order);
 	tcase_add_test(tcase, buf_wait_cancel_fires_canceled_once);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
 	if (srunner_fork_status(runner) == CK_FORK)
 		tcase_add_test_raise_signal(tcase, buf_pool_close_aborts_when_a_buf_is_out,
 					    SIGABRT);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return suite;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* list.h and the assertion macros: headers that everything stands on. */
 #include "engine/base/list.h"
+#include "tests/lib/test_main.h"
 
 #include <signal.h>
 
@@ -101,26 +102,20 @@ START_TEST(list_refuses_to_remove_a_stranger)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("base-list");
 	TCase *tcase = tcase_create("base-list");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(tcase, list_keeps_the_order_of_pushes);
 	tcase_add_test(tcase, list_members_may_leave_while_walking);
 	tcase_add_test(tcase, assert_of_truth_evaluates_once_and_goes_on);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
 	if (srunner_fork_status(runner) == CK_FORK) {
 		tcase_add_test_raise_signal(tcase, assert_of_a_lie_aborts, SIGABRT);
 		tcase_add_test_raise_signal(tcase, unreachable_aborts, SIGABRT);
 		tcase_add_test_raise_signal(tcase, list_refuses_a_member_twice, SIGABRT);
 		tcase_add_test_raise_signal(tcase, list_refuses_to_remove_a_stranger, SIGABRT);
 	}
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return suite;
 }

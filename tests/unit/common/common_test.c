@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Child processes, jobs, regions, YAML errors and the envelope, with real processes and files. */
-#include <check.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "tests/lib/test_main.h"
 #include "tools/lib/common/child.h"
 #include "tools/lib/common/csi_config.h"
 #include "tools/lib/common/envelope.h"
@@ -274,12 +274,10 @@ START_TEST(the_envelope_is_aes_256_gcm_and_authenticates_the_name)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("tools/lib/common");
 	TCase *c = tcase_create("all");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_loop_test(c, a_failure_quotes_the_end_of_the_output, 0, 2);
@@ -293,8 +291,5 @@ int main(void)
 	tcase_add_test(c, the_csi_configuration_accepts_windows_text_and_merge_keys);
 	tcase_add_test(c, the_envelope_is_aes_256_gcm_and_authenticates_the_name);
 	suite_add_tcase(s, c);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

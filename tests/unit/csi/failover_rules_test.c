@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of node failover, for every combination of holds. */
+#include "tests/lib/test_main.h"
 #include "tools/cmd/csi/failover_rules.h"
 
-#include <check.h>
 #include <stdlib.h>
 
 #define COMBINATIONS (2U * HOLD_IMMOVABLE)
@@ -53,19 +53,14 @@ START_TEST(a_failed_node_is_fenced_and_a_failed_attachment_is_restarted)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("failover-rules");
 	TCase *all = tcase_create("rules");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_add_test(all, one_signal_alone_moves_nothing);
 	tcase_add_test(all, a_pod_that_cannot_be_judged_or_moved_stays_and_is_told_why);
 	tcase_add_test(all, a_failed_node_is_fenced_and_a_failed_attachment_is_restarted);
 	suite_add_tcase(suite, all);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

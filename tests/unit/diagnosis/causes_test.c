@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Each cause is produced by its facts, and some rules hold for all combinations of them.  This site is east. */
-#include <check.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "tests/lib/test_main.h"
 #include "tests/unit/diagnosis/cases.h"
 
 static struct diagnosis result;
@@ -274,12 +274,10 @@ START_TEST(advice_names_its_site_and_keeps_data)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("diagnosis");
 	TCase *t = tcase_create("causes");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, every_cause_has_facts_that_produce_it);
@@ -289,8 +287,5 @@ int main(void)
 	tcase_add_test(t, no_advice_promotes_this_site_while_another_has_a_better_copy);
 	tcase_add_test(t, advice_names_its_site_and_keeps_data);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Requests by libcurl while the name server does not answer. */
-#include <check.h>
 #include <netdb.h>
 #include <stdlib.h>
 #include <time.h>
@@ -8,6 +7,7 @@
 
 #include "engine/base/err.h"
 #include "engine/daemon/etcd/http.h"
+#include "tests/lib/test_main.h"
 
 #define NAMES_SECONDS 6
 
@@ -64,19 +64,13 @@ START_TEST(a_silent_name_server_holds_up_nothing)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("etcd http");
 	TCase *t = tcase_create("http");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(t, a_silent_name_server_holds_up_nothing);
 	tcase_set_timeout(t, 30);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

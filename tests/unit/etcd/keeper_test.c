@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Two sites whose authority is a (fake) etcd cluster: who wins, what is believed, what becomes of requests without an answer. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +9,7 @@
 #include "engine/daemon/etcd/keeper.h"
 #include "engine/quorum/authority/authority_mail.h"
 #include "engine/quorum/fsm/roster_change.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/etcd/fake_etcd.h"
 
 #define EAST 1u
@@ -862,12 +862,10 @@ START_TEST(a_roster_that_etcd_has_lost_is_written_again)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("etcd keeper");
 	TCase *t = tcase_create("keeper");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(t, a_group_is_seen_by_both_sites_and_by_people);
 	tcase_add_test(t, of_two_at_once_one_wins);
@@ -890,9 +888,5 @@ int main(void)
 	tcase_add_test(t, a_roster_that_etcd_has_lost_is_written_again);
 	tcase_add_test(t, with_a_roster_a_look_skips_groups_and_misses_nothing);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

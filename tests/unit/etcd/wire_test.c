@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Requests and answers of etcd's gateway, and the documents kept there: also cut, huge, and of wrong types. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 #include "engine/daemon/etcd/base64.h"
 #include "engine/daemon/etcd/value.h"
 #include "engine/daemon/etcd/wire.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 
 #define HEADER \
@@ -233,12 +233,10 @@ START_TEST(damaged_documents_do_no_harm)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("etcd wire");
 	TCase *t = tcase_create("wire");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(t, base64_is_what_the_standard_says);
 	tcase_add_test(t, a_transaction_says_what_must_hold);
@@ -248,9 +246,5 @@ int main(void)
 	tcase_add_test(t, documents_come_back_as_they_were);
 	tcase_add_test(t, damaged_documents_do_no_harm);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

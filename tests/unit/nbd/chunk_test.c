@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Cutting what was read into data and holes, as a pure function. */
-#include <check.h>
 #include <string.h>
 
 #include "engine/base/types.h"
 #include "engine/nbd/nbd_chunk.h"
+#include "tests/lib/test_main.h"
 
 #define KIB 1024u
 
@@ -94,12 +94,10 @@ START_TEST(runs_of_any_pattern_cover_the_piece)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("nbd-chunk");
 	TCase *tc = tcase_create("chunk");
-	SRunner *r;
-	int failed;
 
 	tcase_add_checked_fixture(tc, setup, NULL);
 	tcase_add_test(tc, what_has_no_data_is_one_hole);
@@ -107,9 +105,5 @@ int main(void)
 	tcase_add_test(tc, short_holes_are_sent_as_zeroes);
 	tcase_add_loop_test(tc, runs_of_any_pattern_cover_the_piece, 0, 200);
 	suite_add_tcase(s, tc);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Connections that always have replies to send, on network cards with a FIFO queue. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/saturate.h"
 #include "engine/nbd/nbd_egress.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 
 #define SENDERS_MAX 40U
 #define RUN_MS 1000ULL
@@ -159,20 +159,15 @@ START_TEST(a_slow_card_and_a_fast_one_are_both_kept_busy)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("nbd_egress");
 	TCase *cases = tcase_create("egress");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	suite_add_tcase(suite, cases);
 	tcase_add_checked_fixture(cases, setup, teardown);
 	tcase_add_loop_test(cases, a_card_is_kept_busy_and_its_queue_short, 0, 12);
 	tcase_add_test(cases, stalled_clients_delay_nobody);
 	tcase_add_loop_test(cases, a_slow_card_and_a_fast_one_are_both_kept_busy, 0, 2);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The handshake as a pure function of bytes. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/attr.h"
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_handshake.h"
+#include "tests/lib/test_main.h"
 
 #define OUT_BYTES 65536u
 
@@ -760,12 +760,10 @@ START_TEST(flags_of_a_read_only_export_offer_no_changes)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("nbd-handshake");
 	TCase *tc = tcase_create("handshake");
-	SRunner *r;
-	int failed;
 
 	tcase_add_checked_fixture(tc, setup, teardown);
 	tcase_add_test(tc, greeting_is_fixed_newstyle_with_no_zeroes);
@@ -805,9 +803,5 @@ int main(void)
 	tcase_add_test(tc, too_many_options_close);
 	tcase_add_test(tc, flags_of_a_read_only_export_offer_no_changes);
 	suite_add_tcase(s, tc);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

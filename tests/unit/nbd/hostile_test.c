@@ -3,13 +3,13 @@
  * Clients that misbehave, against the whole server: what broke other servers (the CVE is named at each test),
  * and that others do not feel it.  Hostile lengths: handshake_test.c, request_test.c, structured_test.c.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/nbd/fake_volume.h"
 #include "tests/unit/nbd/raw_client.h"
 
@@ -286,12 +286,10 @@ START_TEST(many_questions_do_not_hold_up_others)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("nbd-hostile");
 	TCase *tc = tcase_create("hostile");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(tc, 120);
 	tcase_add_checked_fixture(tc, setup, teardown);
@@ -306,9 +304,5 @@ int main(void)
 	tcase_add_test(tc, many_lists_do_not_hold_up_others);
 	tcase_add_test(tc, many_questions_do_not_hold_up_others);
 	suite_add_tcase(s, tc);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Judging requests and cutting them, as pure functions. */
-#include <check.h>
 
 #include "engine/base/err.h"
 #include "engine/base/types.h"
 #include "engine/nbd/nbd_request.h"
+#include "tests/lib/test_main.h"
 
 #define SIZE (64u << 20)
 #define MIB (1u << 20)
@@ -209,12 +209,10 @@ START_TEST(results_become_errors_a_client_may_see)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("nbd-request");
 	TCase *tc = tcase_create("request");
-	SRunner *r;
-	int failed;
 
 	tcase_add_loop_test(tc, request_gets_its_verdict, 0,
 			    (int)(sizeof(cases) / sizeof(cases[0])));
@@ -223,9 +221,5 @@ int main(void)
 	tcase_add_loop_test(tc, pieces_cover_the_range_inside_windows, 0, 9);
 	tcase_add_test(tc, results_become_errors_a_client_may_see);
 	suite_add_tcase(s, tc);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The whole server over a simulated network and volumes in memory. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/nbd/fake_volume.h"
 #include "tests/unit/nbd/raw_client.h"
 
@@ -878,12 +878,10 @@ static TCase *main_case(void)
 	return tc;
 }
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("nbd-server");
 	TCase *tiny = tcase_create("tiny-pool");
-	SRunner *r;
-	int failed;
 
 	suite_add_tcase(s, main_case());
 	tcase_set_timeout(tiny, 120);
@@ -891,9 +889,5 @@ int main(void)
 	tcase_add_test(tiny, tiny_pool_serves_everybody);
 	tcase_add_test(tiny, stuck_client_leaves_bufs_to_others);
 	suite_add_tcase(s, tiny);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

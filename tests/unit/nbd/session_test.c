@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sessions in export names: how they are read, who supersedes whom, who is refused (QUORUM J14), and who stays. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +7,7 @@
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_server.h"
 #include "engine/nbd/nbd_session.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/nbd/fake_volume.h"
 #include "tests/unit/nbd/raw_client.h"
 
@@ -232,12 +232,10 @@ START_TEST(a_client_of_a_clone_is_none_of_the_exclusive_volume)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("nbd_session");
 	TCase *tc = tcase_create("session");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	suite_add_tcase(s, tc);
 	tcase_add_checked_fixture(tc, setup, teardown);
@@ -251,8 +249,5 @@ int main(void)
 	tcase_add_test(tc, a_volume_that_has_grown_is_served_whole_to_who_is_there);
 	tcase_add_test(tc, an_exclusive_volume_has_one_client_at_a_time);
 	tcase_add_test(tc, a_client_of_a_clone_is_none_of_the_exclusive_volume);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Structured replies of the whole server, over a simulated network and volumes in memory. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/nbd/nbd_request.h"
 #include "engine/nbd/nbd_server.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/nbd/fake_volume.h"
 #include "tests/unit/nbd/raw_client.h"
 
@@ -411,13 +411,11 @@ START_TEST(extended_headers_carry_everything)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("nbd-structured");
 	TCase *tc = tcase_create("structured"), *tiny = tcase_create("tiny-pool");
 	TCase *contexts = tcase_create("contexts"), *extended = tcase_create("extended");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(tc, 120);
 	tcase_add_checked_fixture(tc, setup, teardown);
@@ -443,9 +441,5 @@ int main(void)
 	tcase_add_checked_fixture(tiny, setup_tiny, teardown);
 	tcase_add_test(tiny, few_buffers_serve_reads_of_any_size);
 	suite_add_tcase(s, tiny);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/nbd/tls_test.c: STARTTLS with real TLS over the simulated network, and who may open what. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +7,7 @@
 #include "engine/nbd/nbd_handshake.h"
 #include "engine/nbd/nbd_server.h"
 #include "engine/tls/tls_conn.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/nbd/fake_volume.h"
 #include "tests/unit/nbd/raw_client.h"
 #include "tests/unit/tls/bench.h"
@@ -258,12 +258,10 @@ START_TEST(a_groups_list_decides_who_opens_it)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("nbd-tls");
 	TCase *t = tcase_create("starttls");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_checked_fixture(t, setup, teardown);
@@ -277,9 +275,5 @@ int main(void)
 	t = tcase_create("state");
 	tcase_add_test(t, everything_but_the_flags_is_forgotten);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/node/certs_test.c: the files of the section tls, real ones in a folder. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 
 #include "engine/config/certs.h"
 #include "engine/tls/pki.h"
+#include "tests/lib/test_main.h"
 
 #define ALONE "site: east\nstore: /s\n"
 #define SITES                                                                                 \
@@ -121,20 +121,14 @@ START_TEST(a_bad_file_is_named_with_its_line_and_key)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("certs");
 	TCase *t = tcase_create("files");
-	SRunner *r;
-	int failed;
 
 	tcase_add_checked_fixture(t, setup, teardown);
 	tcase_add_test(t, good_files_are_enough_for_other_machines);
 	tcase_add_test(t, a_bad_file_is_named_with_its_line_and_key);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -7,6 +6,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/config/config.h"
+#include "tests/lib/test_main.h"
 
 #define ALONE "site: east\nstore: /s\n"
 #define TEN(text) text text text text text text text text text text
@@ -688,12 +688,10 @@ START_TEST(config_manual_names_every_key)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *sr)
 {
 	Suite *s = suite_create("node-config");
 	TCase *tc = tcase_create("config");
-	SRunner *sr;
-	int failed;
 
 	tcase_add_test(tc, config_of_a_site_alone_needs_a_name_and_a_store);
 	tcase_add_test(tc, config_reads_every_key);
@@ -716,9 +714,5 @@ int main(void)
 	tcase_add_test(tc, config_cut_short_is_no_crash);
 	tcase_add_test(tc, config_manual_names_every_key);
 	suite_add_tcase(s, tc);
-	sr = srunner_create(s);
-	srunner_run_all(sr, CK_ENV);
-	failed = srunner_ntests_failed(sr);
-	srunner_free(sr);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about engine/daemon/node/watchdog.c: what counts as a hang. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/daemon/node/watchdog.h"
+#include "tests/lib/test_main.h"
 
 #define PERIOD (100 * MS_NS)
 
@@ -44,19 +44,14 @@ START_TEST(a_process_that_stood_still_does_not_hang)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("watchdog");
 	TCase *t = tcase_create("watchdog");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, a_loop_that_turns_or_sleeps_is_never_late);
 	tcase_add_test(t, a_loop_that_does_not_come_back_is_late_since_it_was_due);
 	tcase_add_test(t, a_process_that_stood_still_does_not_hang);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

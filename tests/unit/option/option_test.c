@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The table of options: values as text, in admin messages and in StorageClasses. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/shard/option/message.h"
+#include "tests/lib/test_main.h"
 #include "tools/lib/common/storage_class.h"
 
 static const struct option_table *const groups = &group_option_table;
@@ -158,20 +158,15 @@ START_TEST(a_storage_class_with_locality_gets_groups_of_its_own)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("option");
 	TCase *c = tcase_create("option");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_add_loop_test(c, a_storage_class_with_locality_gets_groups_of_its_own, 0, 2);
 	tcase_add_loop_test(c, a_value_survives_printing_and_every_message, 0, ARRAY_COUNT(values));
 	tcase_add_test(c, unknown_options_and_lacking_roles_are_refused);
 	tcase_add_loop_test(c, storage_classes_keep_their_keys, 0, ARRAY_COUNT(classes));
 	suite_add_tcase(suite, c);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

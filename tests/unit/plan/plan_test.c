@@ -2,12 +2,12 @@
 /* The decisions of engine/shard/plan, on clusters of up to twelve sites named s1, s2, ... */
 #include "engine/shard/plan/plan.h"
 
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/quorum/fsm/fsm.h"
 #include "engine/quorum/rules/move.h"
+#include "tests/lib/test_main.h"
 
 #define SITES 12u
 #define GIB (1ull << 30)
@@ -559,7 +559,7 @@ START_TEST(only_a_view_that_uses_placement_needs_the_new_format)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	const TTest *const tests[] = {
 		new_groups_are_spread_over_sites_and_zones,
@@ -586,15 +586,9 @@ int main(void)
 		only_a_view_that_uses_placement_needs_the_new_format};
 	Suite *suite = suite_create("plan");
 	TCase *all = tcase_create("plan");
-	SRunner *runner;
-	int failed;
 
 	for (size_t i = 0; i < ARRAY_COUNT(tests); i++)
 		tcase_add_test(all, tests[i]);
 	suite_add_tcase(suite, all);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

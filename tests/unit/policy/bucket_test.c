@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/sched/policy/bucket.h"
-
-#include <check.h>
+#include "tests/lib/test_main.h"
 
 #define MIB (1ull << 20)
 
@@ -86,12 +85,10 @@ START_TEST(no_wait_is_for_ever)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("policy/bucket");
 	TCase *c = tcase_create("bucket");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(c, without_a_limit_nothing_waits);
 	tcase_add_test(c, the_rate_is_kept_whatever_the_pieces);
@@ -99,9 +96,5 @@ int main(void)
 	tcase_add_test(c, a_new_rate_holds_at_once);
 	tcase_add_test(c, no_wait_is_for_ever);
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

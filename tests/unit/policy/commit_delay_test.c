@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/sched/policy/commit_delay.h"
-
-#include <check.h>
+#include "tests/lib/test_main.h"
 
 #define LATENCY_NS MS_NS
 
@@ -53,19 +52,14 @@ START_TEST(a_client_that_does_not_refill_waits_briefly_and_rarely)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("policy-commit-delay");
 	TCase *tcase = tcase_create("delay");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_add_test(tcase, a_shallow_queue_never_waits);
 	tcase_add_test(tcase, a_deep_queue_waits_until_it_has_refilled);
 	tcase_add_test(tcase, a_client_that_does_not_refill_waits_briefly_and_rarely);
 	suite_add_tcase(suite, tcase);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed != 0;
+	return suite;
 }

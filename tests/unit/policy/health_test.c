@@ -2,11 +2,11 @@
 /* Telling sick disks, paths and sites from busy ones. */
 #include "engine/sched/policy/health.h"
 
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/loss.h"
 #include "engine/sched/policy/disk_health.h"
+#include "tests/lib/test_main.h"
 
 #define TICK_MS 100U
 #define BOUND_MS 300U
@@ -193,12 +193,10 @@ START_TEST(a_peer_flaps_from_its_fourth_outage_until_it_has_stayed_up)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("health");
 	TCase *t = tcase_create("health");
-	SRunner *r;
-	int failed;
 
 	tcase_add_loop_test(t,
 			    a_disk_that_keeps_stalling_is_sick_until_it_has_been_well_for_a_while,
@@ -213,9 +211,5 @@ int main(void)
 	tcase_add_test(t, probation_doubles_with_each_relapse);
 	tcase_add_test(t, a_peer_flaps_from_its_fourth_outage_until_it_has_stayed_up);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

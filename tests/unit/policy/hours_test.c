@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/sched/policy/hours.h"
-
-#include <check.h>
+#include "tests/lib/test_main.h"
 
 static uint32_t minutes_limited(uint16_t from, uint16_t to)
 {
@@ -42,20 +41,14 @@ START_TEST(a_night_goes_over_midnight)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("policy/hours");
 	TCase *c = tcase_create("hours");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(c, equal_ends_are_the_whole_day);
 	tcase_add_test(c, the_first_minute_is_in_and_the_last_is_not);
 	tcase_add_test(c, a_night_goes_over_midnight);
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/sched/policy/ship.h"
+#include "tests/lib/test_main.h"
 
 #define MIN 60ull
 
@@ -111,12 +111,10 @@ START_TEST(what_a_silent_site_may_have_is_kept_and_bounded)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("policy_ship");
 	TCase *t = tcase_create("policy_ship");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, the_first_copy_is_taken_at_once);
 	tcase_add_test(t, without_a_promise_the_interval_counts);
@@ -127,8 +125,5 @@ int main(void)
 	tcase_add_test(t, without_room_fewer_are_kept_and_then_none);
 	tcase_add_test(t, what_a_silent_site_may_have_is_kept_and_bounded);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

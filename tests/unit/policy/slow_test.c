@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "engine/sched/policy/slow.h"
+#include "tests/lib/test_main.h"
 
-#include <check.h>
 #include <stdlib.h>
 
 #define MS 1000000ull
@@ -84,12 +84,10 @@ START_TEST(one_window_of_rare_writes_suffices_if_all_are_slow)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("slow");
 	TCase *t = tcase_create("slow");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(t, a_pair_with_a_long_line_is_not_slow);
 	tcase_add_test(t, a_peer_no_slower_than_the_own_disk_is_not_to_blame);
@@ -99,9 +97,5 @@ int main(void)
 	tcase_add_test(t, idle_time_does_not_count);
 	tcase_add_test(t, one_window_of_rare_writes_suffices_if_all_are_slow);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

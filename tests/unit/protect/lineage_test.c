@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The standing of backups in small histories.  A point's ID is a letter, and its time is its position. */
-#include <check.h>
 
+#include "tests/lib/test_main.h"
 #include "tools/lib/backup/catalog.h"
 
 #define COUNT_MAX 5
@@ -157,18 +157,13 @@ START_TEST(each_backup_has_the_standing_that_its_history_gives_it)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("protect/lineage");
 	TCase *c = tcase_create("lineage");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_loop_test(c, each_backup_has_the_standing_that_its_history_gives_it, 0,
 			    ARRAY_COUNT(histories));
 	suite_add_tcase(s, c);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

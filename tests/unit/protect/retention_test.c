@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Retention rules, and the order of snapshots and backups under forced failovers and wrong clocks. */
-#include <check.h>
 
 #include "proto/protect.h"
+#include "tests/lib/test_main.h"
 #include "tools/cmd/protect/policy.h"
 #include "tools/lib/backup/catalog.h"
 #include "tools/lib/backup/history.h"
@@ -176,12 +176,10 @@ START_TEST(a_step_of_the_clock_expires_no_last_copy)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("protect/retention");
 	TCase *c = tcase_create("retention");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_loop_test(c, a_rule_keeps_the_newest_point_of_each_period, 0, ARRAY_COUNT(rules));
 	tcase_add_test(c, a_broken_point_displaces_no_intact_one);
@@ -193,8 +191,5 @@ int main(void)
 	tcase_add_test(c, an_earlier_version_deletes_nothing_that_periods_keep);
 	tcase_add_loop_test(c, a_step_of_the_clock_expires_no_last_copy, 0, 3);
 	suite_add_tcase(s, c);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -5,9 +5,9 @@
  * A failover ends a run before or after any of its effects.  The successor has only the group's
  * labels and snapshots.  The expected times come from a calendar of 2028 that is written out here.
  */
-#include <check.h>
 
 #include "proto/protect.h"
+#include "tests/lib/test_main.h"
 #include "tools/cmd/protect/policy.h"
 
 #define HOUR INT64_C(3600)
@@ -313,12 +313,10 @@ START_TEST(unusual_zones_and_months_have_one_slot)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("protect/year");
 	TCase *c = tcase_create("year");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_checked_fixture(c, NULL, end);
@@ -332,9 +330,5 @@ int main(void)
 	tcase_add_test(c, a_discarded_snapshot_of_the_same_name_does_not_pass_for_a_run);
 	tcase_add_loop_test(c, unusual_zones_and_months_have_one_slot, 0, ARRAY_COUNT(unusual));
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

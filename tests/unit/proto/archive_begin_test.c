@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An archive is refused if it describes a group that a store cannot hold. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "proto/archive.h"
+#include "tests/lib/test_main.h"
 
 static struct archive_begin begin;
 
@@ -56,21 +56,15 @@ START_TEST(only_a_deleted_volume_may_share_a_name)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("proto-archive-begin");
 	TCase *tcase = tcase_create("limits");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_checked_fixture(tcase, setup, NULL);
 	tcase_add_test(tcase, a_volume_above_the_size_limit_is_refused);
 	tcase_add_test(tcase, an_lsn_that_could_wrap_is_refused);
 	tcase_add_test(tcase, only_a_deleted_volume_may_share_a_name);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/proto/record_snap_test.c: bodies of SNAP, RESTORE and CLONE. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "proto/record_snap.h"
+#include "tests/lib/test_main.h"
 
 static const struct record_snap create = {.op = RECORD_SNAP_CREATE,
 					  .flags = RECORD_SNAP_KEPT,
@@ -121,12 +121,10 @@ START_TEST(a_record_with_a_bad_snap_body_is_corrupt)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *sr)
 {
 	Suite *suite = suite_create("record_snap");
 	TCase *tc = tcase_create("bodies");
-	SRunner *sr;
-	int failed;
 
 	tcase_add_test(tc, bodies_come_back_as_they_went);
 	tcase_add_test(tc, bodies_of_another_length_are_refused);
@@ -134,10 +132,6 @@ int main(void)
 	tcase_add_test(tc, a_restore_onto_itself_is_corrupt);
 	tcase_add_test(tc, a_record_with_a_bad_snap_body_is_corrupt);
 	suite_add_tcase(suite, tc);
-	sr = srunner_create(suite);
 	srunner_set_fork_status(sr, CK_NOFORK);
-	srunner_run_all(sr, CK_NORMAL);
-	failed = srunner_ntests_failed(sr);
-	srunner_free(sr);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Journal record and segment layouts: what is encoded is decoded; nothing else is. */
-#include <check.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +10,7 @@
 #include "proto/record_place.h"
 #include "proto/segment.h"
 #include "proto/volume_options.h"
+#include "tests/lib/test_main.h"
 
 static uint8_t header[RECORD_HEADER_BYTES];
 static struct record_extent extents[RECORD_EXTENTS_MAX];
@@ -396,12 +396,10 @@ START_TEST(segment_blocks_decode_to_what_was_encoded)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("proto/record");
 	TCase *c = tcase_create("record");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(c, full_record_decodes_to_what_was_encoded);
 	tcase_add_test(c, every_flipped_bit_of_the_logical_part_is_found);
@@ -416,10 +414,6 @@ int main(void)
 	tcase_add_test(c, footer_entries_keep_the_chunks);
 	tcase_add_test(c, segment_blocks_decode_to_what_was_encoded);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which sessions the label of an exclusive volume refuses. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "proto/writer_label.h"
+#include "tests/lib/test_main.h"
 
 #define PLAIN 0
 
@@ -71,21 +71,15 @@ START_TEST(a_client_of_the_shared_volume_may_resume_once_it_is_exclusive_again)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("proto-writer-label");
 	TCase *tcase = tcase_create("sessions");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_checked_fixture(tcase, setup, NULL);
 	tcase_add_test(tcase, only_a_change_of_the_writer_is_recorded);
 	tcase_add_test(tcase, a_resumed_session_is_refused_after_any_number_of_writers);
 	tcase_add_test(tcase, a_client_of_the_shared_volume_may_resume_once_it_is_exclusive_again);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The authority of a site alone, over crashes. */
-#include <check.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -8,6 +7,7 @@
 #include "engine/quorum/authority/authority.h"
 #include "engine/quorum/member/member.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 
 struct watcher {
 	struct op op;
@@ -174,12 +174,10 @@ START_TEST(a_returned_group_is_deleted_only_after_its_return_is_recorded)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("quorum-alone");
 	TCase *t = tcase_create("alone");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, what_was_seen_applied_survives_power_losses);
@@ -187,9 +185,5 @@ int main(void)
 	tcase_add_test(t, a_failed_write_ends_it);
 	tcase_add_test(t, a_returned_group_is_deleted_only_after_its_return_is_recorded);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Clusters of quorum members under faults: TS_QUORUM_SEEDS and TS_QUORUM_FIRST choose more seeds. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/quorum/member/member_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/quorum/cluster.h"
 
 static bool leads(void *ctx)
@@ -691,12 +691,10 @@ START_TEST(seeds_of_faults_keep_raft_safe_and_live)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("quorum-cluster");
 	TCase *t = tcase_create("cluster");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 0);
 	tcase_add_test(t, empty_members_form_one_cluster_when_all_are_there);
@@ -719,9 +717,5 @@ int main(void)
 	tcase_add_test(t, a_member_that_stops_first_passes_on_the_last_head);
 	tcase_add_test(t, seeds_of_faults_keep_raft_safe_and_live);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

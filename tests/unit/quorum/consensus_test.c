@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The adapter alone: a follower (id 1 of 3), fed by hand.  One test for each mended defect. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/quorum/raft/consensus.h"
+#include "tests/lib/test_main.h"
 
 #define TERM 5u
 
@@ -517,12 +517,10 @@ START_TEST(a_voter_learns_of_its_demotion_after_the_commit)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("quorum-consensus");
 	TCase *t = tcase_create("consensus");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(t, entries_below_our_snapshot_are_not_appended_again);
 	tcase_add_test(t, a_rejected_pre_vote_tells_our_higher_term);
@@ -537,9 +535,5 @@ int main(void)
 	tcase_add_test(t, a_member_that_missed_its_promotion_votes_like_a_voter);
 	tcase_add_test(t, a_voter_learns_of_its_demotion_after_the_commit);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

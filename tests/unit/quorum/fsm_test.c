@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/quorum/fsm/fsm.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 
 /* There is padding between the members after `copies`. */
@@ -629,12 +629,10 @@ START_TEST(a_full_table_fits_a_snapshot)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("quorum-fsm");
 	TCase *t = tcase_create("fsm");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, a_group_is_adopted_only_above_what_is_known);
@@ -660,9 +658,5 @@ int main(void)
 	tcase_add_test(t, a_batch_is_decoded_into_the_room_that_it_asks_for);
 	tcase_add_test(t, a_full_table_fits_a_snapshot);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

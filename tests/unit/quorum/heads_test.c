@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The heads that members remember (QUORUM P6): which one counts, and their bytes. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/quorum/fsm/heads.h"
+#include "tests/lib/test_main.h"
 
 static struct head head_of(uint8_t x, uint64_t epoch, uint64_t lsn, uint64_t told)
 {
@@ -128,12 +128,10 @@ START_TEST(a_full_table_takes_no_new_group_and_forgets_on_demand)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("quorum_heads");
 	TCase *tc = tcase_create("heads");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	suite_add_tcase(s, tc);
 	tcase_add_test(tc, the_newest_head_counts_in_whatever_order_they_come);
@@ -141,8 +139,5 @@ int main(void)
 	tcase_add_test(tc, only_what_changed_is_encoded_and_all_of_it_is_read_back);
 	tcase_add_test(tc, damaged_bytes_change_nothing);
 	tcase_add_test(tc, a_full_table_takes_no_new_group_and_forgets_on_demand);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Members of a quorum come, go and are replaced while it works.  TS_QUORUM_SEEDS, TS_QUORUM_FIRST: more seeds. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/quorum/member/member_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/quorum/cluster.h"
 
 static bool settled(void *ctx)
@@ -488,12 +488,10 @@ START_TEST(seeds_of_lost_disks_keep_raft_safe_and_live)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("quorum-members");
 	TCase *t = tcase_create("members"), *half = tcase_create("halfway");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 0);
 	tcase_set_timeout(half, 0);
@@ -511,9 +509,5 @@ int main(void)
 	tcase_add_test(t, seeds_of_lost_disks_keep_raft_safe_and_live);
 	suite_add_tcase(s, t);
 	suite_add_tcase(s, half);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -3,11 +3,11 @@
  * The pure rules of membership and promotion, on views with three sites.  Each test runs twice: the
  * second time with the rule's seeded bug, which must reverse the verdict.
  */
-#include <check.h>
 
 #include "engine/base/seeded_bug.h"
 #include "engine/quorum/rules/membership.h"
 #include "engine/quorum/rules/promotion.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/quorum/rules_fixture.h"
 
 #define SITE(id) (1u << ((id)-1)) /* its index in `three` */
@@ -231,7 +231,7 @@ START_TEST(a_restarted_member_is_not_promoted_from_its_disk_alone)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	const TTest *const tests[] = {a_process_below_joined_is_stale,
 				      a_new_process_advances_the_configuration_before_it_claims,
@@ -249,14 +249,9 @@ int main(void)
 				      a_restarted_member_is_not_promoted_from_its_disk_alone};
 	Suite *suite = suite_create("membership");
 	TCase *cases = tcase_create("rules");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	for (size_t i = 0; i < ARRAY_COUNT(tests); i++)
 		tcase_add_loop_test(cases, tests[i], 0, 2);
 	suite_add_tcase(suite, cases);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed != 0;
+	return suite;
 }

@@ -3,7 +3,6 @@
  * The durable log against a disk of this test: at a crash every 512-byte sector of every write that
  * is not durable keeps any of its versions.  A model says what must be there afterwards.
  */
-#include <check.h>
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +11,7 @@
 #include "engine/base/err.h"
 #include "engine/quorum/raft/qlog.h"
 #include "engine/quorum/raft/qlog_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 
 #define SECTOR 512u
@@ -477,12 +477,10 @@ START_TEST(either_metadata_slot_is_mended_from_the_other)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("quorum-qlog");
 	TCase *t = tcase_create("qlog");
-	SRunner *r;
-	int failed;
 
 	/* Images of 8 MiB come and go: keep their pages. */
 	mallopt(M_MMAP_THRESHOLD, 32 << 20);
@@ -493,9 +491,5 @@ int main(void)
 	tcase_add_test(t, power_losses_lose_nothing_acknowledged);
 	tcase_add_test(t, bit_flips_are_never_a_silent_loss);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The roster: its encoding, the decisions about it, and what it means for groups. */
-#include <check.h>
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +9,7 @@
 #include "engine/quorum/fsm/roster_change.h"
 #include "engine/quorum/fsm/voters.h"
 #include "engine/quorum/rules/move.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/quorum/cluster.h"
 
 static struct roster_seed seed;
@@ -381,12 +381,10 @@ START_TEST(the_most_groups_are_saved_and_sent_in_a_snapshot)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("quorum-roster");
 	TCase *t = tcase_create("roster");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 0);
 	tcase_add_checked_fixture(t, setup, teardown);
@@ -404,9 +402,5 @@ int main(void)
 	tcase_add_test(t, a_view_with_new_ids_keeps_its_pair_and_its_retired_sites);
 	tcase_add_test(t, the_most_groups_are_saved_and_sent_in_a_snapshot);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

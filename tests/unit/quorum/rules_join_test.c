@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about engine/quorum/rules/rules.c: who comes into the in-sync set, when, and with which disk. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/test_main.h"
 #include "tests/unit/quorum/rules_fixture.h"
 
 START_TEST(peer_is_added_when_gated_durable_and_leased)
@@ -230,12 +230,10 @@ START_TEST(a_joiner_is_added_for_what_is_durable_there_not_for_what_it_has_recei
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("rules-join");
 	TCase *t = tcase_create("join");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, peer_is_added_when_gated_durable_and_leased);
 	tcase_add_test(t, an_add_names_the_floor_that_the_joiner_has_durable);
@@ -248,8 +246,5 @@ int main(void)
 	tcase_add_test(t, same_boot_is_held_down_after_a_drop_and_a_new_one_is_not);
 	tcase_add_test(t, a_joiner_is_added_for_what_is_durable_there_not_for_what_it_has_received);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about engine/quorum/rules/rules.c: R11, --solo lease; a primary whose partner changes. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/quorum/rules/rules.h"
+#include "tests/lib/test_main.h"
 
 #define MS(n) ((n)*MS_NS)
 
@@ -158,20 +158,15 @@ START_TEST(a_joiner_that_is_taken_out_of_the_group_counts_no_more)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("rules-solo");
 	TCase *t = tcase_create("solo");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, alone_with_solo_lease_it_serves_in_a_session_only);
 	tcase_add_test(t, a_session_is_needed_from_the_proposal_on);
 	tcase_add_test(t, who_was_forced_opens_when_the_old_session_has_ended);
 	tcase_add_test(t, a_joiner_that_is_taken_out_of_the_group_counts_no_more);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

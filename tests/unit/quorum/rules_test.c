@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about engine/quorum/rules/rules.c: who may propose, grant, acknowledge, and when. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/test_main.h"
 #include "tests/unit/quorum/rules_fixture.h"
 
 START_TEST(secondary_follows_only_with_a_durable_floor)
@@ -636,12 +636,10 @@ START_TEST(who_was_dropped_meanwhile_follows_at_once)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("rules");
 	TCase *t = tcase_create("rules");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, secondary_follows_only_with_a_durable_floor);
 	tcase_add_test(t, stale_view_is_acted_on_by_nobody);
@@ -677,8 +675,5 @@ int main(void)
 	tcase_add_test(t, a_primary_with_async_peers_only_needs_nobody);
 	tcase_add_test(t, the_pair_of_three_sync_sites_is_the_in_sync_set);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Transitions, and those rules for three copies whose races the simulator rarely meets. */
-#include <check.h>
 
 #include "engine/quorum/fsm/fsm.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/quorum/rules_fixture.h"
 
 static void setup_three(uint32_t self)
@@ -120,12 +120,10 @@ START_TEST(the_largest_view_survives_its_encoding)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("rules-three");
 	TCase *t = tcase_create("three");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, a_joiner_needs_the_epoch_record_and_a_retry_keeps_its_subject);
 	tcase_add_test(t, a_goodbye_voids_only_a_grant_to_its_sender);
@@ -133,8 +131,5 @@ int main(void)
 	tcase_add_test(t, a_refused_transition_ends_only_when_cfg_has_advanced);
 	tcase_add_test(t, the_largest_view_survives_its_encoding);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Two sites with many groups, and a witness behind a link of 0.5 Mbit/s. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/quorum/member/member_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/quorum/cluster.h"
 
 #define WITNESS 2u
@@ -162,12 +162,10 @@ START_TEST(a_returning_witness_is_sent_the_state_once_and_learns_every_head)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("slow-link");
 	TCase *cases = tcase_create("slow-link");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(cases, 60);
 	tcase_add_loop_test(
@@ -175,8 +173,5 @@ int main(void)
 	tcase_add_test(cases, repeating_commands_in_transit_is_found);
 	tcase_add_test(cases, a_returning_witness_is_sent_the_state_once_and_learns_every_head);
 	suite_add_tcase(suite, cases);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The authority of a site that is no member: what it takes, and what it refuses. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +9,7 @@
 #include "engine/quorum/fsm/fsm.h"
 #include "engine/quorum/member/member.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 
 static struct vg_view view_of(uint8_t x, uint64_t epoch, uint64_t cfg)
 {
@@ -335,12 +335,10 @@ START_TEST(a_told_view_is_wholly_checked)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("quorum-told");
 	TCase *t = tcase_create("told");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, only_what_is_newer_is_taken);
 	tcase_add_test(t, a_group_goes_when_it_is_told_deleted);
@@ -353,8 +351,5 @@ int main(void)
 	tcase_add_test(t, a_group_that_is_held_counts_until_a_newer_word_is_durable);
 	tcase_add_test(t, a_group_that_is_being_given_back_is_shown_and_no_longer_decided_here);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/repl/sites.h"
 
 /* a with ten committed records; b follows as an async site. */
@@ -132,12 +133,10 @@ START_TEST(a_sync_follower_pins_the_journal_without_a_quota)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("repl_async");
 	TCase *t = tcase_create("repl_async");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_test(t, an_async_follower_gets_nothing_beyond_commit);
@@ -146,8 +145,5 @@ int main(void)
 	tcase_add_test(t, an_async_follower_pins_the_journal_up_to_its_quota);
 	tcase_add_test(t, a_sync_follower_pins_the_journal_without_a_quota);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -3,12 +3,12 @@
  * A deposed primary returns (QUORUM J6): b served alone and acknowledged, a was forced meanwhile.  With real stores:
  * what only b had must be there as a branch, whatever is interrupted, and b must end equal to a.
  */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/repl/duo.h"
 
 static uint64_t lost[BLOCKS]; /* what b had when it was deposed */
@@ -344,12 +344,10 @@ START_TEST(its_seeded_bugs_are_found)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("branches");
 	TCase *t = tcase_create("a deposed primary");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_test(t, a_returning_primary_keeps_what_only_it_had);
@@ -362,9 +360,5 @@ int main(void)
 	tcase_add_test(t, a_branch_is_deleted_at_its_site_alone);
 	tcase_add_test(t, its_seeded_bugs_are_found);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

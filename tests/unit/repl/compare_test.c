@@ -10,6 +10,7 @@
 #include "engine/store/state/replica_state.h"
 #include "proto/repl.h"
 #include "proto/store.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/repl/duo.h"
 
 #define HOT 4000u /* blocks from here on are written again and again */
@@ -675,12 +676,10 @@ START_TEST(writes_and_trims_during_a_resync_end_reservations)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("repl by comparison");
 	TCase *t = tcase_create("two sites");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_test(t, only_what_differs_is_sent);
@@ -699,9 +698,5 @@ int main(void)
 	tcase_add_loop_test(t, a_resync_carries_reservations_to_a_site_that_knows_them, 0, 4);
 	tcase_add_loop_test(t, writes_and_trims_during_a_resync_end_reservations, 0, 2);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "engine/base/counters.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/repl/duo.h"
 
 #define MIB (1ull << 20)
@@ -73,18 +74,13 @@ START_TEST(a_resync_opens_its_window_on_a_long_path)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("repl/distance");
 	TCase *c = tcase_create("all");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_loop_test(c, a_resync_opens_its_window_on_a_long_path, 0, 2);
 	suite_add_tcase(suite, c);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed != 0;
+	return suite;
 }

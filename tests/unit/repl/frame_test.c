@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The frame codec and the link messages: what is written is read, what is damaged is refused. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/repl/link.h"
 #include "proto/repl.h"
+#include "tests/lib/test_main.h"
 
 START_TEST(a_header_is_read_as_written)
 {
@@ -268,12 +268,10 @@ START_TEST(what_a_site_without_room_says_is_read_as_written)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("frames");
 	TCase *t = tcase_create("codec");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(t, a_header_is_read_as_written);
 	tcase_add_test(t, every_flipped_bit_of_a_header_is_noticed);
@@ -289,9 +287,5 @@ int main(void)
 	tcase_add_test(t, the_largest_link_messages_fit);
 	tcase_add_test(t, what_a_site_without_room_says_is_read_as_written);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

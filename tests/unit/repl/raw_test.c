@@ -3,7 +3,6 @@
  * One repl against a peer that is written here, frame by frame: handshakes that must be refused and
  * frames that must not be applied.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,7 @@
 #include "engine/repl/conn.h"
 #include "engine/repl/repl.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/repl/fake_store.h"
 
 struct raw {
@@ -563,12 +563,10 @@ START_TEST(the_mutant_that_switches_early_does)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("raw");
 	TCase *t = tcase_create("one site");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, no_common_version_is_refused_with_both_ranges);
@@ -589,9 +587,5 @@ int main(void)
 	tcase_add_test(t, the_switch_waits_for_the_records_that_cover_the_base);
 	tcase_add_test(t, the_mutant_that_switches_early_does);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

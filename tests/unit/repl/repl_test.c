@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/repl/sites.h"
 
 /* A primary with a volume and `writes` records, all committed. */
@@ -816,12 +817,10 @@ START_TEST(questions_are_bounded_and_end_with_the_session)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("repl");
 	TCase *t = tcase_create("two sites");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, a_pair_comes_up_and_tells_who_is_there);
@@ -857,9 +856,5 @@ int main(void)
 	tcase_add_test(t, the_mutant_that_acknowledges_at_receipt_does);
 	tcase_add_test(t, the_mutant_that_counts_a_staging_replica_does);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

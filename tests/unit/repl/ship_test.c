@@ -8,6 +8,7 @@
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
 #include "proto/repl.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/repl/duo.h"
 
 /* What an operation in flight has allocated is gone with a simulated process. */
@@ -417,12 +418,10 @@ START_TEST(a_seeded_bug_shows_a_snapshot_before_all_of_it_has_come)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("repl_ship");
 	TCase *t = tcase_create("repl_ship");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_test(t, a_site_without_a_copy_gets_a_whole_snapshot);
@@ -438,8 +437,5 @@ int main(void)
 	tcase_add_test(t, a_site_that_is_short_of_room_gets_a_whole_snapshot);
 	tcase_add_test(t, a_seeded_bug_shows_a_snapshot_before_all_of_it_has_come);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

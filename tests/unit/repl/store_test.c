@@ -3,10 +3,10 @@
  * Two sites with real stores on simulated disks: what the fake store cannot show, that catch-up,
  * cuts and full copies work with the journal, fold, staging and recovery of engine/store.
  */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/repl/duo.h"
 
 /* What a site that lost its power had allocated is no leak. */
@@ -189,12 +189,10 @@ START_TEST(journals_that_fill_up_slow_down_and_lose_nothing)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("repl with stores");
 	TCase *t = tcase_create("two sites");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_test(t, a_new_site_catches_up_from_the_journal);
@@ -205,9 +203,5 @@ int main(void)
 	tcase_add_test(t, a_site_that_loses_power_at_any_moment_comes_back);
 	tcase_add_test(t, journals_that_fill_up_slow_down_and_lose_nothing);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

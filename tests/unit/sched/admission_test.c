@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Requests that need two budgets, beside those that need one. */
-#include <check.h>
 
 #include "engine/sched/admission.h"
+#include "tests/lib/test_main.h"
 
 #define BYTES (256u << 10)
 #define CHARGES_MAX 64u
@@ -143,12 +143,10 @@ START_TEST(writers_follow_a_replay_and_keep_their_floor_without_it)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("sched/admission");
 	TCase *c = tcase_create("admission");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_checked_fixture(c, setup, NULL);
 	tcase_add_loop_test(c, a_request_that_waits_for_one_budget_holds_up_nobody_at_the_other, 0,
@@ -157,8 +155,5 @@ int main(void)
 	tcase_add_test(c, grants_that_are_used_together_fill_at_most_two_windows);
 	tcase_add_test(c, writers_follow_a_replay_and_keep_their_floor_without_it);
 	suite_add_tcase(s, c);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rate of destaging beside a database, on a disk where the two compete for operations. */
-#include <check.h>
 
 #include "engine/base/saturate.h"
 #include "engine/sched/destage.h"
+#include "tests/lib/test_main.h"
 
 #define DISK_IOS_MS 30u
 
@@ -69,20 +69,15 @@ START_TEST(reads_that_are_not_paced_do_not_stop_it)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("sched/destage");
 	TCase *c = tcase_create("destage");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_checked_fixture(c, setup, NULL);
 	tcase_add_test(c, destaging_yields_but_keeps_more_operations_than_the_journal);
 	tcase_add_loop_test(c, it_does_not_repay_what_it_did_while_the_client_paused, 0, 4);
 	tcase_add_test(c, reads_that_are_not_paced_do_not_stop_it);
 	suite_add_tcase(s, c);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

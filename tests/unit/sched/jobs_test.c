@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Background jobs beside clients whose latency depends on their rate. */
-#include <check.h>
 #include <string.h>
 
 #include "engine/base/attr.h"
 #include "engine/sched/jobs.h"
+#include "tests/lib/test_main.h"
 
 #define READ_BYTES (96u << 10)
 #define READ_NS 50000u
@@ -160,12 +160,10 @@ START_TEST(a_backup_that_clients_notice_meets_its_deadline_without_hurrying)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("sched/jobs");
 	TCase *c = tcase_create("jobs");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_checked_fixture(c, setup, NULL);
 	tcase_add_loop_test(c, the_rate_settles_between_the_floor_and_what_clients_notice, 0,
@@ -178,8 +176,5 @@ int main(void)
 			    ARRAY_COUNT(deadlines));
 	tcase_set_timeout(c, 60);
 	suite_add_tcase(s, c);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

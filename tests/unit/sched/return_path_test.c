@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The queue on the way back from a peer whose clock differs, drifts and jumps. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/attr.h"
 #include "engine/sched/return_path.h"
+#include "tests/lib/test_main.h"
 
 #define DELAY_NS (3 * MS_NS)
 #define QUEUE_NS (20 * MS_NS)
@@ -59,20 +59,15 @@ START_TEST(a_peer_without_timestamps_has_no_queue)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("sched/return_path");
 	TCase *c = tcase_create("return_path");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_loop_test(c, the_queue_is_found_for_an_hour_if_it_drains_once_a_second, 0,
 			    ARRAY_COUNT(drifts_ppm));
 	tcase_add_test(c, a_jump_of_the_clock_is_never_taken_for_more_than_an_idle_round_trip);
 	tcase_add_test(c, a_peer_without_timestamps_has_no_queue);
 	suite_add_tcase(s, c);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

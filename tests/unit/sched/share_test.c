@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Two stores with one and with four busy volumes, on one device or on two. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/saturate.h"
 #include "engine/sched/store.h"
+#include "tests/lib/test_main.h"
 
 #define BUSY_VOLUMES 4u
 #define REQUESTS_MAX 4096u
@@ -167,12 +167,10 @@ START_TEST(nobody_yields_to_a_session_that_has_stopped)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("share");
 	TCase *cases = tcase_create("share");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_add_checked_fixture(cases, setup, NULL);
 	tcase_add_test(cases, stores_on_one_disk_give_their_volumes_equal_rates);
@@ -180,8 +178,5 @@ int main(void)
 	tcase_add_test(cases, a_slow_disk_does_not_slow_down_another);
 	tcase_add_test(cases, nobody_yields_to_a_session_that_has_stopped);
 	suite_add_tcase(suite, cases);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

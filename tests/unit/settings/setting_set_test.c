@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Merging sets of cluster settings, including what a faulty site could send. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/daemon/settings/setting_set.h"
 #include "engine/tls/revocation.h"
+#include "tests/lib/test_main.h"
 
 #define SITES 4
 
@@ -131,19 +131,14 @@ START_TEST(a_name_that_is_no_file_name_is_refused)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("settings");
 	TCase *c = tcase_create("settings");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_add_loop_test(c, sites_converge_on_the_highest_version_in_any_order, 0, 16);
 	tcase_add_loop_test(c, no_version_lets_an_older_foreign_or_deleted_list_win, 0, 3);
 	tcase_add_test(c, a_name_that_is_no_file_name_is_refused);
 	suite_add_tcase(suite, c);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -3,11 +3,11 @@
  * What the store does for itself beside a write that a client waits for is bounded, whatever asks for it: counted
  * at the disk, between two durable writes, while a client writes without a pause.
  */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/store/state/beside.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/snapshot_bench.h"
 
 struct counting {
@@ -123,21 +123,15 @@ START_TEST(nothing_is_held_back_while_nobody_writes)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *sr)
 {
 	Suite *s = suite_create("store/beside");
 	TCase *t = tcase_create("beside");
-	SRunner *sr;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, beside_a_write_of_the_journal_little_else_is_begun);
 	tcase_add_test(t, a_store_that_holds_nothing_back_is_found);
 	tcase_add_test(t, nothing_is_held_back_while_nobody_writes);
 	suite_add_tcase(s, t);
-	sr = srunner_create(s);
-	srunner_run_all(sr, CK_NORMAL);
-	failed = srunner_ntests_failed(sr);
-	srunner_free(sr);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reference counts are compact in memory, and the caches make room for them within the budget. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -10,6 +9,7 @@
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/space/space_state.h"
 #include "engine/store/state/store_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/replica_bench.h"
 
 #define MIB (1ull << 20)
@@ -250,12 +250,10 @@ START_TEST(lightly_changed_data_takes_under_48_mib_per_tib)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("store/budget");
 	TCase *t = tcase_create("budget");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_test(t, a_run_array_equals_a_plain_array_in_both_forms);
@@ -265,9 +263,5 @@ int main(void)
 	tcase_add_test(t, a_shrunken_write_cache_keeps_the_blocks_that_fit);
 	tcase_add_test(t, lightly_changed_data_takes_under_48_mib_per_tib);
 	suite_add_tcase(s, t);
-	runner = srunner_create(s);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The snapshot list under deletion, at its limits, and behind a corrupt journal record. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/store/snapshot_catalog.h"
 #include "engine/store/state/replica_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 
@@ -140,21 +140,15 @@ START_TEST(damage_below_a_checkpointed_snapshot_stays_until_it_is_discarded)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store-catalog");
 	TCase *tcase = tcase_create("catalog");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(tcase, 200);
 	tcase_add_test(tcase, a_deletion_during_a_listing_hides_no_other_snapshot);
 	tcase_add_test(tcase, full_tables_of_snapshots_and_tombstones_reopen);
 	tcase_add_test(tcase, damage_below_a_checkpointed_snapshot_stays_until_it_is_discarded);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

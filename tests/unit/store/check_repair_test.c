@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/store/check_repair_test.c: what a repair at rest sets right, and what it leaves alone. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +17,7 @@
 #include "tests/unit/store/replica_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 #include "engine/store/checkpoint/checkpoint.h"
+#include "tests/lib/test_main.h"
 
 #define LEAKS 6u
 #define IOS_MAX 2000u /* of a repair, more than enough */
@@ -374,12 +374,10 @@ START_TEST(what_lost_pages_named_is_freed)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/check_repair");
 	TCase *c = tcase_create("check_repair");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 240);
 	tcase_add_test(c, repair_of_a_good_store_changes_nothing);
@@ -391,10 +389,6 @@ int main(void)
 	tcase_add_test(c, power_that_fails_in_a_repair_leaves_it_done_or_to_be_done);
 	tcase_add_test(c, what_lost_pages_named_is_freed);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -4,7 +4,6 @@
  * case writes block AT, folds it home, writes it again so that the journal has it, lets the power fail before
  * that is folded, and spoils the block in home, as a write that was under way may have.
  */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
@@ -12,6 +11,7 @@
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/state/store_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 
@@ -250,12 +250,10 @@ START_TEST(block_of_a_snapshot_is_bad_until_its_deletion_is_in_a_checkpoint)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/check");
 	TCase *c = tcase_create("check");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 60);
 	tcase_add_test(c, block_that_the_journal_has_may_be_half_written);
@@ -269,10 +267,6 @@ int main(void)
 	tcase_add_test(c, block_that_a_clone_has_is_bad_although_its_base_is_being_given_back);
 	tcase_add_test(c, block_of_a_snapshot_is_bad_until_its_deletion_is_in_a_checkpoint);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checkpoints: shared, cheap when nothing changed, and the seeded bugs around them are found (the
  * early trim by tests/fault/store_fail_test.c). */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 #include "engine/base/err.h"
 #include "engine/store/inspect.h"
 #include "engine/store/state/store_parts.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 
@@ -216,12 +216,10 @@ START_TEST(inspect_tells_every_part_as_text_and_json)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/checkpoint");
 	TCase *c = tcase_create("checkpoint");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 240);
 	tcase_add_test(c, checkpoint_requests_that_wait_share_one);
@@ -232,10 +230,6 @@ int main(void)
 	tcase_add_test(c, floor_that_is_not_durable_is_found);
 	tcase_add_test(c, inspect_tells_every_part_as_text_and_json);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

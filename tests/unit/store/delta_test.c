@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Deltas of two maps over real space and cache: against a model, what they read, where they go on. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +11,7 @@
 #include "engine/store/space/space_tables.h"
 #include "engine/store/state/store_parts.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 
 #define DISK_BYTES (256ull << 20)
@@ -499,12 +499,10 @@ START_TEST(delta_waits_while_all_pages_are_pinned)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/delta");
 	TCase *c = tcase_create("delta");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 60);
 	tcase_add_loop_test(c, delta_applied_to_the_earlier_state_gives_the_later, 0, 8);
@@ -516,10 +514,6 @@ int main(void)
 	tcase_add_test(c, damaged_page_ends_the_delta);
 	tcase_add_test(c, delta_waits_while_all_pages_are_pinned);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

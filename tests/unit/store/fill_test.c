@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whatever was written and freed before, a store fills steadily and to at least 80 %. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/store/space/space_blocks.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/scatter_bench.h"
 
 #define STORE_BYTES (512 * MIB)
@@ -143,12 +143,10 @@ START_TEST(writes_to_an_empty_map_are_charged_for_the_pages_that_they_will_take)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("fill");
 	TCase *tests = tcase_create("fill");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(tests, 60);
 	tcase_add_loop_test(tests, scattered_writes_fill_an_empty_store, 0, 2);
@@ -157,9 +155,5 @@ int main(void)
 	tcase_add_loop_test(
 		tests, writes_to_an_empty_map_are_charged_for_the_pages_that_they_will_take, 0, 2);
 	suite_add_tcase(suite, tests);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -3,7 +3,6 @@
  * Fold under pressure: a volume of many more leaves than the cache holds, large discards, the rule
  * of staged base blocks (QUORUM J8), a full store.  The model is one word per block.
  */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,6 +15,7 @@
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/store.h"
 #include "engine/store/state/store_parts.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 
 #define VOLUME_BLOCKS (1ull << 20) /* 4 GiB: 2048 leaves */
@@ -621,12 +621,10 @@ START_TEST(full_store_stops_folding_and_a_discard_frees_it)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/fold");
 	TCase *c = tcase_create("fold");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 240);
 	tcase_add_test(c, random_writes_are_destaged_without_reading_the_journal);
@@ -642,10 +640,6 @@ int main(void)
 	tcase_add_test(c, base_blocks_go_beside_what_other_trees_share);
 	tcase_add_test(c, full_store_stops_folding_and_a_discard_frees_it);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

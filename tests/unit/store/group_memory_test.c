@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A group costs little memory: it shares read jobs, and returns what its journal has used. */
-#include <check.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "engine/store/journal/journal_state.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/replica_bench.h"
 
 #define SHARES (2 * READ_POOL_JOBS / READ_JOBS)
@@ -105,21 +105,15 @@ START_TEST(the_caches_make_room_for_groups)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("store/group-memory");
 	TCase *t = tcase_create("group-memory");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_test(t, busy_replicas_converge_on_equal_parts_of_the_read_pool);
 	tcase_add_test(t, a_journal_returns_the_pages_that_its_queue_has_passed);
 	tcase_add_test(t, the_caches_make_room_for_groups);
 	suite_add_tcase(s, t);
-	runner = srunner_create(s);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/store/grow_test.c: a store becomes larger while it works. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "proto/store.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 
@@ -195,12 +195,10 @@ START_TEST(closing_ends_a_growth_that_goes_on_next_time)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/grow");
 	TCase *c = tcase_create("grow");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, file_grows_under_writes_and_stays_grown);
@@ -211,10 +209,6 @@ int main(void)
 	tcase_add_test(c, what_looks_like_superblocks_elsewhere_is_not_believed);
 	tcase_add_test(c, closing_ends_a_growth_that_goes_on_next_time);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How much journal a group keeps to go back in. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +7,7 @@
 #include "engine/store/repair.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/scrub.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/replica_bench.h"
 
 #define SEGMENT (2ull << 20)
@@ -293,12 +293,10 @@ START_TEST(a_scrub_gives_up_history_up_to_a_damaged_record)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/history");
 	TCase *c = tcase_create("history");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 60);
 	tcase_add_test(c, without_history_the_journal_below_fold_goes);
@@ -310,10 +308,6 @@ int main(void)
 	tcase_add_test(c, a_scrub_gives_up_history_up_to_a_damaged_record);
 	tcase_add_test(c, a_scrub_stopped_while_it_reads_a_record_releases_it);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

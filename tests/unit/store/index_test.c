@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The index against a plain model: newest wins at any grain, windows are the oldest whole records. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/store/journal/index.h"
+#include "tests/lib/test_main.h"
 
 #define BLOCKS 2048u
 
@@ -229,12 +229,10 @@ START_TEST(window_is_taken_in_steps_beside_a_writer)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/index");
 	TCase *c = tcase_create("index");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(c, newest_put_wins_at_any_grain);
 	tcase_add_test(c, window_holds_the_oldest_whole_records_sorted_by_place);
@@ -243,10 +241,6 @@ int main(void)
 	tcase_add_test(c, dropping_a_volume_leaves_what_lies_below_a_barrier);
 	tcase_add_test(c, range_is_put_whole_or_not_at_all);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -3,11 +3,11 @@
  * tests/unit/store/journal_chunks_test.c: large writes by reference, a journal alone.  The bench checks at
  * every recovery that each payload block is where the record says.
  */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/journal_bench.h"
 
 #define CHUNKS_OF_99 (99 / CHUNK_BLOCKS) /* whole ones of a write that begins at a chunk */
@@ -231,12 +231,10 @@ START_TEST(a_chunk_named_twice_is_corruption)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/journal_chunks");
 	TCase *c = tcase_create("journal_chunks");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, whole_chunks_go_to_the_disk_once);
@@ -249,10 +247,6 @@ int main(void)
 	tcase_add_test(c, a_damaged_chunk_is_never_a_torn_tail);
 	tcase_add_test(c, a_chunk_named_twice_is_corruption);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The journal alone: order, group commit, segments, recovery, cuts, crashes. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +7,7 @@
 #include "engine/store/journal/journal_rules.h"
 #include "engine/store/journal/journal_state.h"
 #include "engine/store/store.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/journal_bench.h"
 
 /* The rule of journal_rules.c in words, beside the one in code, for all 96 cases. */
@@ -440,12 +440,10 @@ START_TEST(any_crash_keeps_a_prefix_with_all_that_was_acknowledged)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/journal");
 	TCase *c = tcase_create("journal");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, decision_table_is_exhausted);
@@ -465,10 +463,6 @@ int main(void)
 	tcase_add_test(c, full_journal_refuses_data_but_has_room_for_control_records);
 	tcase_add_test(c, any_crash_keeps_a_prefix_with_all_that_was_acknowledged);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

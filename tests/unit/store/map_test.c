@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A map over real space and cache, without replicas: edits, loads, growth, write-out, digests. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/map_bench.h"
 
 START_TEST(empty_map_is_holes)
@@ -191,12 +191,10 @@ START_TEST(all_pinned_is_told)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/map");
 	TCase *c = tcase_create("map");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 60);
 	tcase_add_test(c, empty_map_is_holes);
@@ -207,10 +205,6 @@ int main(void)
 	tcase_add_test(c, damaged_page_is_corrupt_for_all_who_wait_for_it);
 	tcase_add_test(c, all_pinned_is_told);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Snapshots of moments in the past against the model; every store is checked at the end. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +11,7 @@
 #include "tests/unit/store/snapshot_bench.h"
 #include "tests/unit/store/stage_bench.h"
 #include "engine/store/state/replica_state.h"
+#include "tests/lib/test_main.h"
 
 #define MIB (1ull << 20)
 #define MAKE_S 60u
@@ -562,12 +562,10 @@ START_TEST(a_moment_is_a_record_boundary)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/past");
 	TCase *c = tcase_create("past");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, moments_of_the_past_come_back);
@@ -585,10 +583,6 @@ int main(void)
 	tcase_add_test(c, a_moment_is_a_record_boundary);
 	tcase_add_test(c, history_gives_way_while_the_store_fills);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A replica that keeps uncommitted records does not stop the other groups of a full store. */
-#include <check.h>
 
 #include "engine/store/destage_stall.h"
 #include "engine/store/replica/journal_pool.h"
 #include "engine/store/state/replica_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/scatter_bench.h"
 
 #define STORE_BYTES (128 * MIB)
@@ -116,12 +116,10 @@ START_TEST(a_write_that_finds_only_pinned_segments_is_reported_until_the_store_g
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("store-pinned");
 	TCase *t = tcase_create("pinned");
-	SRunner *runner = srunner_create(s);
-	int failed;
 
 	tcase_set_timeout(t, 120);
 	tcase_add_test(t, a_store_fills_beside_pinned_segments_and_gets_their_space_back);
@@ -130,8 +128,5 @@ int main(void)
 	tcase_add_test(t,
 		       a_write_that_finds_only_pinned_segments_is_reported_until_the_store_grows);
 	suite_add_tcase(s, t);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

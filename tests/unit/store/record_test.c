@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records in memory: counting, payload pieces, verification. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/store/record.h"
+#include "tests/lib/test_main.h"
 
 static struct buf_pool *bufs;
 static struct record_pool *pool;
@@ -103,12 +103,10 @@ START_TEST(received_record_is_verified)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/record");
 	TCase *c = tcase_create("record");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_checked_fixture(c, setup, teardown);
 	tcase_add_test(c, last_reference_gives_bufs_and_record_back);
@@ -116,10 +114,6 @@ int main(void)
 	tcase_add_test(c, neighbouring_pieces_share_one_iov);
 	tcase_add_test(c, received_record_is_verified);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

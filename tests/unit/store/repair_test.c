@@ -3,7 +3,6 @@
  * Bad blocks with somebody to ask: served right, written again in place, told.  The peer is a copy of
  * what the store answered before its disk was damaged.
  */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +12,7 @@
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/state/store_state.h"
 #include "engine/store/unreadable.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/replica_bench.h"
 
 struct peer {
@@ -374,12 +374,10 @@ START_TEST(earlier_versions_are_locked_out_before_the_first_xxh3_record)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("store/repair");
 	TCase *c = tcase_create("repair");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, a_bad_home_block_is_served_from_the_peer_and_written_again);
@@ -392,9 +390,5 @@ int main(void)
 	tcase_add_test(c, a_late_repair_does_not_undo_a_newer_write);
 	tcase_add_test(c, earlier_versions_are_locked_out_before_the_first_xxh3_record);
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A replica in a whole store: appends, commit, reads, fold, recovery, cut, journal reads. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/store/state/store_parts.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/replica_bench.h"
 
 START_TEST(committed_content_is_read_before_and_after_fold)
@@ -458,12 +458,10 @@ START_TEST(any_crash_keeps_every_acknowledged_write)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/replica");
 	TCase *c = tcase_create("replica");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, committed_content_is_read_before_and_after_fold);
@@ -482,10 +480,6 @@ int main(void)
 	tcase_add_test(c, deleted_replica_is_gone_and_its_space_is_free);
 	tcase_add_test(c, any_crash_keeps_every_acknowledged_write);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -3,12 +3,12 @@
  * Where a volume has data, and what has changed since a snapshot: before and after fold; and long looks at maps
  * leave the loop to others.  All of it against a model: tests/sim/store_sim_runs.c.
  */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
 #include "engine/store/runs.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/snapshot_bench.h"
 
 #define LARGE 2u /* slot of a volume whose map has many leaves */
@@ -193,12 +193,10 @@ START_TEST(a_delta_of_many_leaves_leaves_the_loop_to_others)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *sr)
 {
 	Suite *s = suite_create("store/runs");
 	TCase *t = tcase_create("runs");
-	SRunner *sr;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, data_and_holes_are_told_before_and_after_fold);
@@ -206,9 +204,5 @@ int main(void)
 	tcase_add_test(t, a_look_at_a_large_volume_leaves_the_loop_to_others);
 	tcase_add_test(t, a_delta_of_many_leaves_leaves_the_loop_to_others);
 	suite_add_tcase(s, t);
-	sr = srunner_create(s);
-	srunner_run_all(sr, CK_NORMAL);
-	failed = srunner_ntests_failed(sr);
-	srunner_free(sr);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The mechanisms that keep a large store responsive: passes in steps, index loans and read-ahead. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/space/space_state.h"
 #include "engine/store/state/replica_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 #include "tests/unit/store/scatter_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
@@ -230,12 +230,10 @@ START_TEST(a_deletion_does_not_read_ahead_into_shared_leaves)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/scale");
 	TCase *c = tcase_create("all");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_loop_test(c, a_step_settles_no_more_segments_on_a_larger_store, 0, 4);
@@ -247,8 +245,5 @@ int main(void)
 	tcase_add_test(c, index_loans_stay_within_the_budget_and_come_back);
 	tcase_add_loop_test(c, a_deletion_does_not_read_ahead_into_shared_leaves, 0, AHEAD_RUNS);
 	suite_add_tcase(suite, c);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed != 0;
+	return suite;
 }

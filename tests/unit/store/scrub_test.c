@@ -3,7 +3,6 @@
  * A scrub finds what nobody has read: it comes back from the peer, or is counted.  The peer is a copy of
  * what the store answered before its disk was damaged.
  */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,6 +13,7 @@
 #include "engine/store/snapshot/snapshot_state.h"
 #include "tests/unit/store/snapshot_bench.h"
 #include "engine/store/state/replica_state.h"
+#include "tests/lib/test_main.h"
 
 #define FAST (1ull << 40)
 #define MIB (1ull << 20)
@@ -408,12 +408,10 @@ START_TEST(a_group_that_is_deleted_meanwhile_ends_it)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("store/scrub");
 	TCase *c = tcase_create("scrub");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, all_that_the_volumes_hold_is_read);
@@ -430,9 +428,5 @@ int main(void)
 	tcase_add_test(c, writes_and_folds_beside_it_do_no_harm);
 	tcase_add_test(c, a_group_that_is_deleted_meanwhile_ends_it);
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

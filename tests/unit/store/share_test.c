@@ -3,12 +3,12 @@
  * Trees that share pages and chunks: what is written to one is not seen in another, nothing is copied,
  * and space counts exactly what is reached.
  */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/store/map/map_share.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/map_bench.h"
 
 #define PAGES (DISK_BYTES / PAGE_BYTES)
@@ -435,12 +435,10 @@ START_TEST(full_store_refuses_and_leaves_everything_as_it_was)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/share");
 	TCase *c = tcase_create("share");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, first_write_to_a_shared_chunk_costs_its_own_blocks_only);
@@ -453,10 +451,6 @@ int main(void)
 	tcase_add_test(c, random_trees_equal_their_models_and_counts_are_exact);
 	tcase_add_test(c, full_store_refuses_and_leaves_everything_as_it_was);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

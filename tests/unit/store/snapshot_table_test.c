@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Large snapshot tables: their limits, their memory, and what a checkpoint writes of them. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 
@@ -166,12 +166,10 @@ START_TEST(deleting_a_group_frees_its_snapshots_in_batches)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store-snapshot-table");
 	TCase *tcase = tcase_create("table");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(tcase, 200);
 	tcase_add_test(tcase, one_change_rewrites_only_its_own_pages);
@@ -179,9 +177,5 @@ int main(void)
 	tcase_add_test(tcase, the_engine_can_take_snapshots_beyond_the_limits_of_users);
 	tcase_add_test(tcase, deleting_a_group_frees_its_snapshots_in_batches);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

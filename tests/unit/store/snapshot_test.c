@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Snapshots, rollbacks and clones of a whole store against the model; every store is checked at the end. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 #include "engine/store/admission.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
 #include "tests/unit/store/stage_bench.h"
@@ -610,12 +610,10 @@ START_TEST(random_snapshots_deletes_and_rollbacks_agree_with_the_model)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/snapshot");
 	TCase *c = tcase_create("snapshot");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 240);
 	tcase_add_test(c, snapshot_is_listed_at_commit_and_keeps_what_was_below_it);
@@ -637,9 +635,5 @@ int main(void)
 	tcase_add_test(c, snapshots_under_load_make_no_write_wait);
 	tcase_add_loop_test(c, random_snapshots_deletes_and_rollbacks_agree_with_the_model, 0, 12);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/space/space_tables.h"
+#include "tests/lib/test_main.h"
 
 #define MIB (1ull << 20)
 
@@ -590,12 +590,10 @@ START_TEST(recovery_names_what_is_free_to_be_named)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/space");
 	TCase *c = tcase_create("space");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(c, superblock_segments_are_never_taken);
 	tcase_add_test(c, segments_of_a_grown_disk_are_taken_only_after_a_checkpoint);
@@ -619,9 +617,5 @@ int main(void)
 	tcase_add_test(c, a_chunk_dropped_by_its_map_stays_while_it_is_named);
 	tcase_add_test(c, recovery_names_what_is_free_to_be_named);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Spilling the write cache: when it happens, and what happens when a run is damaged or its space is needed. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +7,7 @@
 #include "engine/base/err.h"
 #include "engine/store/space/space_idle.h"
 #include "engine/store/state/replica_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/scatter_bench.h"
 
 #define PER_RECORD 32U
@@ -195,12 +195,10 @@ START_TEST(a_store_that_spills_holds_as_much_data)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("spill");
 	TCase *tests = tcase_create("spill");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(tests, 60);
 	tcase_add_loop_test(tests, only_a_disk_that_limits_operations_is_spilled_to, 0, 2);
@@ -213,9 +211,5 @@ int main(void)
 	tcase_add_test(tests, a_run_takes_no_free_space_and_is_discarded_only_after_destaging);
 	tcase_add_test(tests, a_store_that_spills_holds_as_much_data);
 	suite_add_tcase(suite, tests);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A staging replica that begins with the trees that are here: shared, imported over, kept, switched in. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/placeholder.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 #include "tests/unit/store/snapshot_bench.h"
@@ -550,12 +550,10 @@ START_TEST(what_was_deleted_meanwhile_is_not_kept)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/stage_own");
 	TCase *c = tcase_create("stage_own");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, it_begins_with_the_own_content_and_leaves_it_alone);
@@ -571,10 +569,6 @@ int main(void)
 	tcase_add_test(c, a_crash_while_it_is_kept_leaves_all_of_it_or_nothing);
 	tcase_add_test(c, what_was_deleted_meanwhile_is_not_kept);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The whole store below a group: fold, checkpoint, crash, check, digest, full copy. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +7,7 @@
 #include "engine/base/err.h"
 #include "engine/store/floors.h"
 #include "proto/store.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/store/replica_bench.h"
 #include "tests/unit/store/stage_bench.h"
@@ -430,12 +430,10 @@ START_TEST(an_idle_store_never_fails)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/store");
 	TCase *c = tcase_create("store");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 240);
 	tcase_add_test(c, fresh_store_checks_clean);
@@ -455,10 +453,6 @@ int main(void)
 	tcase_add_test(c, a_process_that_stood_still_fails_no_store);
 	tcase_add_test(c, an_idle_store_never_fails);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/store/super/superblock.h"
 #include "tests/lib/fakes.h"
+#include "tests/lib/test_main.h"
 
 #define DISK_BYTES (64ull << 20)
 
@@ -251,12 +251,10 @@ START_TEST(failed_write_is_told_and_nothing_more_is_promised)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/superblock");
 	TCase *c = tcase_create("superblock");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(c, 60);
 	tcase_add_test(c, two_lost_copies_are_repaired_whichever_they_are);
@@ -268,10 +266,6 @@ int main(void)
 	tcase_add_test(c, many_floors_share_writes_and_survive);
 	tcase_add_test(c, failed_write_is_told_and_nothing_more_is_promised);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Destaging a map that is much larger than its cache, and what happens when destaging cannot go on. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/counters.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/state/replica_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/scatter_bench.h"
 
 #define PER_RECORD 32U
@@ -262,12 +262,10 @@ START_TEST(a_group_that_cannot_be_destaged_is_reported_and_stops_only_itself)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("sweep");
 	TCase *tests = tcase_create("sweep");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(tests, 60);
 	tcase_add_test(tests, scattered_writes_share_the_rewrite_of_a_leaf);
@@ -282,9 +280,5 @@ int main(void)
 	tcase_add_loop_test(tests, a_huge_sparse_volume_is_freed_with_little_memory, 0, 2);
 	tcase_add_test(tests, a_group_that_cannot_be_destaged_is_reported_and_stops_only_itself);
 	suite_add_tcase(suite, tests);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

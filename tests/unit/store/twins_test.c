@@ -2,7 +2,6 @@
 /*
  * Pages of maps and tables rot: their second copies are read instead, and both are right again soon.
  */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +11,7 @@
 #include "engine/store/replica/donors.h"
 #include "engine/store/scrub.h"
 #include "engine/store/state/store_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/snapshot_bench.h"
 
 #define FAST (1ull << 40)
@@ -342,12 +342,10 @@ START_TEST(the_map_of_a_donor_snapshot_is_borrowed)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("store/twins");
 	TCase *c = tcase_create("twins");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_test(c, each_page_has_a_second_copy);
@@ -359,9 +357,5 @@ int main(void)
 	tcase_add_test(c, a_page_that_is_bad_in_both_places_is_an_error_and_is_counted);
 	tcase_add_test(c, a_store_that_writes_pages_once_is_found);
 	suite_add_tcase(s, c);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which watermarks the next process finds. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/store/watermark.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/replica_bench.h"
 
 static uint64_t memory[WATERMARK_BYTES / sizeof(uint64_t)];
@@ -118,12 +118,10 @@ START_TEST(a_replica_does_not_inherit_the_watermark_of_a_deleted_one)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store-watermark");
 	TCase *tcase = tcase_create("watermark");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, a_restart_keeps_the_watermark_and_the_lineage);
@@ -131,9 +129,5 @@ int main(void)
 	tcase_add_test(tcase, a_store_that_was_opened_elsewhere_has_no_watermark);
 	tcase_add_test(tcase, a_replica_does_not_inherit_the_watermark_of_a_deleted_one);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

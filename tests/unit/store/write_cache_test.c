@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The write cache, while its memory is lent and returned. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/store/journal/write_cache.h"
+#include "tests/lib/test_main.h"
 
 static struct index_item item_of(uint64_t block)
 {
@@ -49,18 +49,12 @@ START_TEST(returned_memory_holds_blocks_again)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("write-cache");
 	TCase *tests = tcase_create("write-cache");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(tests, returned_memory_holds_blocks_again);
 	suite_add_tcase(suite, tests);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

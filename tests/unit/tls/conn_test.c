@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/tls/conn_test.c: two sealed ends of one wire. */
-#include <check.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <stdlib.h>
@@ -8,6 +7,7 @@
 
 #include "engine/base/err.h"
 #include "engine/tls/tls_conn.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/tls/bench.h"
 
 /* A client (0) and a server (1). */
@@ -597,12 +597,10 @@ START_TEST(refusals_do_not_fill_the_log)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("tls-conn");
 	TCase *t = tcase_create("wire");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 340); /* of a busy machine */
 	tcase_add_test(t, both_ends_talk_and_know_each_other);
@@ -624,9 +622,5 @@ int main(void)
 	tcase_add_test(t, refusals_do_not_fill_the_log);
 	tcase_add_test(t, in_clear_only_while_that_is_allowed);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/tls/identity_test.c: files that are refused before any connection, and certificates made here. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/tls/bench.h"
 
 #define NOW ((struct wall_ns){1800000000ull * SEC_NS})
@@ -108,12 +108,10 @@ START_TEST(a_sites_certificate_is_none_for_a_client_of_that_name)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("tls-identity");
 	TCase *t = tcase_create("files");
-	SRunner *r;
-	int failed;
 
 	tcase_add_test(t, what_is_wrong_is_told_with_its_part);
 	tcase_add_test(t, a_good_one_tells_its_end);
@@ -121,9 +119,5 @@ int main(void)
 	tcase_add_test(t, no_certificate_outlives_its_ca);
 	tcase_add_test(t, a_sites_certificate_is_none_for_a_client_of_that_name);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

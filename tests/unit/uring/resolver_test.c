@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The resolver, with a getaddrinfo that answers, fails or stays silent as the test says. */
 #include <arpa/inet.h>
-#include <check.h>
 #include <netdb.h>
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -10,6 +9,7 @@
 
 #include "engine/base/err.h"
 #include "engine/os/posix/resolver_curl.h"
+#include "tests/lib/test_main.h"
 
 #define NAME "west.twinshore.test"
 #define POLL_US 20000
@@ -154,12 +154,10 @@ START_TEST(libcurl_takes_the_known_address)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("uring/resolver");
 	TCase *tcase = tcase_create("resolver");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_checked_fixture(tcase, setup, teardown);
 	tcase_add_test(tcase, a_lookup_that_outlasts_its_caller_serves_the_next_one);
@@ -168,9 +166,5 @@ int main(void)
 	tcase_add_test(tcase, libcurl_takes_the_known_address);
 	tcase_set_timeout(tcase, 20);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

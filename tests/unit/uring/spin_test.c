@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A loop polls only while that pays, and a held clock still advances. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/base/types.h"
 #include "engine/os/uring/clock.h"
 #include "engine/os/uring/spin.h"
 #include "engine/port/clock.h"
+#include "tests/lib/test_main.h"
 
 #define LIMIT_NS 50000U
 
@@ -117,12 +117,10 @@ START_TEST(a_held_clock_is_read_again_after_an_arrival_and_after_many_uses)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("spin");
 	TCase *tests = tcase_create("spin");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(tests, polling_ends_after_a_few_long_waits);
 	tcase_add_test(tests, polling_pauses_for_longer_each_time_that_the_processor_is_taken);
@@ -130,9 +128,5 @@ int main(void)
 	tcase_add_test(tests, polling_that_pays_is_not_limited_by_earlier_waste);
 	tcase_add_test(tests, a_held_clock_is_read_again_after_an_arrival_and_after_many_uses);
 	suite_add_tcase(suite, tests);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

@@ -6,12 +6,12 @@
  * which the replicas become dormant, and power failures.  Every volume and snapshot is compared with a
  * model, and the store is checked at the end.
  */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/store/state/store_state.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/store/check_bench.h"
 #include "tests/unit/volume/volume_bench.h"
 
@@ -142,19 +142,14 @@ START_TEST(dormant_replicas_survive_changes_of_the_others_and_power_failures)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("volume/dormant");
 	TCase *cases = tcase_create("dormant");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(cases, 120);
 	tcase_add_loop_test(
 		cases, dormant_replicas_survive_changes_of_the_others_and_power_failures, 0, SEEDS);
 	suite_add_tcase(suite, cases);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

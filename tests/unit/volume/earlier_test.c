@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about the messages by which a site learns which older snapshots its primary has. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +7,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/shard/group/earlier.h"
+#include "tests/lib/test_main.h"
 
 static struct earlier_one one_of(uint32_t i, uint32_t name)
 {
@@ -83,21 +83,15 @@ START_TEST(bytes_of_any_kind_are_decoded_safely)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("volume/earlier");
 	TCase *c = tcase_create("earlier");
-	SRunner *runner;
-	int failed;
 
 	tcase_add_test(c, as_many_are_told_as_fit_and_come_as_they_were);
 	tcase_add_test(c, a_question_names_what_is_lacking);
 	tcase_add_test(c, bytes_of_any_kind_are_decoded_safely);
 	suite_add_tcase(suite, c);
-	runner = srunner_create(suite);
 	srunner_set_fork_status(runner, CK_NOFORK);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return suite;
 }

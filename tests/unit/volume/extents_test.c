@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Where a volume has data and what has changed since a snapshot, against a model, with the real store. */
-#include <check.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 #include "tests/unit/volume/volume_bench.h"
 
@@ -156,19 +156,13 @@ START_TEST(status_agrees_with_a_model)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("volume-extents");
 	TCase *tc = tcase_create("extents");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(tc, 120);
 	tcase_add_loop_test(tc, status_agrees_with_a_model, 0, 12);
 	suite_add_tcase(s, tc);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_ENV);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed != 0;
+	return s;
 }

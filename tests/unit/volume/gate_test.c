@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about engine/shard/volume/gate.c: order among overlapping operations, against a model that looks at all pairs. */
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/shard/volume/gate.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 
 #define ENTRIES 64u
@@ -135,12 +135,10 @@ START_TEST(it_runs_what_the_model_runs_and_wakes_what_may_run)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("volume-gate");
 	TCase *t = tcase_create("gate");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 50); /* the model takes a second, and a busy machine many */
 	tcase_add_test(t, reads_run_together_and_a_write_waits_for_them);
@@ -148,9 +146,5 @@ int main(void)
 	tcase_add_test(t, an_operation_over_windows_meets_those_inside_them);
 	tcase_add_loop_test(t, it_runs_what_the_model_runs_and_wakes_what_may_run, 0, 4);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about engine/shard/state/lag.c: never too young, bounded, fine again after a long lag. */
-#include <check.h>
 #include <stdlib.h>
 
 #include "engine/shard/state/lag.h"
+#include "tests/lib/test_main.h"
 
 #define AT(ms) ((struct mono_ns){(ms)*MS_NS})
 #define WALL(ms) ((struct wall_ns){1000 * SEC_NS + (ms)*MS_NS})
@@ -61,19 +61,14 @@ START_TEST(a_long_lag_is_bounded_and_never_told_too_small)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("lag");
 	TCase *t = tcase_create("lag");
-	SRunner *r = srunner_create(s);
-	int failed;
 
 	tcase_add_test(t, what_a_peer_lacks_has_the_age_of_its_oldest_write);
 	tcase_add_test(t, writes_within_one_sample_have_the_time_of_the_first);
 	tcase_add_test(t, a_long_lag_is_bounded_and_never_told_too_small);
 	suite_add_tcase(s, t);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the clients of a volume are allowed: kept by the volume, and no more than that per second. */
-#include <check.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/store/replica.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/volume/volume_bench.h"
 
 #define STORE_BYTES (128ull << 20)
@@ -256,12 +256,10 @@ START_TEST(a_deep_queue_of_one_volume_does_not_hold_up_another)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("volume-options");
 	TCase *t = tcase_create("options");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, options_stay_through_power_loss_restart_and_rollback);
@@ -271,9 +269,5 @@ int main(void)
 	tcase_add_test(t, what_waits_for_its_turn_ends_with_its_client);
 	tcase_add_test(t, a_deep_queue_of_one_volume_does_not_hold_up_another);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? 0 : 1;
+	return s;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A scrub continues after a restart or a power failure, and reads each block that it had not reached. */
-#include <check.h>
 #include <string.h>
 
 #include "engine/base/counters.h"
 #include "engine/shard/ops/request_store.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/volume/volume_bench.h"
 
 #define VOLUME_BYTES (32u << 20)
@@ -79,18 +79,13 @@ START_TEST(a_scrub_continues_after_a_restart)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("volume/scrub-resume");
 	TCase *c = tcase_create("all");
-	SRunner *runner = srunner_create(suite);
-	int failed;
 
 	tcase_set_timeout(c, 120);
 	tcase_add_loop_test(c, a_scrub_continues_after_a_restart, 0, 2);
 	suite_add_tcase(suite, c);
-	srunner_run_all(runner, CK_NORMAL);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed != 0;
+	return suite;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about snapshots, rollbacks and clones at one site, with the real store. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/store/snapshot.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/volume/volume_bench.h"
 
 #define STORE_BYTES (128ull << 20)
@@ -569,12 +569,10 @@ START_TEST(a_kept_history_makes_room_before_a_write_is_refused)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("volume-snapshot");
 	TCase *t = tcase_create("site");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, a_snapshot_holds_what_was_answered_before_and_nothing_after);
@@ -594,9 +592,5 @@ int main(void)
 	tcase_add_test(t, what_cannot_be_gone_back_to_is_refused_and_says_what_can);
 	tcase_add_test(t, a_kept_history_makes_room_before_a_write_is_refused);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about rows of snapshots' trees: what differs between two is found to the block, and nothing else is. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/shard/ops/verify.h"
+#include "tests/lib/test_main.h"
 #include "tests/unit/volume/volume_bench.h"
 
 #define STORE_BYTES (128ull << 20)
@@ -138,21 +138,15 @@ START_TEST(a_question_out_of_bounds_is_refused)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("volume-verify");
 	TCase *tcase = tcase_create("verify");
-	SRunner *runner;
-	int failed;
 
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, a_row_tells_what_differs_to_the_block);
 	tcase_add_test(tcase, what_is_not_there_is_told_as_such);
 	tcase_add_test(tcase, a_question_out_of_bounds_is_refused);
 	suite_add_tcase(suite, tcase);
-	runner = srunner_create(suite);
-	srunner_run_all(runner, CK_ENV);
-	failed = srunner_ntests_failed(runner);
-	srunner_free(runner);
-	return failed == 0 ? 0 : 1;
+	return suite;
 }

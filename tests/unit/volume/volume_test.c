@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Facts about engine/shard/volume at one site: requests, the meaning of operations, closing, back-pressure. */
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "proto/store.h"
+#include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
 #include "tests/unit/volume/volume_bench.h"
 
@@ -615,12 +615,10 @@ START_TEST(a_conductor_that_was_never_started_stops)
 }
 END_TEST
 
-int main(void)
+Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("volume");
 	TCase *t = tcase_create("site");
-	SRunner *r;
-	int failed;
 
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, requests_are_answered_once_they_are_so_and_say_why_not);
@@ -645,9 +643,5 @@ int main(void)
 	tcase_add_test(t, volumes_that_fit_whole_are_never_short_of_room);
 	tcase_add_test(t, a_conductor_that_was_never_started_stops);
 	suite_add_tcase(s, t);
-	r = srunner_create(s);
-	srunner_run_all(r, CK_NORMAL);
-	failed = srunner_ntests_failed(r);
-	srunner_free(r);
-	return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return s;
 }
