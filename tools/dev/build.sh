@@ -13,12 +13,26 @@ run() { # what command...
 		exit 1
 	fi
 }
+show_progress() { # copies ninja's output, and reports each tenth of it on descriptor 3
+	local line shown=0
+	while IFS= read -r line; do
+		printf '%s\n' "$line"
+		if [[ $line =~ ^\[([0-9]+)/([0-9]+)\] ]] && ((10 * BASH_REMATCH[1] / BASH_REMATCH[2] > shown)); then
+			shown=$((10 * BASH_REMATCH[1] / BASH_REMATCH[2]))
+			printf '   %3d%% after %d s\n' $((10 * shown)) "$SECONDS" >&3
+		fi
+	done
+}
+compile() { # the programs that the demonstrations run
+	NINJA_STATUS='[%f/%t] ' ninja -C "$build" engine/daemon/node/{twinshored,twinshore-witness} \
+		tools/cmd/ctl/twinshore tests/process/{ack_writer,wan_relay} | show_progress
+}
 build_product() {
 	mkdir -p build
 	: >"$log"
 	step "installing the build dependencies (the log is $log)"
 	run "installing the dependencies" tools/deps
-	step "building (the log is $log)"
-	[ -f "$build/build.ninja" ] || run "meson setup" meson setup "$build"
-	run "building" ninja -C "$build"
+	step "building the daemons and the command, without optimization (the log is $log)"
+	[ -f "$build/build.ninja" ] || run "meson setup" meson setup "$build" -Doptimization=0 -Ddebug=false
+	run "building" compile 3>&1
 }

@@ -4,6 +4,8 @@
 import argparse
 import json
 import os
+import shlex
+import shutil
 import struct
 import subprocess
 import sys
@@ -92,12 +94,14 @@ def main():
    writes lost                  {0 if good else verdict['sectors_wrong']}
    seconds without service      {gap:.2f}
 """ if gap is not None else "\n== report\n   the other site acknowledged nothing\n")
+    print("   this build is not optimized; docs/performance.md gives the speed of an installed one")
     if not enough:
         print("   too few writes for a meaningful result: this machine is very slow or busy")
     if a.keep:
         print(f"""== still running
-   twinshore --admin {c.path('west', 'admin')} status
-   nbdinfo '{c.uri('west')}'
+   {shlex.quote(os.path.abspath(c.bin('twinshore')))} --admin {c.path('west', 'admin')} status
+   {'nbdinfo' if shutil.which('nbdinfo') else 'the address for NBD clients:'} '{c.uri('west')}'
+   to build the programs for policies and backups too: ninja -C {shlex.quote(os.path.abspath(a.build))}
    to stop them: kill {' '.join(str(p.pid) for p in c.procs.values())}; then remove {c.dir}
 """)
     else:
