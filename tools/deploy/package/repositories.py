@@ -15,7 +15,7 @@ from pathlib import Path
 from libraries import BUNDLED
 
 HERE = Path(__file__).resolve().parent
-SCRIPT = HERE.parent / "deploy/install.sh"
+SCRIPT = HERE.parent / "install.sh"
 RPM_ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 LICENSES = ("Apache-2.0", "GPL-2", "GPL-3", "LGPL-2.1", "LGPL-3")  # Debian's copyright files only refer to them
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
