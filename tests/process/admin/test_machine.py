@@ -21,7 +21,7 @@ from releases import RELEASES, release_build
 from scenes import expect
 from test_tutorial import HERE, PRIVATE_MOUNTS, UNSHARE, namespaces  # noqa: F401
 
-PROGRAMS = ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness", "tools/cmd/ctl/twinshore")
+PROGRAMS = ("twinshored", "twinshore-witness", "twinshore")
 EAST, WEST, WITNESS, SPARE, OTHER = ADDRESSES = "10.0.0.1", "10.0.1.1", "10.0.2.1", "10.0.0.2", "10.0.3.1"
 CONFIG = "/etc/twinshore/twinshored.yaml"
 INSTALLER = 'for f in "$(dirname "$0")"/apt/bin/*; do install -C -t "$HOME/../bin" "$f"; done\n'
@@ -110,9 +110,9 @@ def machines(build):
             (work / "interrupting" / program).symlink_to("../bin/interrupt")
         for program in PROGRAMS:
             for folder in "bin", "release/apt/bin":
-                (work / folder / Path(program).name).symlink_to(Path(BUILD, program).resolve())
+                (work / folder / program).symlink_to(Path(find_bin(BUILD, program)).resolve())
             for address in EAST, WEST, WITNESS:
-                (work / address / "bin" / Path(program).name).symlink_to(Path(build, program).resolve())
+                (work / address / "bin" / program).symlink_to(Path(find_bin(build, program)).resolve())
         version = subprocess.check_output([work / "bin/twinshore", "--version"], text=True).split()[1]
         (work / f"release/apt/twinshore_{version}_all.deb").touch()
         (work / "release/install.sh").write_text(INSTALLER)
