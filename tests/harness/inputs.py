@@ -17,6 +17,7 @@ STEERING = re.compile(r"(TS|CK)_.*|.*SAN_OPTIONS|MALLOC_PERTURB_")
 # These cannot excuse a failure, so a pass with other values still makes a test flaky.
 INCIDENTAL = {"TS_JOBS", "TS_TEST_LOG", "TS_DISK_TMPDIR", "TS_RELEASE_CACHE", "TS_KUBERNETES_CACHE", "TS_CHECK_CACHE",
               "TS_CRASH_LOG", "TS_FULL", "TS_QUICK", "CK_VERBOSITY"}
+MAN_PAGES = ROOT / "tools/deploy/man"  # documents, although they lie among the data of tests
 DOCUMENT = re.compile(r"""(?<=["'/])(?:docs|bench|tools/deploy/man|README\.md)\b[\w./-]*""")
 
 
@@ -68,6 +69,6 @@ def of_step(step, build):
     reads = steps.READS[step]
     programs = [p for name in reads.programs for p in _files(Path(build, name)) if p.stat().st_mode & 0o100]
     data = [p for name in reads.data for p in _files(ROOT / name)
-            if p.suffix not in (".c", ".h", ".py", ".md") and p.name != "meson.build"]
+            if p.suffix not in (".c", ".h", ".py", ".md") and p.name != "meson.build" and p.parent != MAN_PAGES]
     sources = [p for name in (*reads.sources, "tests/harness/steps.py") for p in _files(ROOT / name)]
     return fingerprint("", [*programs, *data, *sources])
