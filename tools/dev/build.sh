@@ -28,6 +28,7 @@ compile() { # the programs that the demonstrations run
 		tools/cmd/ctl/twinshore tests/process/{ack_writer,wan_relay} | show_progress
 }
 build_product() {
+	trap 'printf "\n%s: interrupted; run it again to continue\n" "${0##*/}" >&4; exit 130' INT
 	mkdir -p build
 	: >"$log"
 	step "installing the build dependencies (the log is $log)"
@@ -35,4 +36,5 @@ build_product() {
 	step "building the daemons and the command, without optimization (the log is $log)"
 	[ -f "$build/build.ninja" ] || run "meson setup" meson setup "$build" -Doptimization=0 -Ddebug=false
 	run "building" compile 3>&1
-}
+	trap - INT
+} 4>&2 # for the trap, which can run while standard error goes to the log

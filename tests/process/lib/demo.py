@@ -82,7 +82,11 @@ def main():
     try:
         c.__enter__()
         report, verdict, before, gap, good = demo(c, writer)
-    except (Failed, subprocess.TimeoutExpired, SystemExit, KeyboardInterrupt) as e:
+    except KeyboardInterrupt:
+        print("\nquickstart: interrupted", file=sys.stderr)
+        c.__exit__(KeyboardInterrupt, None, None)
+        return 130
+    except (Failed, subprocess.TimeoutExpired, SystemExit) as e:
         print(f"quickstart: {e}; the logs are in {c.dir}", file=sys.stderr)
         c.__exit__(Failed, None, None)
         return 1
