@@ -11,7 +11,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../process", name) for name in ("", "lib")]
+sys.path[:0] = [os.path.abspath(os.path.join(__file__, "../../process", name)) for name in ("", "lib")]
 import crash_log  # noqa: E402
 from cluster import Cluster, Failed, die_with_parent  # noqa: E402
 
