@@ -156,6 +156,7 @@ static const struct group_reclaim *survey_group(const struct group *g)
 				    .labels_version = version,
 				    .cfg = g->view.cfg,
 				    .exclusions = g->c->reclaim->exclusion_count,
+				    .counted_bytes = s->counted_bytes,
 				    .noted = s->noted,
 				    .purge_cfg = s->purge_cfg};
 	s->entry_bytes = s->has_entries ? entry_bytes(g) : 0;
@@ -175,19 +176,25 @@ uint64_t reclaim_group_bytes(const struct group *g)
 	return has_replica(g) ? survey_group(g)->snapshots.bytes : 0;
 }
 
-/* An undelete looks like a purge, which can only delay the next one. */
+/*
+ * Each group is compared by itself, or a new entry elsewhere would hide a removal.  An undelete looks like a
+ * purge, which can only delay the next one.
+ */
 static void note_removals(struct conductor *c)
 {
 	struct reclaim *x = c->reclaim;
-	uint64_t bytes = 0;
+	uint64_t bytes = 0, remaining = 0;
 
 	LIST_FOR_EACH(link, &c->groups) {
 		const struct group *g = container_of(link, struct group, link);
+		uint64_t present = has_replica(g) ? survey_group(g)->entry_bytes : 0;
 
-		bytes += has_replica(g) ? survey_group(g)->entry_bytes : 0;
+		remaining += min_u64(present, g->ops->reclaim.counted_bytes);
+		g->ops->reclaim.counted_bytes = present;
+		bytes += present;
 	}
-	if (bytes < x->entry_bytes) {
-		x->round.removed_bytes += x->entry_bytes - bytes;
+	if (remaining < x->entry_bytes) {
+		x->round.removed_bytes += x->entry_bytes - remaining;
 		x->removed_at.v = now_ns(c);
 	}
 	x->entry_bytes = bytes;

@@ -16,8 +16,9 @@ struct group_reclaim {
 	bool has_entries, can_yield;
 	struct kept_order first; /* with can_yield */
 	struct kept_size snapshots;
-	uint64_t group_bytes; /* if the group itself is an entry that can yield */
-	uint64_t entry_bytes; /* the sum of kept_bytes_max() over all entries */
+	uint64_t group_bytes;	/* if the group itself is an entry that can yield */
+	uint64_t entry_bytes;	/* the sum of kept_bytes_max() over all entries */
+	uint64_t counted_bytes; /* the same, when the store last looked for removals */
 	uint64_t labels_version, cfg, exclusions; /* from which these were taken */
 	struct mono_ns valid_until, noted;
 	uint64_t purge_cfg; /* of the view whose deletion was announced */
