@@ -2,7 +2,6 @@
 """Pools of real sites, and a controller process for them on this machine."""
 import contextlib
 import json
-import os
 import shutil
 import socket
 import subprocess
@@ -10,11 +9,11 @@ import tempfile
 import threading
 
 from csi_client import ADDONS, Client
-from cluster import Cluster, Daemon, wait_for
+from cluster import Cluster, Daemon, find_bin, wait_for
 
 
 def program(build):
-    return os.path.join(build, "tools/cmd/csi/twinshore-csi")
+    return find_bin(build, "twinshore-csi")
 
 
 class Pool(Cluster):
