@@ -54,8 +54,8 @@ def test_a_writer_beside_a_database_leaves_no_backlog_for_a_snapshot(model):
 
 
 @pytest.mark.parametrize("setting, packed", [("store_mib=4096 iops=3000", True), ("store_mib=1105 iops=3000", False),
-                                             ("store_mib=4096", False)], ids=["capped", "little-space", "fast"])
-def test_only_a_capped_disk_with_space_packs_the_backlog_of_a_snapshot(model, setting, packed):
+                                             ("store_mib=4096", False)], ids=["capped", "short-backlog", "fast"])
+def test_only_a_capped_disk_packs_a_long_backlog_for_a_snapshot(model, setting, packed):
     snapshot, = model(f"{setting} latency_us=300 depth=16 make fill write:45000 zero snap drain show:s")
     assert (snapshot["written_kib"] / snapshot["operations"] > 16) == packed
     assert snapshot["used_mib"] == 1024
