@@ -5,8 +5,8 @@ A node is a loopback address and a directory. A pod's first container runs the c
 volumes, user, capabilities and probes, in new mount and PID namespaces. The image is this machine's /usr
 and the programs of the build. There is no pod network and no isolation beyond that.
 
-This kernel need not have nbd, so the node plugin only registers. A claim is attached with `twinshore attach`, from
-the supervisor's configuration and with the attachment's token, and is mounted through nbdfuse and a loop device.
+This kernel need not have nbd, so the node plugin only registers. A claim is attached with the supervisor's
+`twinshore attach` and configuration and the attachment's token, and is mounted through nbdfuse and a loop device.
 """
 import base64
 import contextlib
@@ -71,13 +71,14 @@ class Volume:
                         "deletionTimestamp" not in a["metadata"]), None)
         if not context:
             raise Failed(f"{claim} is not attached")
-        config = node.kubelets.pod("supervisor", node).dir / "config"
+        supervisor = node.kubelets.pod("supervisor", node)
+        config = supervisor.dir / "config"
         pool = yaml.safe_load((config / "csi.yaml").read_text())["pools"][-1]
         self.dir, self.processes = pathlib.Path(tempfile.mkdtemp(dir=node.root)), []
         self.disk, socket = self.dir / "fuse/disk", self.dir / "socket"
         self.disk.parent.mkdir()
         try:
-            self.start(pod, node.kubelets.programs / "twinshore", "attach", handle, "--foreground", "--socket", socket,
+            self.start(pod, supervisor.programs / "twinshore", "attach", handle, "--foreground", "--socket", socket,
                        "--state", self.dir / "state", "--holder-token", context["token"],
                        "--tls-certs", config / "nbd" / pool["name"], *(f"--site={s['nbd']}" for s in pool["sites"]))
             wait_for("the helper listens", 60, socket.exists)
