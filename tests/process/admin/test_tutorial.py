@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Run the commands of docs/start/metro-pair.md, two-zones.md and operate/maintenance.md as printed.
+"""Run the commands of the tutorials in docs/start, and those of docs/operate/maintenance.md, as printed.
 
 Each case runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp
 and systemctl. The pages check their own data with qemu-io, and this test checks the roles that `status` printed.
@@ -51,6 +51,7 @@ ATTACH = """
     twinshore attach pg/db --socket /run/db.sock
     qemu-io -f raw -c 'write -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'
 """
+RELEASE = "mkdir -p release/apt; touch release/install.sh release/apt/twinshore_0.1.0_all.deb\n"  # none is needed
 READ = "qemu-io -f raw -c 'read -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'\n"
 
 
@@ -116,12 +117,31 @@ def test_three_machines():
 
 def test_two_zones():
     machines = " ".join(f"10.0.{zone}.{n}" for zone in (0, 1) for n in (1, 2, 3))
-    release = "mkdir -p release/apt; touch release/install.sh release/apt/twinshore_0.1.0_all.deb\n"  # none is needed
-    output = run(f"machines {machines} 10.0.2.1\n" + SETUP + release
+    output = run(f"machines {machines} 10.0.2.1\n" + SETUP + RELEASE
                  + commands((HERE / "../../../docs/start/two-zones.md").read_text()))
     last = output.rsplit("+ twinshore status --cluster", 1)[1]
     up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))
     expect("four sites remain", up == ["east2", "east3", "west2", "west3"], last)
+
+
+def test_a_distant_site():
+    run("machines 10.0.0.1 10.0.1.1 10.0.2.1 10.9.0.1\n" + SETUP + ATTACH + RELEASE
+        + commands((HERE / "../../../docs/start/async-dr.md").read_text()) + """
+        twinshore snapshot create pg@s
+        ssh 10.9.0.1 twinshore wait pg --for snapshot=s --timeout 1m
+        ssh 10.9.0.1 "qemu-io -rf raw -c 'read -P 0x11 0 1M' nbd+unix:///pg/db@s?socket=/run/twinshore/nbd.sock"
+        ssh 10.9.0.1 twinshore wait logs --for exists --timeout 1m
+        twinshore group set pg --remove south
+    """)
+
+
+def test_the_holders_of_a_guest():
+    """The workstation is the first host. tests/vm/test_libvirt.py has libvirt and the second one."""
+    page = (HERE / "../../../docs/start/libvirt.md").read_text()
+    *start, add, release, detach = re.findall(r"(?m)^ {4,}((?:twinshore|token=|install) ?.*\n)", page)
+    write = "qemu-io -f raw -c 'write 0 4k' nbd+unix:///vms/web?socket=/run/twinshore-vms/web.sock"
+    run("machines 10.0.0.1 10.0.1.1 10.0.2.1\ngroupadd --force libvirt-qemu\n" + SETUP + "".join(start)
+        + f"{add}{write}\n{release}{write} && exit 1\n{detach}")
 
 
 def on_the_pair(script):
