@@ -202,12 +202,12 @@ class Single(Twinshore):
 class Sync(Twinshore):
     """East serves, west must have every write on its disk, a witness looks on; loopback TCP."""
     name = "sync"
-    tls = False
+    tls, io = False, None
     memory, journal_percent, store_factor = "512MiB", JOURNAL_PERCENT, STORE_FACTOR
 
     def start(self):
         self.cluster = Cluster(self.build, size=str(self.bytes * self.store_factor), memory=self.memory,
-                               base=self.dir, tls=self.tls, journal=f"{self.journal_percent}%", stores=1)
+                               base=self.dir, tls=self.tls, journal=f"{self.journal_percent}%", stores=1, io=self.io)
         self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
 
@@ -239,6 +239,12 @@ class SyncTls(Sync):
     """The same with TLS between the sites."""
     name = "sync-tls"
     tls = True
+
+
+class SyncLibaio(SyncTls):
+    """The same where io_uring is disabled."""
+    name = "sync-libaio"
+    io = dict.fromkeys(SITES, "libaio")
 
 
 class AttachTls(SyncTls):
@@ -295,4 +301,4 @@ class AttachDirect(AttachTls):
 
 
 ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Single, Sync, SyncTls, AttachTls]
-BY_NAME = ALL + [NbdkitMemory, AttachLocal, AttachDirect]  # the rest only when asked for
+BY_NAME = ALL + [NbdkitMemory, SyncLibaio, AttachLocal, AttachDirect]  # the rest only when asked for

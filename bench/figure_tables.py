@@ -1,0 +1,165 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The tables of docs/performance.md, computed from the JSON files of the benchmarks that bench/figures runs.
+
+A row is a label and a function that returns its other cells. The functions get the results by the name of their run.
+"""
+import math
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from statistics import geometric_mean, median
+from typing import Any
+
+Results = dict[str, Any]
+Row = Callable[[Results], list[str]]
+NOT_MEASURED = "not measured"
+LOADS = {"randwrite-1": "4 KiB random writes, depth 1", "randwrite-32": "4 KiB random writes, depth 32",
+         "randread-1": "4 KiB random reads, depth 1", "randread-32": "4 KiB random reads, depth 32",
+         "write-1m": "1 MiB sequential writes, depth 8", "read-1m": "1 MiB sequential reads, depth 8"}
+DURABLE_LOADS = {"randwrite-flush-1": "4 KiB random writes, each flushed, depth 1",
+                 "randwrite-flush-32": "4 KiB random writes, each flushed, depth 32",
+                 "pgbench": "pgbench transactions, 4 clients"}
+SOCKET = "sync-tls"
+PATHS = {"attach-local": "Local path", "attach-direct": "`--direct`", "attach-tls": "TLS", SOCKET: "Socket",
+         "sync-libaio": "Socket, libaio"}
+
+
+@dataclass
+class Table:
+    heading: list[str]
+    rows: dict[str, Row]
+
+    def lines(self, results: Results) -> Iterator[str]:
+        """In Markdown. A row whose run has no result says so."""
+        yield f"| {' | '.join(self.heading)} |"
+        yield "|---" * len(self.heading) + "|"
+        for label, row in self.rows.items():
+            try:
+                cells = row(results)
+            except (LookupError, ValueError):
+                cells = [NOT_MEASURED] * (len(self.heading) - 1)
+            yield f"| {' | '.join([label, *cells])} |"
+
+
+def rounded(value: float) -> str:
+    """To two significant digits."""
+    places = 1 - math.floor(math.log10(float(f"{value:.2g}") or 1))
+    return f"{round(value, places):,.{max(places, 0)}f}"
+
+
+def turns(run: Any, case: str, contender: str, key: str = "iops") -> list[float]:
+    return [r[key] for r in run["results"] if (r["case"], r["contender"]) == (case, contender)]
+
+
+def ratio(ours: list[float], theirs: list[float]) -> float:
+    """The median of the turns' ratios."""
+    return median(a / b for a, b in zip(ours, theirs, strict=True))
+
+
+def spread(seconds: list[float]) -> list[str]:
+    return [f"{rounded(median(seconds))} s", f"{rounded(max(seconds))} s"]
+
+
+def pause(kind: str, results: Results) -> list[str]:
+    return spread({r["kind"]: r["gaps"] for r in results["failover"]}[kind])
+
+
+def path_rates(case: str, results: Results) -> list[str]:
+    return [rounded(median(turns(results["paths"], case, path))) for path in PATHS]
+
+
+def path_cost(case: str, key: str, scale: float, results: Results) -> list[str]:
+    return [rounded(median(turns(results["paths"], case, path, key)) * scale) for path in PATHS]
+
+
+def path_ratios(results: Results) -> list[str]:
+    def over_socket(case: str, path: str) -> float:
+        return ratio(turns(results["paths"], case, path), turns(results["paths"], case, SOCKET))
+    return [f"{geometric_mean([over_socket(case, path) for case in LOADS]):.2f}" for path in PATHS]
+
+
+def against_qemu(ours: list[float], theirs: list[float]) -> list[str]:
+    return [rounded(median(ours)), rounded(median(theirs)), rounded(ratio(ours, theirs))]
+
+
+def durable_rates(case: str, results: Results) -> list[str]:
+    return against_qemu(turns(results["durable"], case, SOCKET), turns(results["durable"], case, "qemu-pair"))
+
+
+def large(results: Results, run: str) -> Any:
+    """The result of a run of bench/fio with a single case on large volumes, and one turn."""
+    return results[run]["large"][0]
+
+
+def capped_rates(results: Results) -> list[str]:
+    rates = large(results, "capped")["iops"]
+    return against_qemu(rates["sync"], rates["qemu-pair"])
+
+
+def phases(first: str, second: str, results: Results) -> list[str]:
+    rates = large(results, "snapshot")["iops"]["sync"][0]
+    return [f"{rounded(rates[first])} and {rounded(rates[second])} a second"]
+
+
+def latency(beside: str, results: Results) -> list[str]:
+    measured = results["load"][f"database {beside}"]
+    return [f"{rounded(measured['median_ms'])} ms; 99th percentile {rounded(measured['p99_ms'])} ms"]
+
+
+def three_copies(measure: str, unit: str, results: Results) -> list[str]:
+    measured = results["load"][measure]
+    return [f"{rounded(measured['three'])} {unit}, against {rounded(measured['two'])} {unit} for a pair"]
+
+
+def against_restic(run: str, results: Results) -> list[str]:
+    """A restore is durable when it ends, so restic's includes the flush of its file."""
+    runs = results["backup"]["runs"]
+    theirs = runs[f"restic {run}"]["seconds"] + (runs["flush after restic"]["seconds"] if run == "restore" else 0)
+    return [f"{rounded(runs[f'twinshore {run}']['seconds'])} s", f"{rounded(theirs)} s"]
+
+
+TABLES = [
+    Table(["Outage", "Median", "Longest"], {
+        "A volume, in a switchover": partial(pause, "switch"),
+        "A volume, when its primary is killed": partial(pause, "kill"),
+        "A service, after a power cut": lambda r: spread(r["service"]["default"]["first_write_s"]),
+        "The same with `--after 5s`": lambda r: spread(r["service"]["--after 5s"]["first_write_s"]),
+        "PostgreSQL in a pod, after a power cut": lambda r: spread([x["commit_s"] for x in r["pod"]]),
+        "Of that, until Kubernetes marks the node": lambda r: spread([x["not_ready_s"] for x in r["pod"]])}),
+    Table(["Per second", *PATHS.values()], {
+        **{label: partial(path_rates, case) for case, label in LOADS.items()},
+        "Relative to the socket, as a geometric mean": path_ratios}),
+    Table(["Per request", *PATHS.values()], {
+        "Median time of a 4 KiB write at depth 1, in ms": partial(path_cost, "randwrite-1", "p50_us", 1e-3),
+        "Its 99th percentile": partial(path_cost, "randwrite-1", "p99_us", 1e-3),
+        "CPU time of a 4 KiB write at depth 32, in µs": partial(path_cost, "randwrite-32", "cpu_us", 1),
+        "CPU time of a 4 KiB read at depth 32, in µs": partial(path_cost, "randread-32", "cpu_us", 1)}),
+    Table(["Per second", "Twinshore", "QEMU pair", "Ratio"], {
+        **{label: partial(durable_rates, case) for case, label in DURABLE_LOADS.items()},
+        "Flushed random writes at depth 32, on disks of 3,000 IOPS": capped_rates}),
+    Table(["4 KiB writes", "Result"], {
+        "At random, to an empty volume of 256 GiB": lambda r: [
+            f"{rounded(large(r, 'thin')['iops'])} a second, {large(r, 'thin')['ratio']:.2f} of the rate on 512 MiB"],
+        "Bytes that the primary then writes for each byte": lambda r: [rounded(large(r, "thin")["amplification"])],
+        "On 3,000 IOPS: at random, before and just after a snapshot":
+            partial(phases, "writer alone", "writer after the snapshot"),
+        "On 3,000 IOPS: a log at depth 1, alone and beside a random writer":
+            partial(phases, "log alone", "log beside the writer")}),
+    Table(["Measurement", "Result"], {
+        "The database's write, alone": partial(latency, "alone"),
+        "Beside 8 copiers that fill 1 Gbit/s": partial(latency, "beside 8 copiers"),
+        "Beside a resync over 1 Gbit/s": partial(latency, "beside a resync"),
+        "Rejoining under 8 copiers, with 1 GiB to resync over 1 Gbit/s":
+            lambda r: [f"{rounded(r['load']['rejoining under 8 copier(s)']['seconds'])} s"],
+        "Three copies: a write, with a round trip of 2 ms":
+            partial(three_copies, "ms per write at depth 1, 2 ms round trip", "ms"),
+        "Three copies: CPU time of a write, at all sites":
+            partial(three_copies, "us of CPU per write, all sites", "µs")}),
+    Table(["An image of 1 GiB", "Twinshore", "restic"], {
+        "Full backup": partial(against_restic, "full"),
+        "Backup after 1% of the blocks have changed": partial(against_restic, "incremental"),
+        "Restore, until it is on the disk": partial(against_restic, "restore"),
+        "Peak memory of the command": lambda r: [
+            f"{rounded(max(run['memory_mib'] for name, run in r['backup']['runs'].items() if name.startswith(who)))}"
+            " MiB" for who in ("twinshore", "restic")]}),
+]
