@@ -1,0 +1,45 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The manual's measured figures are those that bench/figures prints, and the README repeats them faithfully."""
+import json
+import re
+import subprocess
+import sys
+
+import pytest
+
+from cluster import BUILD, ROOT
+
+MEASURED = (ROOT / "docs/performance.md").read_text().split("\n## Sizing\n")[0]
+
+
+def rows(text):
+    return {line.split(" | ")[0].lstrip("| "): line.rstrip("| ").split(" | ")[1:]
+            for line in text.splitlines() if line.startswith("| ")}
+
+
+@pytest.fixture
+def printed(tmp_path):
+    """The tables of a result directory in which only the outages of a volume have been measured."""
+    (tmp_path / "failover.json").write_text(json.dumps([{"kind": "kill", "gaps": [0.914, 0.85, 0.996]},
+                                                        {"kind": "switch", "gaps": [1234]}]))
+    done = subprocess.run([sys.executable, ROOT / "bench/figures", BUILD, tmp_path, "--only", "failover"],
+                          capture_output=True, text=True, check=False)
+    assert done.returncode == 1, done.stderr
+    return rows(done.stdout)
+
+
+def test_the_command_prints_every_row_of_the_manual(printed):
+    assert list(printed) == list(rows(MEASURED))
+    assert "not measured" not in MEASURED
+
+
+def test_figures_are_rounded_and_missing_ones_named(printed):
+    assert printed["A volume, when its primary is killed"] == ["0.91 s", "1.0 s"]
+    assert printed["A volume, in a switchover"] == ["1,200 s", "1,200 s"]
+    assert printed["Full backup"] == ["not measured"] * 2
+
+
+def test_the_readme_repeats_figures_of_the_manual():
+    lead = (ROOT / "README.md").read_text().split("\n## ")[0]
+    figures = set(re.findall(r"\b(\d+,\d{3}|[\d.]+ s\b|[\d.]+(?= ms))", lead))
+    assert figures and figures <= {cell for cells in rows(MEASURED).values() for cell in cells}
