@@ -107,10 +107,9 @@ class Run:
         side.do("group", "delete", copy, "--force")
 
     def expect_app_restore(self, side, point):
-        """A backup with one volume has no claims, and `app` passes over it."""
-        if len(point.volumes) > 1:
-            plan = self.apis[side].app("restore", "shop", "--backup=t", "--group=pg", "--as=copy", "--dry-run")
-            expect(f"app restore in {side.name} chooses {point.name}", plan["recovery_point"] == point.time, plan)
+        """The model's backups have no objects, so the dry run names its choice in an error."""
+        self.apis[side].app("restore", "shop", "--backup=t", "--group=pg", "--as=copy", "--dry-run",
+                            error=f"backup pg@{point.name} has no captured objects")
 
     def expect_standby(self, point):
         expect(f"the standby reports {point.name}", self.standby.pairing()["recovery_point"] == point.time)
