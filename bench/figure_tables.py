@@ -30,13 +30,13 @@ class Table:
     rows: dict[str, Row]
 
     def lines(self, results: Results) -> Iterator[str]:
-        """In Markdown. A row whose run has no result says so."""
+        """In Markdown. A row whose run has no usable result says so."""
         yield f"| {' | '.join(self.heading)} |"
         yield "|---" * len(self.heading) + "|"
         for label, row in self.rows.items():
             try:
                 cells = row(results)
-            except (LookupError, ValueError):
+            except (LookupError, TypeError, ValueError):
                 cells = [NOT_MEASURED] * (len(self.heading) - 1)
             yield f"| {' | '.join([label, *cells])} |"
 
@@ -149,7 +149,7 @@ TABLES = [
         "The database's write, alone": partial(latency, "alone"),
         "Beside 8 copiers that fill 1 Gbit/s": partial(latency, "beside 8 copiers"),
         "Beside a resync over 1 Gbit/s": partial(latency, "beside a resync"),
-        "Rejoining under 8 copiers, with 1 GiB to resync over 1 Gbit/s":
+        "Rejoining after 5 s over 1 Gbit/s, while 8 copiers overwrite 1 GiB":
             lambda r: [f"{rounded(r['load']['rejoining under 8 copier(s)']['seconds'])} s"],
         "Three copies: a write, with a round trip of 2 ms":
             partial(three_copies, "ms per write at depth 1, 2 ms round trip", "ms"),

@@ -17,13 +17,17 @@ def rows(text):
             for line in text.splitlines() if line.startswith("| ")}
 
 
+def figures(results):
+    return subprocess.run([sys.executable, ROOT / "bench/figures", BUILD, results, "--only", "failover"],
+                          capture_output=True, text=True, check=False)
+
+
 @pytest.fixture
 def printed(tmp_path):
     """The tables of a result directory in which only the outages of a volume have been measured."""
     (tmp_path / "failover.json").write_text(json.dumps([{"kind": "kill", "gaps": [0.914, 0.85, 0.996]},
                                                         {"kind": "switch", "gaps": [1234]}]))
-    done = subprocess.run([sys.executable, ROOT / "bench/figures", BUILD, tmp_path, "--only", "failover"],
-                          capture_output=True, text=True, check=False)
+    done = figures(tmp_path)
     assert done.returncode == 1, done.stderr
     return rows(done.stdout)
 
@@ -39,7 +43,16 @@ def test_figures_are_rounded_and_missing_ones_named(printed):
     assert printed["Full backup"] == ["not measured"] * 2
 
 
+def test_unusable_results_are_named(tmp_path):
+    result = tmp_path / "failover.json"
+    result.write_text("")
+    assert figures(tmp_path).stderr.startswith(f"figures: cannot read {result}: ")
+    assert f"cannot create the directory {result}: " in figures(result).stderr
+    result.write_text("null")
+    assert rows(figures(tmp_path).stdout)["A volume, in a switchover"] == ["not measured"] * 2
+
+
 def test_the_readme_repeats_figures_of_the_manual():
     lead = (ROOT / "README.md").read_text().split("\n## ")[0]
-    figures = set(re.findall(r"\b(\d+,\d{3}|[\d.]+ s\b|[\d.]+(?= ms))", lead))
-    assert figures and figures <= {cell for cells in rows(MEASURED).values() for cell in cells}
+    repeated = set(re.findall(r"\b(\d+,\d{3}|[\d.]+ s\b|[\d.]+(?= ms))", lead))
+    assert repeated and repeated <= {cell for cells in rows(MEASURED).values() for cell in cells}
