@@ -145,6 +145,37 @@ START_TEST(a_store_at_its_limit_gets_no_group_until_one_moves_away)
 }
 END_TEST
 
+static void request_a_copy_at(struct cluster_run *r, const struct pool_node *n, bool moves)
+{
+	if (moves)
+		snprintf(move_args(pool_request(&r->pool, REQUEST_GROUP_MOVE, r->groups->name))->to,
+			 SITE_NAME_BYTES_MAX + 1, "%s", n->name);
+	else
+		create_at(r, n->name, "");
+}
+
+START_TEST(a_site_that_is_about_to_connect_is_not_refused)
+{
+	struct cluster_run *r = open_idle(5, 1, 16);
+	struct pool_node *asked = run_primary(r, r->groups), *spare = r->pool.nodes;
+
+	while (vg_site_index(&r->groups->view, spare->id) >= 0)
+		spare++;
+	r->pool.w->check = NULL; /* the move may put both copies in one zone */
+	pool_crash(spare, WORLD_CRASH_KILL, 0);
+	ck_assert(pool_run(&r->pool, 10 * SEC_NS));
+	request_a_copy_at(r, spare, _i);
+	ck_assert_int_eq(pool_submit(asked), -ERR_FULL);
+	ck_assert_ptr_nonnull(strstr(r->pool.request.text, "is unreachable"));
+
+	pool_boot(spare);
+	ck_assert(!link_to(asked, spare)->up);
+	request_a_copy_at(r, spare, _i);
+	ck_assert_int_eq(pool_submit(asked), 0);
+	run_close(r);
+}
+END_TEST
+
 START_TEST(a_group_outlives_more_sites_than_a_cluster_can_hold)
 {
 	struct cluster_run *r = open_idle(5, 1, 16);
@@ -186,6 +217,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(tc, a_site_among_many_costs_at_most_twice_as_much_as_among_four);
 	tcase_add_test(tc, a_dormant_link_stays_up_and_notices_silence);
 	tcase_add_test(tc, a_store_at_its_limit_gets_no_group_until_one_moves_away);
+	tcase_add_loop_test(tc, a_site_that_is_about_to_connect_is_not_refused, 0, 2);
 	tcase_add_test(tc, a_group_outlives_more_sites_than_a_cluster_can_hold);
 	return s;
 }

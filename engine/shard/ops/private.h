@@ -66,6 +66,12 @@ bool cluster_describe_sharing(struct conductor *c, const struct vg_view *v, uint
 /* request_place.c */
 /* 0 once the reports are in or have had their time, counted from *asked (0 at first). */
 MUST_CHECK int request_await_reports(struct conductor_request *r, struct mono_ns *asked);
+/*
+ * Whether to postpone a refusal for lack of a site.  The stores of a site that has just started connect one
+ * by one, so another store may already have reported it as up.
+ */
+bool request_awaits_site(struct conductor_request *r, const struct plan_cluster *plan,
+			 struct mono_ns asked);
 /* Choose the sites of the new group, or refuse. */
 MUST_CHECK int request_place_group(struct conductor_request *r);
 /* Refuse a `group set` that conflicts with placement; may amend `config`. */

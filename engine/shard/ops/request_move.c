@@ -228,6 +228,8 @@ static int choose_target(struct conductor_request *r, const struct plan_cluster 
 		add_warnings(r, plan, v, &need);
 		return 0;
 	}
+	if (request_awaits_site(r, plan, a->asked))
+		return -ERR_AGAIN;
 	r->hint =
 		"See 'twinshore status --cluster'. A site that is named with --to may be in any zone.";
 	request_fail(r, -ERR_FULL, "cannot move group %s from %s: ", v->name,

@@ -35,6 +35,13 @@ static bool awaits_links(const struct conductor *c, uint64_t now)
 	return false;
 }
 
+static bool may_wait(struct conductor_request *r, struct mono_ns asked)
+{
+	uint64_t now = clock_now(r->c->env->clock).v;
+
+	return now < asked.v + REPORTS_NS && now + SEC_NS / 2 < request_state(r)->deadline.v;
+}
+
 int request_await_reports(struct conductor_request *r, struct mono_ns *asked)
 {
 	uint64_t now = clock_now(r->c->env->clock).v;
@@ -43,9 +50,16 @@ int request_await_reports(struct conductor_request *r, struct mono_ns *asked)
 		asked->v = now;
 	if (cluster_refresh(r->c) && !awaits_links(r->c, now))
 		return 0;
-	return now < asked->v + REPORTS_NS && now + SEC_NS / 2 < request_state(r)->deadline.v
-		       ? -ERR_AGAIN
-		       : 0;
+	return may_wait(r, *asked) ? -ERR_AGAIN : 0;
+}
+
+bool request_awaits_site(struct conductor_request *r, const struct plan_cluster *plan,
+			 struct mono_ns asked)
+{
+	for (uint32_t i = 0; i < plan->site_count; i++)
+		if (plan->sites[i].in_quorum && !plan->sites[i].connected)
+			return may_wait(r, asked);
+	return false;
 }
 
 /* Groups that other requests have placed, and that have no view yet. */
@@ -110,6 +124,8 @@ int request_place_group(struct conductor_request *r)
 	count_creations(r, &facts.plan);
 	need = need_of(r);
 	if (!plan_place_group(&facts.plan, a->config.copies, &need, &sites)) {
+		if (request_awaits_site(r, &facts.plan, a->asked))
+			return -ERR_AGAIN;
 		r->hint =
 			"See 'twinshore status --cluster', or name the sites with --primary and --sync.";
 		request_fail(r, -ERR_FULL,
