@@ -16,6 +16,9 @@
 #include "tools/lib/backup/standby_copy.h"
 #include "tools/lib/backup/standby_plan.h"
 
+#define UNREADABLE_LOOKS 12U
+#define UNREADABLE_PAUSE_NS (200 * MS_NS)
+
 struct apply {
 	struct standby *standby;
 	struct catalog catalog;
@@ -78,7 +81,7 @@ static struct point *next_point(const struct apply *a)
 }
 
 /* A live block that we have overwritten stays on the list until it is destaged. */
-static bool has_unreadable_blocks(const struct standby *s)
+static bool lists_unreadable_blocks(const struct standby *s)
 {
 	struct ts_error ignored; /* the next run asks again */
 	Adm__Response *response = site_status(s->client, s->group, &ignored);
@@ -90,6 +93,17 @@ static bool has_unreadable_blocks(const struct standby *s)
 			 strcmp(g->unreadable[i]->snapshot, s->state.snapshot) == 0;
 	ts_response_free(response);
 	return found;
+}
+
+/* A repair reads the whole backup.  The site first gets time to drop what the last one has repaired. */
+static bool has_unreadable_blocks(const struct standby *s)
+{
+	for (uint32_t looks = 1; lists_unreadable_blocks(s); looks++) {
+		if (looks == UNREADABLE_LOOKS)
+			return true;
+		sleep_ns(UNREADABLE_PAUSE_NS);
+	}
+	return false;
 }
 
 /* A checkpoint is valid only for the same layers and the same route. */
