@@ -119,12 +119,12 @@ static void lose_session(struct sim *s, struct client *c)
 		sim_fail(s, "the switchover failed");
 }
 
-static uint64_t connects_on_return(struct sim *s, struct client *c)
+static uint64_t connects_on_return(struct sim *s, struct client *c, uint64_t within_ns)
 {
 	uint64_t before = client_stats(c)->connects;
 
 	client_set_addresses(c, (const char *const[]){"tcp:a:10809", "tcp:b:10809"}, 2);
-	sim_run(s, 3 * SEC_NS, NULL);
+	sim_run(s, within_ns, NULL);
 	return client_stats(c)->connects - before;
 }
 
@@ -145,14 +145,14 @@ void replaced_writer_stays_out(struct sim *s)
 	free(q);
 	first = add_session(s, "first");
 	lose_session(s, first);
-	if (connects_on_return(s, first) != 1)
+	if (connects_on_return(s, first, 3 * SEC_NS) != 1)
 		sim_fail(s, "the only writer could not reconnect");
 	lose_session(s, first);
 	second = add_session(s, "second");
 	lose_session(s, second);
-	if (connects_on_return(s, first) != 0)
+	if (connects_on_return(s, first, BDEV_RESERVATION_NS + 3 * SEC_NS) != 0)
 		sim_fail(s, "a replaced writer was admitted at the next primary");
-	else if (connects_on_return(s, second) != 1)
+	else if (connects_on_return(s, second, 3 * SEC_NS) != 1)
 		sim_fail(s, "the last writer could not reconnect");
 	world_crash(client_node(first), WORLD_CRASH_KILL);
 	world_crash(client_node(second), WORLD_CRASH_KILL);
