@@ -9,6 +9,7 @@ import urllib.request
 
 from attach.test_client_access import issue
 from cluster import wait_for
+from monitoring.test_safe_advice import without_west
 from workstation import Workstation
 
 
@@ -150,3 +151,11 @@ def test_a_report_has_the_log_of_each_site(cluster, tmp_path):
             assert f"site {site} is serving".encode() in archive.extractfile(name).read()
         [name] = [name for name in archive.getnames() if name.endswith("omitted.txt")]
         assert b"the log of witness" in archive.extractfile(name).read()
+
+
+def test_a_problem_of_one_replica_names_its_site(cluster):
+    c = cluster(admin_tcp=True)
+    w = without_west(c)
+    texts = wait_for("the removed replica is shown", 30, lambda: [
+        p["text"] for p in w.ok("status")["groups"][0]["problems"] if "this site" in p["text"]])
+    assert all(text.startswith("at west: ") for text in texts), texts

@@ -82,14 +82,20 @@ static int compare_name(const void *name, const void *group)
 }
 
 /* The texts of a response come from malloc, and are freed with it. */
-static void name_group(Adm__Problem *p, const char *group)
+static void qualify(Adm__Problem *p, const char *prefix, const char *name)
 {
 	char *text;
 
-	if (p->text[0] == '\0' || asprintf(&text, "group %s: %s", group, p->text) < 0)
+	if (p->text[0] == '\0' || asprintf(&text, "%s %s: %s", prefix, name, p->text) < 0)
 		return;
 	free(p->text);
 	p->text = text;
+}
+
+/* Under a group's row, nothing else shows which site has reported a problem. */
+static bool refers_to_reporter(const Adm__Problem *p)
+{
+	return strstr(p->text, "this site") != NULL || strstr(p->advice, "this site") != NULL;
 }
 
 /* A group that the quorum does not know is local to the site, and its problems count as the site's. */
@@ -111,7 +117,9 @@ static void survey_status(const struct ctl *ctl, const Adm__ClusterReply *r, str
 			s->groups[row - r->groups].status = g;
 		for (size_t k = 0; k < g->n_problems; k++) {
 			if (row == NULL)
-				name_group(g->problems[k], g->name);
+				qualify(g->problems[k], "group", g->name);
+			else if (refers_to_reporter(g->problems[k]))
+				qualify(g->problems[k], "at", m->site);
 			add_problem(ctl, row != NULL ? &s->groups[row - r->groups] : own,
 				    g->problems[k], row != NULL);
 		}
