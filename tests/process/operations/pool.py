@@ -190,8 +190,15 @@ class PoolRun(PoolData):
     def check_as_one_system(self):
         """Any site lists all volumes, routes a change, and has the model's settings."""
         w, entry = self.fleet.workstation, self.fleet.admin(self.site())
-        listed = [v["group"] for v in w.ok(*entry, "volume", "list")["volumes"] if v["group"] in self.groups]
-        expect("each volume is listed once", listed == sorted(self.groups), listed)
+
+        def lists_all():
+            """A listing leaves out a site that is silent for 2 s, and must then name the groups that it lacks."""
+            doc = w.ok(*entry, "volume", "list")
+            omitted = set(doc.get("omitted_groups", ()))
+            listed = [v["group"] for v in doc["volumes"] if v["group"] in self.groups]
+            expect("each volume is listed once", listed == sorted(set(self.groups) - omitted), (listed, omitted))
+            return not omitted
+        wait_for("a listing omits no group", PATIENCE_S, lists_all)
         w.ok(*entry, "label", "set", self.rng.choice(self.groups), f"visit={next(self.numbers)}")
         for site in self.fleet.running():
             wait_for(f"{site} has the settings", PATIENCE_S, lambda site=site: self.defaults == {
