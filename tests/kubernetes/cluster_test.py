@@ -157,6 +157,10 @@ class Scenes:
         self.restart("site-east")
         expect("the new pod uses the old one's watermarks", before[0] == 0 and watermark_files() == before, before)
 
+    def the_operator_role_causes_no_warning(self):
+        refusals = [e["message"] for e in self.plane.items("/api/v1/events") if "requires the role" in e["message"]]
+        expect("no request is refused", not refusals, refusals)
+
 
 def play_all(*scenes):
     play([(scene.__name__, scene) for scene in scenes])
@@ -184,7 +188,7 @@ def internal(build, release=None):
     with deployed(pool, 1, {"pools": [], "sites": sites}, release=release) as bed:
         shutil.rmtree(pool.dir)
         s = Scenes(pool, *bed)
-        return play_all(s.a_stateful_set_writes, s.a_site_pod_restarts)
+        return play_all(s.a_stateful_set_writes, s.a_site_pod_restarts, s.the_operator_role_causes_no_warning)
 
 
 def run(arguments):

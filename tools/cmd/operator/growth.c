@@ -10,6 +10,15 @@
 
 #define RETRY_S 300
 
+/* Growing needs the admin role, which the certificate for listed members usually lacks. */
+static bool is_large_enough(const struct pass *p, const json_t *site, uint64_t bytes)
+{
+	const Adm__Response *r =
+		admin_ask(p, site, REQUEST_OF(STATUS, status), ADM__RESPONSE__BODY_STATUS);
+
+	return r != NULL && r->status->store != NULL && r->status->store->size >= bytes;
+}
+
 int growth_reconcile(struct pass *p)
 {
 	static json_t *due; /* site: when to ask it again */
@@ -20,6 +29,7 @@ int growth_reconcile(struct pass *p)
 		return fail("config",
 			    "cannot apply sites.storeSize: '%.40s' is not a size such as 100GiB",
 			    size);
+	bytes -= bytes % BLOCK_BYTES;
 	if (due == NULL)
 		due = json_object();
 	FOR_ITEMS(site, p->sites)
@@ -30,9 +40,9 @@ int growth_reconcile(struct pass *p)
 		if (!flag(site, "file") || !is_ready(pod_of(p, site)) || !site_is_up(p, site) ||
 		    member_number(due, name) > wall_s())
 			continue;
-		done = admin_ask(p, site,
-				 REQUEST_OF(STORE_GROW, store_grow,
-					    .bytes = bytes - bytes % BLOCK_BYTES,
+		done = is_large_enough(p, site, bytes) ||
+		       admin_ask(p, site,
+				 REQUEST_OF(STORE_GROW, store_grow, .bytes = bytes,
 					    .store = (char *)STORE_FILE),
 				 ADM__RESPONSE__BODY_DONE) != NULL ||
 		       failed_with("invalid");
