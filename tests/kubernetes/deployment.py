@@ -72,7 +72,7 @@ def deployed(pool, node_count, values=None, cluster="test", home=None, images=()
     if "agent" in (values or {}):
         programs.append(f"{pool.build}/tools/cmd/app/twinshore-app")
     files = {}
-    if any("encryption" in c["parameters"] for c in (values or {}).get("storageClasses", {}).values()):
+    if any("encryption" in c.get("parameters", {}) for c in (values or {}).get("storageClasses", {}).values()):
         programs.append("cryptsetup")
         files = {path: path for path in glob.glob("/lib/*/libgcc_s.so.1")}  # for the threads of libargon2
     with ControlPlane(grace_period) as plane, contextlib.ExitStack() as stack:
