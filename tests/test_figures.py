@@ -52,6 +52,13 @@ def test_unusable_results_are_named(tmp_path):
     assert rows(figures(tmp_path).stdout)["A volume, in a switchover"] == ["not measured"] * 2
 
 
+def test_a_missing_restic_is_reported_before_anything_is_measured(tmp_path):
+    done = subprocess.run([sys.executable, ROOT / "bench/figures", BUILD, tmp_path], env={"PATH": str(tmp_path)},
+                          capture_output=True, text=True, check=False)
+    assert done.returncode == 2 and "restic is not installed" in done.stderr
+    assert not list(tmp_path.iterdir())
+
+
 def test_the_readme_repeats_figures_of_the_manual():
     lead = (ROOT / "README.md").read_text().split("\n## ")[0]
     repeated = set(re.findall(r"\b(\d+,\d{3}|[\d.]+ s\b|[\d.]+(?= ms))", lead))
