@@ -99,5 +99,6 @@ const char *config_access_warning(const struct config *c)
 	    c->nbd_cluster_allow == CONFIG_CLUSTER_ALLOW_REQUIRED || !config_access_has_tcp(c))
 		return NULL;
 	return "any host that can reach the NBD port can read and write every group that has no "
-	       "allow list; set nbd.allow or 'nbd.client_certs: required'";
+	       "allow list; name every client in 'twinshore allow add CLIENT...' and set "
+	       "'nbd.cluster_allow: required', or set 'nbd.client_certs: required'";
 }

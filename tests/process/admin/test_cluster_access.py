@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Revocations, the allow list and the roles hold at every site, and no stored setting stops a start."""
 import json
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -50,6 +51,19 @@ def admitted(c, site):
 def converge(c):
     wait_for("all sites have the same settings", 60, lambda: ["current"] * len(c.sites) == [
         site["state"] for site in c.ctl("east", "settings", "list")["sites"]])
+
+
+def test_the_advice_for_an_open_port_closes_it_at_every_site(cluster):
+    c = cluster(size="64MiB")
+    c.create("1MiB")
+    issue_clients(c)
+    assert admitted(c, "east") == ["ann", "bob"]
+    find(c, "east", "access-open")
+    command = re.search(r"'twinshore ([^']*)'", find(c, "west", "access-open")["advice"])[1]
+    c.ctl("west", *command.replace("CLIENT...", "ann").split())
+    for site in c.sites:
+        wait_gone(c, site, "access-open")
+    assert admitted(c, "east") == ["ann"]
 
 
 def test_a_revocation_closes_open_links_until_it_is_withdrawn(cluster):
