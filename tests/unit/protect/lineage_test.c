@@ -17,7 +17,7 @@
 /* A snapshot at an LSN, after the last forced epoch (-1: unknown) and these epochs. */
 #define AT(lsn_, forced, ...)                                                                      \
 	.ancestry = {lsn_,                                                                         \
-		     (forced) < 0 ? 0 : (forced),                                                  \
+		     (forced) < 0 ? 0 : (uint64_t)(forced),                                        \
 		     (forced) >= 0,                                                                \
 		     sizeof((struct archive_epoch[]){__VA_ARGS__}) / sizeof(struct archive_epoch), \
 		     {__VA_ARGS__}}
