@@ -174,7 +174,8 @@ class Bed(contextlib.ExitStack):
 
     def __init__(self, build=BUILD, distant=False):
         super().__init__()
-        self.build, self.distant, self.twinshore = str(build), distant, find_bin(str(build), "twinshore")
+        self.build, self.distant = os.path.abspath(build), distant
+        self.twinshore = find_bin(self.build, "twinshore")
         self.machines, self.conflicts, self.done = {}, [], threading.Event()
 
     def __enter__(self):
