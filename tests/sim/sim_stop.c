@@ -6,7 +6,7 @@
  * member may be lost.  Every site is then asked about one of them.  All that answer must agree, and a
  * cluster without a fault must say yes.  After a yes, that site is stopped: each group that was served
  * must accept writes without it, and must have as many copies as before when it has returned.
- * Every fourth seed uses etcd.
+ * The last rounds divide the sites into two sides.  Every fourth seed uses etcd.
  */
 #include <stdio.h>
 
@@ -16,7 +16,8 @@
 #include "tests/sim/runner.h"
 #include "tests/sim/site_etcd.h"
 
-#define ROUNDS 10U
+#define ROUNDS 13U
+#define PARTITION_ROUNDS 3U
 #define GROUPS 3U
 #define FAILOVER_MS 10000U
 #define REJOIN_MS 120000U
@@ -81,9 +82,29 @@ static struct verdict ask_everywhere(struct cluster_run *r, struct pool_node *ab
 	return agreed;
 }
 
-static uint32_t add_faults(struct cluster_run *r)
+/* Both sides still reach the witness or etcd.  Returns the number of cuts. */
+static uint32_t partition_sites(struct cluster_run *r)
 {
-	uint32_t cuts = run_draw(r, 4), count = 0;
+	uint32_t sides = run_draw(r, 1U << r->pool.site_count), count = 0;
+
+	for (uint32_t a = 0; a < r->pool.site_count; a++) {
+		for (uint32_t b = 0; b < a; b++) {
+			if (((sides >> a ^ sides >> b) & 1) == 0)
+				continue;
+			pool_say(&r->pool, "cutting %s from %s", r->pool.nodes[a].name,
+				 r->pool.nodes[b].name);
+			run_cut(&r->pool.nodes[a], &r->pool.nodes[b], true);
+			count++;
+		}
+	}
+	return count;
+}
+
+static uint32_t add_faults(struct cluster_run *r, uint32_t round)
+{
+	bool partitions = round >= ROUNDS - PARTITION_ROUNDS;
+	uint32_t cuts = partitions ? 0 : run_draw(r, 4);
+	uint32_t count = partitions ? partition_sites(r) : 0;
 
 	for (uint32_t i = 0; i < cuts; i++) {
 		struct pool_node *a = &r->pool.nodes[run_draw(r, r->pool.site_count)];
@@ -123,6 +144,8 @@ static void restart(struct cluster_run *r, struct pool_node *n, const bool serve
 		if (served[i] && !accepts_writes(r, &r->groups[i], FAILOVER_MS))
 			pool_fail(&r->pool, "%s is not served after the approved stop of %s",
 				  r->groups[i].name, n->name);
+	if (r->pool.etcd != NULL) /* no site relays to etcd, and a starting site needs it */
+		run_cut(n, &r->pool.nodes[r->pool.site_count], false);
 	pool_boot(n);
 	for (uint32_t i = 0, ms = 0; i < GROUPS && pool_run(&r->pool, 100 * MS_NS); ms += 100) {
 		if (!served[i] || vg_isr_count(&r->groups[i].view) >= copies[i])
@@ -132,10 +155,10 @@ static void restart(struct cluster_run *r, struct pool_node *n, const bool serve
 	}
 }
 
-static void play_round(struct cluster_run *r)
+static void play_round(struct cluster_run *r, uint32_t round)
 {
 	struct pool_node *n = &r->pool.nodes[run_draw(r, r->pool.site_count)];
-	uint32_t faults = add_faults(r);
+	uint32_t faults = add_faults(r, round);
 	bool served[GROUPS];
 	struct verdict v;
 
@@ -187,7 +210,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 		add_group(r, i == 0 && sites > 2 ? 3 : 2);
 	for (uint32_t i = 0; i < ROUNDS && run_heal(r) && pool_run(&r->pool, 5 * SEC_NS); i++) {
 		pool_say(&r->pool, "round %u", i);
-		play_round(r);
+		play_round(r, i);
 	}
 	run_heal(r);
 	*ret = (struct runner_result){

@@ -4,8 +4,9 @@
  *
  * The answer must not depend on the site that gives it, so the facts come from the sites that they
  * concern: the one to be stopped, and those that remain (engine/shard/controller/site_links.c).  A site that
- * cannot hear one of them, although another site can, refuses to answer.  The site to be stopped always
- * can, because a peer that it does not hear is of no use to its groups.
+ * cannot hear one of them, although another site can, refuses to answer.  So does one that hears no
+ * in-sync site of an affected group.  The site to be stopped can always answer, because a peer that it
+ * does not hear is of no use to its groups.
  *
  * A site of an earlier version cannot be asked.  It is taken to reach what this site reaches.
  */
@@ -16,6 +17,7 @@
 #include "engine/shard/controller/cluster_summary.h"
 #include "engine/shard/controller/site_links.h"
 #include "engine/shard/ops/request.h"
+#include "proto/deleted.h"
 
 #define ANSWERS_NS SEC_NS
 
@@ -115,6 +117,26 @@ static uint32_t find_hidden_site(struct conductor *c, const struct stop_check *c
 	return 0;
 }
 
+/* A group that could survive the stop, but whose in-sync sites are all down or all beyond a partition. */
+static const struct vg_view *find_unheard_group(struct conductor *c, const struct stop_check *check)
+{
+	const struct vg_view *v;
+
+	for (uint32_t i = 0; (v = authority_view_at(c->site.authority, i)) != NULL; i++) {
+		struct site_set members = vg_sites(v, v->isr);
+		bool heard = false;
+
+		if (members.count < 2 || !vg_in_isr(v, check->site) ||
+		    is_deleted_group_name(v->name, &v->vg))
+			continue;
+		for (uint32_t k = 0; k < members.count; k++)
+			heard |= has_answered(c, check, members.ids[k]);
+		if (!heard)
+			return v;
+	}
+	return NULL;
+}
+
 /* An earlier version reports a deleted store as missing. */
 static bool has_deleted_store(struct conductor *c, uint32_t site)
 {
@@ -127,6 +149,7 @@ int stop_check_await(struct conductor_request *r, struct stop_check *check)
 {
 	struct conductor *c = r->c;
 	struct mono_ns now = clock_now(c->env->clock);
+	const struct vg_view *unheard;
 	uint32_t hidden;
 
 	if (check->asked.v == 0)
@@ -144,6 +167,16 @@ int stop_check_await(struct conductor_request *r, struct stop_check *check)
 				    conductor_site_name(c, check->site),
 				    conductor_site_name(c, c->o.site),
 				    conductor_site_name(c, hidden));
+	}
+	unheard = find_unheard_group(c, check);
+	if (unheard != NULL) {
+		r->hint = "Ask the site that you want to stop, with --on.";
+		return request_fail(
+			r, -ERR_UNREACHABLE,
+			"cannot tell whether %s can be stopped: %s reaches no in-sync site of "
+			"group %s",
+			conductor_site_name(c, check->site), conductor_site_name(c, c->o.site),
+			unheard->name);
 	}
 	check->keeps_majority = any_site_keeps_quorum(c, check);
 	check->loses_store = has_deleted_store(c, check->site);

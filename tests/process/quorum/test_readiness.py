@@ -136,6 +136,17 @@ def test_a_site_that_cannot_hear_a_survivor_leaves_the_answer_to_the_site_that_s
         wait_for(f"{site} approves", 60, lambda at=site: stop_verdict(c, at, "east").get("safe"))
 
 
+@needs_root()
+def test_a_site_that_hears_no_copy_does_not_call_the_survivor_unreachable(cluster):
+    c = cluster(sites=("east", "west", "north", "south"), netns=True, size="128MiB", memory="64MiB")
+    c.create("8MiB")
+    for site in ("east", "west", "south"):  # cut_link would also separate these from each other
+        c.sh(["ip", "-n", c.ns("north"), "route", "add", "blackhole", c.address(site, 0).partition(":")[0]])
+    wait_for("north cannot tell", 60,
+             lambda: "north reaches no in-sync site of group pg" in str(stop_verdict(c, "north", "east")))
+    wait_for("west approves", 60, lambda: stop_verdict(c, "west", "east").get("safe"))
+
+
 def test_the_advice_lets_a_distant_primary_stop(cluster):
     c = cluster(size="64MiB", sites=("east", "west", "south"), distant=("south",))
     c.create("1MiB")
