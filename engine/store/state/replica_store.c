@@ -126,15 +126,30 @@ bool store_journals_are_nearly_full(const struct store *s)
 	return share_fill(s) >= 10ull * SCHED_URGENT_JOURNAL_PERCENT;
 }
 
+/* It has at least three quarters of the cached blocks that were written at random. */
+static bool is_main_random_writer(const struct replica *r)
+{
+	uint64_t blocks = 0;
+
+	if (!write_cache_is_scattered(&r->cached))
+		return false;
+	FOR_EACH_ACTIVE(e, r->s)
+		if (!e->leaving && write_cache_is_scattered(&e->r->cached))
+			blocks += e->r->cached.count;
+	return 4ull * r->cached.count >= 3 * blocks;
+}
+
 /*
  * When destaging yields to a sparse client, a random writer must not get the operations that this frees.
  * It would fill the journal with blocks that all have to be read back, and that a snapshot waits for.
  * So it is delayed enough to stay within the write cache, unless it has already outgrown that.
+ * Several such groups are not delayed, because their pauses would differ, and so would their rates.
  */
 static uint64_t cache_fill(const struct replica *r)
 {
 	if (r->s->depth.rate.bytes_s == 0 || r->sweep.active || r->spill.count > 0 ||
-	    r->cached.overflowed.v > r->fold.v || !write_cache_wants_destage(&r->cached))
+	    r->cached.overflowed.v > r->fold.v || !write_cache_wants_destage(&r->cached) ||
+	    !is_main_random_writer(r))
 		return 0;
 	/* The longest delay is reached where the cache would be spilled. */
 	return min_u64(1000, 500 + write_cache_pressure(r->s->write_cache) * 1000 /
