@@ -183,7 +183,7 @@ static void rot_pages(struct sim *s, struct sim_site *x, struct snapshot *snap,
 		      const struct rot *rots, uint32_t count)
 {
 	struct map *m = NULL;
-	uint64_t pages[ROTS * (MAP_DEPTH_MAX + 1)];
+	uint64_t pages[ROTS * (MAP_DEPTH_MAX + 1)], at[ARRAY_COUNT(pages)];
 	uint32_t n = 0;
 
 	if (snap == NULL)
@@ -207,11 +207,19 @@ static void rot_pages(struct sim *s, struct sim_site *x, struct snapshot *snap,
 	}
 	if (n == 0 || map_forget(m) < 0)
 		return; /* it is being written */
-	for (uint32_t i = 0; i < n; i++)
-		sim_disk_flip(x->disk, pages[i] + prng_below(&s->prng, PAGE_BYTES), 5);
+	for (uint32_t i = 0; i < n; i++) {
+		at[i] = pages[i] + prng_below(&s->prng, PAGE_BYTES);
+		sim_disk_flip(x->disk, at[i], 5);
+	}
 	for (uint32_t i = 0; i < count && !s->failed; i++) {
 		int rc = read_block(s, x, snap, &rots[i]);
 
+		if (rc < 0 && was_deleted(s, x, snap)) {
+			for (uint32_t k = 0; k < n; k++)
+				if (!page_is_right(x, pages[k]))
+					sim_disk_flip(x->disk, at[k], 5);
+			return;
+		}
 		if (rc < 0)
 			sim_fail(s, "P4: %s reads a block below a rotten page: %s", x->name,
 				 err_name(rc));
