@@ -65,7 +65,7 @@ def test_certificates_and_allow_lists_decide_access():
 
         granted("rw", "rw", "rw", "rw")
         for text in (check_config(c).stderr, Path(c.path("east", "log")).read_text(), str(c.status("east"))):
-            expect("an open configuration causes a warning", "nbd.allow" in text, text)
+            expect("an open configuration causes a warning", "twinshore allow add" in text, text)
         edit_config(c, "tls: required", "tls: optional\n  client_certs: required\n  allow: [alice, bob:ro]")
         expect("optional TLS cannot enforce certificates", "nbd.tls" in check_config(c).stderr)
         edit_config(c, "tls: optional", "tls: required")
