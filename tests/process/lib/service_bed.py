@@ -285,6 +285,13 @@ class Bed(contextlib.ExitStack):
             return thread.submit(call).result()
 
     def page(self, site, route):
+        """A machine's runner can report before its server, which starts at the same time, has opened the port."""
+        def listens():
+            with contextlib.suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", 9780), timeout=30):
+                return True
+            expect(f"the server of {site} is running", self[site].server.poll() is None)
+            return False
+        wait_for(f"the server of {site} listens", 60, lambda: self.in_network_of(self[site].pid, listens))
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         return self.in_network_of(self[site].pid, lambda: opener.open(f"http://127.0.0.1:9780{route}", timeout=30)
                                   .read().decode())
