@@ -133,6 +133,21 @@ def test_groups_are_spread_and_refusals_name_each_site():
         c.settled()
 
 
+def test_a_stop_is_not_approved_while_all_copies_of_a_group_are_down():
+    with Pool(4) as c:
+        c.ctl("east", "group", "create", "g", "--sync", "west")
+        c.ctl("east", "wait", "g", "--for", "in-sync")
+        wait_for("east can be stopped", 60, lambda: c.run("north", "site", "safe-to-stop", "east")[0] == 0)
+        c.kill("east")
+        c.kill("west")
+
+        def refusal():
+            rc, doc = c.run("north", "site", "safe-to-stop", "east")
+            expect("it fails with the status of a refusal", rc == 1, doc)
+            return "north reaches no in-sync site of group g" in doc["error"]["message"]
+        wait_for("the answer names the group", 60, refusal)
+
+
 def test_moves_keep_two_copies_under_load():
     with Pool(3, timers=PATIENT) as c:
         c.add("pg", "--sync", "west")
