@@ -40,13 +40,13 @@ static const char *fault_of(const struct pass *p, const Adm__ClusterGroup *g)
 	const char *lost = is_down(p, g->primary)	? g->primary
 			   : is_down(p, g->peer)	? g->peer
 			   : is_down(p, g->second_peer) ? g->second_peer
-							: NULL;
+							: "";
 
 	if (lost == g->primary && g->in_sync == 1)
 		return format(
 			"group %s is not served: its only current copy is at %s, which is down",
 			g->name, lost);
-	if (lost != NULL)
+	if (lost[0] != '\0')
 		return format("group %s is degraded: its copy at %s is down", g->name, lost);
 	if (g->in_sync < 2 && is_set(g->peer))
 		return format("group %s is degraded: its copy at %s is not in sync", g->name,
