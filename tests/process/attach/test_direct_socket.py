@@ -22,6 +22,8 @@ from releases import RELEASES
 from stores.test_io import forbid_io_uring
 from volume_data import volume_data
 
+HANDOFFS_MAX = 16  # tools/lib/attach/handoff.h
+
 
 def context_switches(pid):
     lines = (line for task in Path(f"/proc/{pid}/task").iterdir() for line in (task / "status").read_text().split("\n"))
@@ -94,17 +96,36 @@ def test_clients_keep_the_options_that_they_have_negotiated(cluster):
         assert [row["written_bytes"] for row in clients(c) if row["path"] == "unix"] == [0]
 
 
-def test_a_client_loses_the_volume_with_its_helper(cluster):
+@pytest.mark.parametrize("io", ["auto", "libaio"])
+def test_a_client_loses_the_volume_with_its_helper(cluster, io):
     c = standalone(cluster)
     with helper(c, "direct") as a:
-        for end in a.kill, a.close:
+        a.before_exec = forbid_io_uring if io == "libaio" else None
+        for end in a.kill, a.kill, a.kill, a.close:
             with plain_client(a.start()) as busy, plain_client(a):
                 write(busy, NEW)
+                Client(a.socket, "pg/db").close()  # the helper has now run, so it has completed that handoff
                 end()
                 with pytest.raises(Disconnected):
                     write(busy, OLD)
                 wait_for("the idle client is gone too", 30, lambda: not clients(c))
         assert a.start().client.read(0, 1) == [NEW]
+
+
+def test_clients_that_have_left_make_room_for_other_handoffs(cluster):
+    c = standalone(cluster)
+    with helper(c, "direct") as a:
+        write(a.start().client, NEW)
+        descriptors = f"/proc/{a.listed()['pid']}/fd"
+        before = len(os.listdir(descriptors))
+        for _ in range(3):
+            with contextlib.ExitStack() as stack:
+                for _ in range(HANDOFFS_MAX - 1):
+                    write(stack.enter_context(plain_client(a)), NEW)
+                assert [row["path"] for row in clients(c)].count("direct") == HANDOFFS_MAX
+            wait_for("only the helper and its first client are left", 30, lambda: len(clients(c)) == 2)
+        a.client.close()
+        wait_for("the helper has closed their sockets", 30, lambda: len(os.listdir(descriptors)) < before)
 
 
 def test_a_holder_is_silent_only_if_its_helper_and_its_clients_are(cluster):

@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import os
+import select
 import shutil
 import signal
 import subprocess
@@ -41,9 +42,13 @@ class Attachment:
         return self.command("attached")[1]["attached"][0]
 
     def kill(self):
+        """Returns as soon as the process has exited."""
         self.client.close()
-        os.kill(self.listed()["pid"], signal.SIGKILL)
-        wait_for("the helper has ended", 30, lambda: self.listed()["state"] == "stopped")
+        with open(os.pidfd_open(self.listed()["pid"]), "rb", buffering=0) as process:
+            signal.pidfd_send_signal(process.fileno(), signal.SIGKILL)
+            exited = select.poll()
+            exited.register(process)
+            expect("the helper has ended", exited.poll(30_000))
 
     def served_by(self, site):
         self.tags.append(len(self.tags) + 1)
@@ -90,6 +95,7 @@ def test_an_attachment_outlives_the_site_that_it_was_given():
             c.kill("west")
             a.served_by("east")
             a.kill()
+            expect("it is listed as stopped", a.listed()["state"] == "stopped")
             a.start().served_by("east")  # only its state knows that address
             expect("both sites are listed", sorted(a.listed()["learned_sites"]) == [nbd(c, s) for s in c.sites])
 

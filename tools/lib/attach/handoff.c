@@ -12,6 +12,10 @@
  * must then reconnect and resend.  While there is no local primary, the server forwards as usual, and it
  * closes those connections once there is one again.
  *
+ * The site serves the client for as long as our connection is open.  After the handoff we therefore poll that
+ * connection and leave no receive pending on it: io_uring keeps the socket of a pending request open for
+ * some milliseconds after its process has been killed, and the client could write meanwhile.
+ *
  * An old copy of a write cannot follow the resent one.  A site starts no write from a socket that is shut
  * down, which for a Unix socket takes effect at once, and runs overlapping writes in order.  Writes that
  * the helper has queued for an earlier connection are answered before a handoff begins.
@@ -22,6 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/base/assert.h"
 #include "engine/base/log.h"
 #include "engine/nbd/nbd_context.h"
 #include "engine/nbd/nbd_request.h"
@@ -30,6 +35,7 @@
 
 #define FIRST_SLOT 2U /* after those of the remote and the kernel */
 #define TICK_NS (10 * MS_NS)
+#define JOINED_TICK_NS SEC_NS /* only frees descriptors: a site shuts the client down itself */
 
 enum { WAIT_SEND = 1, WAIT_RECV = 2, WAIT_TIMER = 4 };
 enum handoff_state { HANDOFF_WAIT, HANDOFF_TALK, HANDOFF_SEND, HANDOFF_JOINED, HANDOFF_ENDING };
@@ -67,6 +73,7 @@ static void end(struct handoff *h)
 	if (h->state == HANDOFF_ENDING)
 		return;
 	h->state = HANDOFF_ENDING;
+	clock_timer_disarm(h->set->env->clock, &h->timer);
 	net_shutdown(h->client);
 	if (h->site != NULL)
 		net_shutdown(h->site);
@@ -177,7 +184,11 @@ static void step_send(struct handoff *h)
 		return;
 	}
 	h->state = HANDOFF_JOINED;
-	await_byte(h); /* for the end of the connection */
+}
+
+static bool site_has_closed(const struct handoff *h)
+{
+	return h->state == HANDOFF_JOINED && net_peer_closed(h->site);
 }
 
 static void finish_closing(struct handoffs *set)
@@ -189,19 +200,25 @@ static void finish_closing(struct handoffs *set)
 	free(set);
 }
 
+static void release(struct handoff *h)
+{
+	assert(h->op.waits == 0 && h->line.state == LINE_IDLE);
+	net_close(&h->site);
+	net_close(&h->client);
+	h->set->slots[h->line.handoff.slot - FIRST_SLOT] = NULL;
+	op_unqueue(&h->line.op);
+	op_unqueue(&h->op);
+	free(h->line.stage);
+	free(h);
+}
+
 static void step_ending(struct handoff *h)
 {
 	struct handoffs *set = h->set;
 
 	if (h->op.waits != 0 || h->line.state != LINE_IDLE)
 		return;
-	net_close(&h->site);
-	net_close(&h->client);
-	set->slots[h->line.handoff.slot - FIRST_SLOT] = NULL;
-	op_unqueue(&h->line.op);
-	op_unqueue(&h->op);
-	free(h->line.stage);
-	free(h);
+	release(h);
 	if (set->done != NULL)
 		finish_closing(set);
 }
@@ -223,10 +240,11 @@ static void handoff_step(struct op *op)
 	if ((h->state == HANDOFF_TALK || h->state == HANDOFF_SEND) &&
 	    clock_now(clock).v > h->deadline.v)
 		fail(h, "it is not responding");
-	if (h->state == HANDOFF_JOINED && (op->waits & WAIT_RECV) == 0)
+	if (site_has_closed(h))
 		end(h);
-	if (h->state < HANDOFF_JOINED && (op->waits & WAIT_TIMER) == 0) {
-		h->timer.deadline.v = clock_now(clock).v + TICK_NS;
+	if (h->state != HANDOFF_ENDING && (op->waits & WAIT_TIMER) == 0) {
+		h->timer.deadline.v = clock_now(clock).v +
+				      (h->state == HANDOFF_JOINED ? JOINED_TICK_NS : TICK_NS);
 		completion_arm(&h->timer.done, op, WAIT_TIMER);
 		clock_timer_arm(clock, &h->timer);
 	}
@@ -271,9 +289,16 @@ static bool take(struct nbd_taker *taker, struct net_conn *conn, const struct nb
 		set->declined = true;
 		return false;
 	}
-	for (uint32_t i = 0; i < HANDOFFS_MAX; i++)
+	for (uint32_t i = 0; i < HANDOFFS_MAX; i++) {
+		struct handoff *h = set->slots[i];
+
+		if (h != NULL && site_has_closed(h)) { /* since its last tick */
+			end(h);
+			release(h);
+		}
 		if (set->slots[i] == NULL)
 			return start(set, i, conn, terms);
+	}
 	return false;
 }
 
