@@ -6,6 +6,8 @@
 #
 # A release has this script at its top and in the directories apt and rpm.  A machine needs only the one for its system.
 set -eu
+export LC_ALL=C
+lock_wait_s=600
 
 fail() {
 	echo "cannot install Twinshore: $*" >&2
@@ -51,8 +53,44 @@ is_installed() {
 	if [ $kind = rpm ]; then
 		rpm --quiet --query "$1"
 	else
-		dpkg-query -W -f '${db:Status-Want}' "$1" 2>/dev/null | grep -q '^install'
+		dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null | grep -Eqv 'not-installed|config-files'
 	fi
+}
+
+# Whether an installed package is older than that of the release.
+is_outdated() {
+	if [ $kind = rpm ]; then
+		has=$(rpm --query --queryformat '%{VERSION}-%{RELEASE}\n' "$1" | sort -V | tail -n 1)
+		offered=$(rpm --query --package --nosignature --queryformat '%{VERSION}-%{RELEASE}\n' "$from/$1"-[0-9]*.rpm)
+		[ "$(printf '%s\n' "$has" "$offered" | sort -V | tail -n 1)" != "$has" ]
+	else
+		has=$(dpkg-query -W -f '${Version}' "$1")
+		dpkg --compare-versions "$has" lt "$(sed -n "/^Package: $1\$/,/^\$/s/^Version: //p" "$from/Packages")"
+	fi
+}
+
+# check_upgraded WHERE: both package managers can succeed without upgrading a package that is pinned.
+check_upgraded() {
+	for package in $present; do
+		! is_outdated "$package" || fail "$package stays at version $has; remove it from $1, and try again"
+	done
+}
+
+# Repeats a command while another program holds a lock.  apt can wait only for that of dpkg, not for those of its lists
+# and downloads, and dnf does not wait for rpm.  Only the message tells this failure from others.
+when_unlocked() {
+	waiting=''
+	while status=0; do
+		{ errors=$("$@" 2>&1 >&3 3>&-); } 3>&1 && break
+		status=$?
+		lock=$(printf '%s\n' "$errors" | grep -E -m 1 "Could not get lock|can't create transaction lock") || break
+		[ "$(date +%s)" -lt "$lock_deadline" ] || fail "the package manager is still busy after $lock_wait_s s: $lock"
+		[ -n "$waiting" ] || echo "Waiting for another package manager: $lock"
+		waiting=yes
+		sleep 2
+	done
+	[ -z "$errors" ] || printf '%s\n' "$errors" >&2
+	return "$status"
 }
 
 # Sets $present to those of the offered packages that are installed, and $default to what to add if none is named.
@@ -65,6 +103,21 @@ find_installed() {
 	done
 }
 
+check_holds() {
+	held=''
+	for package in $present; do
+		[ "$(dpkg-query -W -f '${db:Status-Want}' "$package")" = hold ] || continue
+		! is_outdated "$package" || held="$held $package"
+	done
+	[ -z "$held" ] || fail "older packages are on hold; run 'apt-mark unhold$held', and try again"
+}
+
+apt_install() {
+	# apt refuses to continue after an interrupted dpkg.  If that still runs, apt reports its lock.
+	[ -z "$(ls /var/lib/dpkg/updates)" ] || dpkg --force-confold --configure --pending || true
+	apt-get -q -y -o DPkg::Options::=--force-confold --no-remove install "$@"
+}
+
 # shellcheck disable=SC2046,SC2086 # package names have no spaces
 install_with_apt() {
 	suite=$(sed -n 's/^Codename: //p' "$from/Release")
@@ -74,18 +127,26 @@ install_with_apt() {
 	# Only the packages that were built on Debian 12 serve other systems.
 	[ "$suite" = bookworm ] || [ "$suite" = "$(os_release VERSION_CODENAME)" ] ||
 		fail "the packages are only for $suite, but this machine has $system; make the release without --suite"
+	find_installed $(sed -n 's/^Package: //p' "$from/Packages")
+	check_holds
 	copy_repository
-	trust="Trusted: yes"
+	source=/etc/apt/sources.list.d/twinshore.sources trust="Trusted: yes"
 	[ ! -e "$copy/key.asc" ] || trust="Signed-By: $copy/key.asc"
-	printf 'Types: deb\nURIs: file:%s\nSuites: ./\n%s\n' "$copy" "$trust" >/etc/apt/sources.list.d/twinshore.sources
+	printf 'Types: deb\nURIs: file:%s\nSuites: ./\n%s\n' "$copy" "$trust" >$source
 
-	find_installed $(sed -n 's/^Package: //p' "$copy/Packages")
 	[ $# != 0 ] || set -- $default
 	export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 # Ubuntu's needrestart would restart services
-	# apt refuses to continue after an interrupted dpkg.  If that still runs, apt waits for it.
-	[ -z "$(ls /var/lib/dpkg/updates)" ] || dpkg --force-confold --configure --pending || true
-	apt-get -q update
-	apt-get -q -y -o DPkg::Lock::Timeout=300 -o DPkg::Options::=--force-confold --no-remove install "$@" $present
+	# Only our own source must work.  If a dependency needs one that does not, the installation says so.
+	when_unlocked apt-get -q --error-on=any --no-list-cleanup -o Dir::Etc::SourceList=$source \
+		-o Dir::Etc::SourceParts=/dev/null update
+	when_unlocked apt-get -q update || echo "Some package sources have failed; continuing with the others." >&2
+	when_unlocked apt_install "$@" $present
+	check_upgraded "the pins in /etc/apt/preferences and preferences.d"
+}
+
+run_dnf() {
+	when_unlocked dnf -y --best --setopt=exit_on_lock=0 '--setopt=*.skip_if_unavailable=1' \
+		--setopt=twinshore.skip_if_unavailable=0 "$@"
 }
 
 # shellcheck disable=SC2046,SC2086
@@ -100,8 +161,9 @@ install_with_dnf() {
 
 	find_installed $(rpm --query --package --nosignature --queryformat '%{NAME}\n' "$copy"/*.rpm)
 	[ $# != 0 ] || set -- $default
-	[ -z "$present" ] || dnf -y --best upgrade $present
-	[ $# = 0 ] || dnf -y --best install "$@"
+	[ -z "$present" ] || run_dnf upgrade $present
+	check_upgraded "dnf's version locks and excludes"
+	[ $# = 0 ] || run_dnf install "$@"
 }
 
 advise_on_firewall() {
@@ -117,6 +179,7 @@ system=$(os_release PRETTY_NAME)
 choose_repository
 check_glibc
 copy=/usr/local/share/twinshore/$kind
+lock_deadline=$(($(date +%s) + lock_wait_s))
 umask 022
 if [ $kind = apt ]; then
 	install_with_apt "$@" </dev/null
