@@ -55,7 +55,8 @@ PRODUCT = ("LICENSE", "README.md", "debian", "docs", "engine", "meson.build", "m
 READS = {
     **dict.fromkeys(("unit", "fault", "corpus", "sim"), Reads()),
     **dict.fromkeys(("tidy", "lint"),
-                    Reads(sources=(*PRODUCT, ".ci", ".clang-format", ".clang-tidy", ".flake8", "bench", "tests"))),
+                    Reads(sources=(*PRODUCT, ".ci", ".clang-format", ".clang-tidy", ".flake8", ".github", "bench",
+                                   "tests"))),
     **dict.fromkeys(("mutants", "seeds", "authority"), Reads(data=("tests/sim",))),
     "model": Reads(data=("tests/model",)),
     "fuzz": Reads(data=("tests/fuzz",)),

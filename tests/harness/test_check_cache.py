@@ -16,6 +16,7 @@ from cluster import ROOT
 def tree(build, monkeypatch):
     with tempfile.TemporaryDirectory(dir=build) as name:
         subprocess.run(["cp", "-r", "--parents", ".clang-format", ".clang-tidy", "tools/dev/format", "tools/dev/lint",
+                        "tests/process/lib/conda_forge.py",
                         "tests/harness/check_cache.py", "tests/model", name], cwd=ROOT, check=True)
         monkeypatch.setenv("TS_CHECK_CACHE", f"{name}/cache")
         monkeypatch.chdir(name)
