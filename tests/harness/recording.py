@@ -16,6 +16,7 @@ from steps import MARKERS, REUSED
 
 def pytest_addoption(parser):
     parser.addoption("--settings", help="a fingerprint of the run and its environment")
+    parser.addoption("--case-list", type=Path, help="write the names of the selected cases to this file")
     parser.addoption("--resume", action="store_true", help="skip the tests whose pass is recorded")
 
 
@@ -38,8 +39,11 @@ def fingerprint(item):
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
+    if config.option.case_list and getattr(config, "workerinput", {}).get("workerid", "gw0") == "gw0":
+        # Not the node ID, to which xdist appends the group.
+        config.option.case_list.write_text("".join(f"{item.parent.nodeid}::{item.name}\n" for item in items))
     for item in items:
-        if item.get_closest_marker("skip"):
+        if config.option.collectonly or item.get_closest_marker("skip"):
             continue
         item.user_properties.append(("fingerprint", key := fingerprint(item)))
         if config.option.resume and Result(item.nodeid, key, True).reusable_cases():

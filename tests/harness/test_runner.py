@@ -74,8 +74,32 @@ def test_the_default_run_is_a_sample_of_ci(project):
     project.write("meson.build", MESON.replace("'full'", "'ci'"))
     project.write("tests/test_a.py", "def test_a(): pass\ndef test_b(): assert False")
     project.write("tests/harness/default_tests.txt", "# comment\ntests/test_a.py::test_a\n")
-    assert project.run("") == (0, "3 passed, 0 failed, 1 skipped")
+    assert project.run("") == (0, "3 passed, 0 failed, 2 skipped")
     assert project.run("--step unit --step process") == (1, "5 passed, 1 failed, 0 skipped")
+
+
+def test_cases_of_other_steps_count_as_skipped_once(project):
+    project.write("tests/test_a.py", "import pytest\n@pytest.mark.xdist_group('g')\ndef test_a(): pass\n"
+                  "@pytest.mark.full\ndef test_b(): pass\n@pytest.mark.vm\n@pytest.mark.pool\ndef test_c(): pass")
+    project.write("tests/harness/default_tests.txt", "tests/test_a.py::test_a\ntests/test_a.py::test_b\n")
+    assert project.run("", TS_JOBS="1") == (0, "3 passed, 0 failed, 3 skipped")
+
+
+def test_bad_formatting_ends_the_run_before_the_build(project):
+    for name in "tools/dev/lint", "tools/dev/format", "tools/dev/lint.d/exempt", ".clang-format", ".flake8":
+        project.write(name, (ROOT / name).read_text())
+    project.write("engine/crooked.c", "int  a ;\n")
+    assert project.run("--ci") == (1, "0 passed, 1 failed, 0 skipped")
+    assert "engine/crooked.c" in project.output and not (project.root / "build/gcc").exists()
+
+
+def test_a_build_shows_its_progress_while_it_runs(project):
+    project.write("meson.build", MESON + """first = custom_target(output: 'a', command: ['touch', 'a'])
+custom_target(output: 'b', input: first, build_by_default: true,
+              command: ['sh', '-c', 'until grep -q "running: 1/2" ../../shown; do sleep 0.1; done; touch b'])""")
+    with open(project.root / "shown", "wb") as shown:
+        subprocess.run(["timeout", "200", project.root / "tools/test", "--no-deps", "--step=unit"], stdout=shown,
+                       env={"PATH": os.environ["PATH"], "TS_PROGRESS_S": "0.2"}, check=True)
 
 
 def test_ci_runs_every_test_of_the_default_run():

@@ -8,11 +8,13 @@ import fcntl
 import os
 import shutil
 import subprocess
+import sys
 import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
-RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8", "b897dd4")  # rolling upgrades from each of these must work
+# Rolling upgrades from each of these must work.
+RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8", "b897dd4")
 PROGRAMS = ("twinshored", "twinshore-witness", "twinshore")
 
 
@@ -78,8 +80,13 @@ def release_build(commit, *more_programs):
             subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false", "-Dc_args=-w"],
                            stdout=subprocess.DEVNULL, check=True)
             targets = _targets(source, *PROGRAMS, "twinshore-protect")
-            subprocess.run(["ninja", "--quiet", "-C", build, *targets], check=True)
+            subprocess.run(["ninja", "-C", build, *targets], check=True)
             (source / "complete").touch()
         if more_programs:
             subprocess.run(["ninja", "--quiet", "-C", build, *_targets(source, *more_programs)], check=True)
     return str(build)
+
+
+if __name__ == "__main__":
+    with contextlib.suppress(unittest.SkipTest):  # each test that needs the release says so
+        release_build(sys.argv[1])
