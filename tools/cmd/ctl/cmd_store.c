@@ -16,6 +16,7 @@
 #include "engine/base/size.h"
 #include "engine/port/random.h"
 #include "engine/os/posix/file.h"
+#include "proto/store.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
@@ -25,29 +26,31 @@
 
 #define ZERO_BYTES (1u << 20)
 #define ZERO_IOVS 16u
+/* Labels of filesystems, RAID and LUKS, and the start of a first partition, lie this close to an end of a disk.
+ * machine_remote.sh reads the same ranges, before a machine has this program. */
+#define END_BYTES (8u << 20)
 
 struct format {
 	struct ctl *ctl;
 	const char *path;
 	uint64_t bytes;
 	struct store_format_opts opts;
-	bool force, is_new, sparse;
+	bool force, is_new, sparse, has_other_data;
 };
 
-/* Fill the disk with zeroes, so that no block has to be allocated later. */
-static int zero_disk(const struct ctl *ctl, struct offline *o)
+static int zero_range(struct offline *o, uint64_t begin, uint64_t end, bool show_progress)
 {
 	struct iovec iov[ZERO_IOVS];
 	struct disk_req req;
-	struct progress progress = {.label = "format", .enabled = ctl->progress};
+	struct progress progress = {.label = "format", .enabled = show_progress};
 	void *zeroes = NULL;
 	int rc = 0;
 
 	if (posix_memalign(&zeroes, 4096, ZERO_BYTES) != 0)
 		return -ERR_NOMEM;
 	memset(zeroes, 0, ZERO_BYTES);
-	for (uint64_t at = 0; at < o->disk->bytes && rc == 0; at += req.bytes) {
-		uint64_t left = o->disk->bytes - at;
+	for (uint64_t at = begin; at < end && rc == 0; at += req.bytes) {
+		uint64_t left = end - at;
 
 		req.bytes = 0;
 		for (req.iov_count = 0; req.iov_count < ZERO_IOVS && left > req.bytes;
@@ -64,10 +67,39 @@ static int zero_disk(const struct ctl *ctl, struct offline *o)
 		offline_arm(o, &req.done);
 		disk_submit(o->disk, &req);
 		rc = offline_wait(o, &req.done);
-		progress_update(&progress, at + req.bytes, o->disk->bytes);
+		progress_update(&progress, at + req.bytes - begin, end - begin);
 	}
 	progress_end(&progress);
 	free(zeroes);
+	return rc;
+}
+
+/* A label that survived would let udev assemble or activate the disk as what it was before. */
+static int zero_ends(struct offline *o)
+{
+	int rc = zero_range(o, 0, END_BYTES, false);
+
+	return rc < 0 ? rc : zero_range(o, o->disk->bytes - END_BYTES, o->disk->bytes, false);
+}
+
+/* Returns STORE_PROBE_EMPTY, STORE_PROBE_OTHER or an error. */
+static int probe_ends(struct offline *o)
+{
+	const uint64_t offs[] = {0, o->disk->bytes - END_BYTES};
+	uint8_t *data = aligned_alloc(BLOCK_BYTES, END_BYTES);
+	int rc = data != NULL ? STORE_PROBE_EMPTY : -ERR_NOMEM;
+	struct disk_req req;
+
+	for (uint32_t i = 0; i < ARRAY_COUNT(offs) && rc == STORE_PROBE_EMPTY; i++) {
+		offline_arm(o, &req.done);
+		disk_io(o->disk, &req, DISK_READ, 0, offs[i], data, END_BYTES);
+		rc = offline_wait(o, &req.done);
+		if (rc == 0)
+			rc = data[0] == 0 && memcmp(data, data + 1, END_BYTES - 1) == 0
+				     ? STORE_PROBE_EMPTY
+				     : STORE_PROBE_OTHER;
+	}
+	free(data);
 	return rc;
 }
 
@@ -84,7 +116,7 @@ static int format_fail(const struct format *f, const char *what, int rc)
 }
 
 /* O1 */
-static int format_probe(const struct format *f, struct offline *o)
+static int format_probe(struct format *f, struct offline *o)
 {
 	struct completion done;
 	int rc;
@@ -92,8 +124,11 @@ static int format_probe(const struct format *f, struct offline *o)
 	offline_arm(o, &done);
 	store_probe(o->env, o->disk, &done);
 	rc = offline_wait(o, &done);
+	if (rc == STORE_PROBE_EMPTY && o->disk->bytes >= STORE_BYTES_MIN)
+		rc = probe_ends(o);
 	if (rc < 0)
 		return format_fail(f, "cannot read", rc);
+	f->has_other_data = rc == STORE_PROBE_OTHER;
 	if ((rc == STORE_PROBE_EMPTY || f->force) && f->bytes != 0 && f->bytes != o->disk->bytes)
 		return ctl_fail(f->ctl, CTL_FAILED, "exists",
 				"Omit --size, or remove the file first.",
@@ -101,7 +136,10 @@ static int format_probe(const struct format *f, struct offline *o)
 	if (rc == STORE_PROBE_EMPTY || f->force)
 		return 0;
 	return ctl_fail(f->ctl, CTL_REFUSED, "refused",
-			"Use --force to overwrite it. All data on it will be lost.",
+			f->has_other_data
+				? "Use --force to overwrite it. All data on it will be lost. A new "
+				  "dm-crypt device needs that too, because it reads as random data."
+				: "Use --force to overwrite it. All data on it will be lost.",
 			"cannot format %s: it contains %s (%s)", f->path,
 			rc == STORE_PROBE_STORE ? "a Twinshore store" : "other data",
 			SIZE_SHORT(o->disk->bytes));
@@ -117,7 +155,9 @@ static int format_disk(struct format *f, struct offline *o)
 		return rc;
 	rc = f->is_new || f->sparse ? 0 : store_file_reserve(f->path);
 	if ((f->is_new && !f->sparse) || rc > 0)
-		rc = zero_disk(f->ctl, o); /* O2 */
+		rc = zero_range(o, 0, o->disk->bytes, f->ctl->progress); /* O2 */
+	else if (rc == 0 && f->has_other_data && o->disk->bytes >= STORE_BYTES_MIN)
+		rc = zero_ends(o);
 	if (rc < 0)
 		return format_fail(f, "cannot write", rc);
 	o->env->random->fill(o->env->random, random, sizeof(random));

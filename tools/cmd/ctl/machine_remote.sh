@@ -151,23 +151,54 @@ is_store() {
 	twinshore store inspect "$1" superblock >/dev/null 2>&1 </dev/null
 }
 
-# A successor may keep the store of its predecessor, and then needs only the differences.
+# has_zeroes PATH OFFSET BYTES: what cannot be read does not count.
+has_zeroes() {
+	[ "$(dd if="$1" bs=1M iflag=skip_bytes,count_bytes skip="$2" count="$3" status=none | tr -cd '\0' | wc -c)" = "$3" ]
+}
+
+# The test of `store format`, for a machine that may not have that command yet.  The command repeats it before it
+# writes, and also reads the places of the superblocks.
+is_blank() {
+	if [ -b "$1" ]; then size=$(blockdev --getsize64 "$1"); else size=$(stat -L -c %s "$1"); fi
+	end_bytes=$((8 << 20))
+	[ "$size" -ge $((64 << 20)) ] ||
+		fail "$1 is smaller than 64 MiB, and is never erased" "Remove or enlarge it, or name another with --store."
+	has_zeroes "$1" 0 $end_bytes && has_zeroes "$1" $((size / 4096 * 4096 - end_bytes)) $end_bytes
+}
+
+# refuse_content PATH WHAT
+refuse_content() {
+	erase="run: twinshore store format --force '$(printf %s "$1" | sed "s/'/'\\\\''/g")'"
+	have twinshore || erase="install Twinshore and $erase"
+	fail "$1 contains $2, which is never erased" "Name another with --store. To erase it, log in there and $erase"
+}
+
+# A store has incarnation 0 until it is first opened for writing.  A successor may keep the store of its predecessor,
+# and then needs only the differences.
+check_content() {
+	if superblock=$(twinshore store inspect "$1" superblock 2>&1 </dev/null); then
+		[ -n "$replacing$resuming" ] || printf %s "$superblock" | grep -qw 'incarnation=0' ||
+			refuse_content "$1" "a Twinshore store that has been used"
+	elif head -c 8 "$1" | grep -qF '!TWSSUP1'; then
+		# Without the packages, the check follows their installation.
+		! have twinshore || fail "$(printf %s "$superblock" | tail -n 2)" "Correct that, or name another with --store."
+	elif ! is_blank "$1"; then
+		# The store of a predecessor can have lost its first superblock.
+		[ -n "$replacing" ] && ! have twinshore && ! blkid -p "$1" >/dev/null 2>&1 ||
+			refuse_content "$1" "other data"
+	fi
+}
+
 check_stores() {
 	needed=0
 	while read -r bytes store; do
 		[ -n "$store" ] || continue
 		[ "$bytes" != 0 ] || [ -b "$store" ] || fail "$store is not a block device" "Name another with --store."
-		if is_store "$store"; then
-			[ -n "$replacing$resuming" ] ||
-				fail "$store is a store already, which is never erased" "Delete it yourself, or name another with --store."
-		elif [ -b "$store" ]; then
-			! blkid -p "$store" >/dev/null 2>&1 ||
-				fail "$store has a filesystem or partitions" "Erase it yourself, or name another with --store."
-		elif [ -L "$store" ] && [ ! -s "$store" ]; then
+		if [ -b "$store" ] || [ -s "$store" ]; then
+			[ ! -d "$store" ] || fail "$store is a directory" "Name a file in it with --store."
+			check_content "$store"
+		elif [ -L "$store" ]; then
 			fail "$store is a link to a missing or empty file" "Mount its disk, or name the file itself with --store."
-		elif [ -s "$store" ]; then
-			! have twinshore && [ -n "$replacing" ] ||
-				fail "$store exists, and is never erased" "Delete it yourself, or name another with --store."
 		else
 			dir=$store
 			until [ -d "$dir" ]; do dir=$(dirname "$dir"); done
@@ -226,6 +257,8 @@ create_stores() {
 			rm -f "$store.unformatted"
 			must twinshore store format "$store.unformatted" --size "$bytes"
 			mv "$store.unformatted" "$store"
+		elif ! is_store "$store"; then
+			must twinshore store format "$store"
 		fi
 		chown "$user:" "$store"
 		case $store in /var/lib/twinshore/*) ;; *) writable="$writable \"$dir\"" ;; esac
