@@ -218,12 +218,28 @@ static int disk_open_fd(struct uring_disk *d, const struct uring_disk_options *o
 	return -ERR_INVALID;
 }
 
+/*
+ * udev postpones the events of a disk while anyone has an exclusive flock on it, so the writer of a block device keeps
+ * only a shared one.  O_EXCL keeps out other writers, of any release, and a record lock, which udev ignores, keeps out
+ * readers.  The flock starts as exclusive because the readers of 0.7.0 and earlier take no record lock.
+ * Returns 0, or -1 with errno.
+ */
+static int disk_try_lock(const struct uring_disk *d, bool read_only)
+{
+	struct flock record = {.l_type = read_only ? F_RDLCK : F_WRLCK, .l_whence = SEEK_SET};
+
+	if (d->is_block && fcntl(d->fd, F_OFD_SETLK, &record) < 0)
+		return -1;
+	if (!read_only && flock(d->fd, LOCK_EX | LOCK_NB) < 0)
+		return -1;
+	return read_only || d->is_block ? flock(d->fd, LOCK_SH | LOCK_NB) : 0;
+}
+
 static int disk_lock(struct uring_disk *d, const struct uring_disk_options *o)
 {
-	int how = (o->read_only ? LOCK_SH : LOCK_EX) | LOCK_NB;
 	uint32_t waited_ms = 0;
 
-	while (flock(d->fd, how) < 0) {
+	while (disk_try_lock(d, o->read_only) < 0) {
 		if (errno == EINTR)
 			continue;
 		if (errno != EWOULDBLOCK)
