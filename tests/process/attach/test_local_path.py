@@ -15,7 +15,7 @@ from attach.test_holders import PATIENT
 from attach.test_replaced_writer import NEW, OLD, cut_off, exclusive_pair, expect_replaced, write
 from cluster import find_bin, inside, wait_for
 from operations.client import REQUEST_BLOCKS_MAX, WRITE, Client, Disconnected
-from releases import RELEASES, release_build
+from releases import BEFORE_LOCAL_PATH, release_build
 from reloading import reload
 from stores.test_io import forbid_io_uring
 
@@ -136,7 +136,7 @@ def test_a_site_can_turn_it_off_and_both_commands_show_the_path(cluster):
 
 @pytest.mark.upgrade
 def test_an_older_site_or_helper_stays_with_tls(cluster):
-    c = cluster(timers=PATIENT, versions={"west": RELEASES[-1]})
+    c = cluster(timers=PATIENT, versions={"west": BEFORE_LOCAL_PATH})
     c.create("8MiB")
     with helper(c) as a:
         expect_path(c, a.start(), "local")
@@ -145,7 +145,7 @@ def test_an_older_site_or_helper_stays_with_tls(cluster):
         assert a.listed()["path"] == "tls"
     c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
     with helper(c) as a:
-        a.program = find_bin(release_build(RELEASES[-1]), "twinshore")
+        a.program = find_bin(release_build(BEFORE_LOCAL_PATH), "twinshore")
         a.start().served_by("east")
         assert [row["path"] for row in clients(c)] == ["tls"]
 

@@ -9,7 +9,7 @@ from attach.test_holders import PATIENT
 from attach.test_local_path import network_bytes
 from cluster import inside, wait_for
 from operations.client import REQUEST_BLOCKS_MAX, WRITE
-from releases import RELEASES
+from releases import BEFORE_LOCAL_PATH
 from reloading import reload
 
 SIZE = 32 << 20
@@ -31,7 +31,7 @@ def test_the_option_is_off_by_default_and_rejects_other_values(cluster):
 
 @pytest.mark.upgrade
 def test_older_members_preserve_the_option(cluster):
-    c = cluster(timers=PATIENT, versions={"west": RELEASES[-1], "witness": RELEASES[-1]})
+    c = cluster(timers=PATIENT, versions={"west": BEFORE_LOCAL_PATH, "witness": BEFORE_LOCAL_PATH})
     c.create("8MiB")
     c.ctl("east", "group", "set", "pg", "--locality", "client")
     c.ctl("east", "switchover", "pg", "--to", "west")
