@@ -37,12 +37,12 @@ enum nbd_handshake_effect nbd_local_answer(struct nbd_conn *c, struct cursor *ou
 
 /*
  * An exclusive volume stays reserved for a helper that has crashed.  TLS tells that from a detach by its
- * close_notify, and on the local path a helper sends NBD_CMD_DISC instead.
+ * close_notify, and on the local path or without TLS a helper sends NBD_CMD_DISC instead.
  */
 bool nbd_local_was_cut(const struct nbd_conn *c)
 {
-	return c->peer_gone && c->state == NBD_CONN_TRANSMIT && c->handshake.local.offered &&
-	       !c->handed_off;
+	return c->peer_gone && c->state == NBD_CONN_TRANSMIT && !c->handed_off &&
+	       (c->handshake.local.offered || nbd_handshake_sends_disc(&c->handshake));
 }
 
 bool nbd_local_awaits_handoff(struct nbd_conn *c)

@@ -30,6 +30,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/volume/io.h"
 #include "engine/store/labels.h"
+#include "proto/nbd.h"
 #include "proto/record_extension.h"
 #include "proto/repl.h"
 #include "proto/writer_label.h"
@@ -120,6 +121,21 @@ static bool has_done_io(const struct volume_client *client)
 	return false;
 }
 
+static bool has_writer(const struct volume *v)
+{
+	LIST_FOR_EACH(n, &v->clients)
+		if (!container_of(n, struct volume_client, link)->read_only)
+			return true;
+	return false;
+}
+
+/* Only the helper knows whether the attachment has ended, and a direct client may leave after it. */
+static bool has_outlived_helper(const struct volume_client *client)
+{
+	return client->path != NULL && strcmp(client->path, NBD_PATH_DIRECT) == 0 &&
+	       !has_writer(client->volume);
+}
+
 /* While it looks for the primary, `attach` may open a connection and close it unused.  That is no detach. */
 void writer_detach(const struct volume_client *client)
 {
@@ -135,16 +151,8 @@ void writer_detach(const struct volume_client *client)
 	if (revoked ? client->revoked.rc == -ERR_CLOSED && !group_is_rolling_back(v->g)
 		    : client->interrupted || client->attached_bytes != v->bytes)
 		reserve(v); /* `attach` reconnects to learn a new size */
-	else if (has_done_io(client))
+	else if (has_done_io(client) && !has_outlived_helper(client))
 		v->writer.reserved = false;
-}
-
-static bool has_writer(const struct volume *v)
-{
-	LIST_FOR_EACH(n, &v->clients)
-		if (!container_of(n, struct volume_client, link)->read_only)
-			return true;
-	return false;
 }
 
 /* The time for which the group is suspended does not count, because the writer may be refused then. */

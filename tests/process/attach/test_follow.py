@@ -41,11 +41,11 @@ class Attachment:
     def listed(self):
         return self.command("attached")[1]["attached"][0]
 
-    def kill(self):
+    def kill(self, sig=signal.SIGKILL):
         """Returns as soon as the process has exited."""
         self.client.close()
         with open(os.pidfd_open(self.listed()["pid"]), "rb", buffering=0) as process:
-            signal.pidfd_send_signal(process.fileno(), signal.SIGKILL)
+            signal.pidfd_send_signal(process.fileno(), sig)
             exited = select.poll()
             exited.register(process)
             expect("the helper has ended", exited.poll(30_000))

@@ -7,10 +7,13 @@ import socket
 import struct
 import threading
 
+import pytest
+
 from admin.test_labels import connect
+from attach import test_local_path
 from attach.test_replaced_writer import NEW, OLD, Helper, cut_off, exclusive_pair, switch_over, write
 from cluster import wait_for
-from operations.client import OPT_GO, Disconnected
+from operations.client import OPT_GO, Client, Disconnected
 
 
 @contextlib.contextmanager
@@ -54,6 +57,28 @@ def test_the_writer_keeps_the_volume_whenever_it_has_to_reconnect(cluster):
                 event()
                 write(first.client, OLD)
                 assert not admitted
+
+
+@pytest.mark.parametrize("path", ["unix", *test_local_path.PATH_OPTIONS])
+def test_the_writer_keeps_the_volume_through_a_restart_of_its_helper(cluster, path):
+    c = exclusive_pair(cluster)
+    with contextlib.closing(Helper(c, "first")) if path == "unix" else test_local_path.helper(c, path) as first:
+        write(first.start().client, NEW)
+        with rival(c) as admitted:
+            for sig in signal.SIGTERM, signal.SIGKILL, signal.SIGINT:
+                with contextlib.closing(Client(first.socket, "pg/db")) as connected:
+                    write(connected, NEW)
+                    first.kill(sig)
+                write(first.start().client, OLD)
+                assert not admitted, sig
+
+
+def test_a_detach_without_tls_leaves_no_reservation(cluster):
+    c = exclusive_pair(cluster)
+    with contextlib.closing(Helper(c, "first")) as first:
+        write(first.start().client, OLD)
+    with contextlib.closing(Helper(c, "second")) as second:
+        assert second.attach("--timeout", "5s")[0] == 0
 
 
 def test_an_unused_connection_of_the_writer_does_not_end_the_reservation(cluster):

@@ -549,6 +549,8 @@ static void finish_foreground(struct start *s)
 		say_attached(s);
 	} else {
 		rc = explain(s->ctl, &s->a, rc);
+		if (s->a.starts == 1)
+			attachment_mark_ending(s->opts.folder, &s->a);
 		(void)kill(getppid(), SIGTERM);
 	}
 	fflush(stdout);
@@ -631,6 +633,8 @@ static int helper_background(struct start *s)
 		o.rc = use_device(s);
 		if (o.rc == 0)
 			return 0;
+		if (s->a.starts == 0)
+			attachment_mark_ending(s->opts.folder, &s->a);
 		(void)kill(pid, SIGTERM);
 	}
 	(void)waitpid(pid, &status, 0);
@@ -873,6 +877,7 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 					  "errors."
 					: "",
 				"cannot detach %s: %s", a.volume, reason);
+	attachment_mark_ending(folder, &a);
 	if (!end_helper(folder, &a, ctl->timeout_ms))
 		return ctl_fail(ctl, CTL_TIMEOUT, "timeout", "",
 				"timed out waiting for the helper of %s (process %d) to exit",

@@ -243,6 +243,8 @@ void attachment_forget(const char *folder, const char *volume)
 	(void)unlink(path);
 	path_of(folder, volume, "@stop", path);
 	(void)unlink(path);
+	path_of(folder, volume, "@ending", path);
+	(void)unlink(path);
 	path_of(folder, volume, ".lock", path);
 	(void)unlink(path);
 }
@@ -294,6 +296,8 @@ int attachment_accept_stop(const char *folder, const char *volume)
 	char path[PATH_MAX];
 	int fd, rc;
 
+	path_of(folder, volume, "@ending", path);
+	(void)unlink(path);
 	path_of(folder, volume, "@stop", path);
 	(void)unlink(path);
 	if (mkfifo(path, 0600) < 0)
@@ -307,6 +311,22 @@ int attachment_accept_stop(const char *folder, const char *volume)
 	rc = err_from_errno(errno);
 	close(fd);
 	return rc;
+}
+
+void attachment_mark_ending(const char *folder, const struct attachment *a)
+{
+	char path[PATH_MAX];
+
+	path_of(folder, key_of(a), "@ending", path);
+	(void)mknod(path, S_IFREG | 0600, 0); /* a failure only delays the next client */
+}
+
+bool attachment_is_ending(const char *folder, const struct attachment *a)
+{
+	char path[PATH_MAX];
+
+	path_of(folder, key_of(a), "@ending", path);
+	return access(path, F_OK) == 0;
 }
 
 void attachment_stop(const char *folder, const struct attachment *a)

@@ -88,6 +88,13 @@ static inline bool attachment_bypasses_helper(const struct attachment *a)
 /* In the helper: receive SIGTERM when any process calls attachment_stop. */
 MUST_CHECK int attachment_accept_stop(const char *folder, const char *volume);
 
+/*
+ * Before the helper is stopped: no other one will resume the attachment.  Without this mark, an exclusive
+ * volume stays reserved for a while, as after a crash.
+ */
+void attachment_mark_ending(const char *folder, const struct attachment *a);
+bool attachment_is_ending(const char *folder, const struct attachment *a);
+
 /* Ask the helper to exit, from any PID namespace. */
 void attachment_stop(const char *folder, const struct attachment *a);
 

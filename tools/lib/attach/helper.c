@@ -372,6 +372,8 @@ static void step_close(struct helper *h)
 		return; /* wait: the door, or the end of its time */
 	h->phase = HELPER_DROP;
 	h->export.remote = NULL;
+	if ((h->rc == 0 || h->a->starts > 1) && !attachment_is_ending(h->opts->folder, h->a))
+		remote_keep_reservation(h->remote);
 	completion_arm(&h->remote_closed, &h->op, WAIT_REMOTE);
 	remote_close(&h->remote, &h->remote_closed);
 }

@@ -175,12 +175,12 @@ const char *line_path(const struct line *l)
 }
 
 /*
- * The local path has no close_notify, so this tells the site that we have not crashed.  The send cannot
+ * A plain connection has no close_notify, so this tells the site that we have not crashed.  The send cannot
  * block, because the site has answered everything before it.
  */
 static bool disconnect(struct line *l)
 {
-	if (!l->talk.local.offered || !l->talk.extended || l->send_busy ||
+	if (l->keeps_reservation || !line_is_plain(l) || !l->talk.extended || l->send_busy ||
 	    (l->state != LINE_READY && (l->state != LINE_SERVE || l->errands->count != 0)))
 		return false;
 	nbd_put_ext_request(l->heads[0], &(struct nbd_request){.type = NBD_CMD_DISC});
@@ -199,6 +199,8 @@ void line_end(struct line *l, const char *why)
 		l->unwanted = true; /* a connect cannot be taken back */
 		return;
 	}
+	if (l->keeps_reservation && l->state != LINE_TALK && !line_is_plain(l))
+		tls_omit_close_notify(l->net);
 	l->disconnecting = disconnect(l);
 	line_move(l, LINE_ENDING);
 	if (!l->disconnecting)

@@ -49,6 +49,7 @@ struct line {
 	enum talk_purpose purpose; /* the owner's */
 	bool reuse;		   /* the owner's */
 	bool resumes;		   /* the owner's: the session has had the volume before */
+	bool keeps_reservation;	   /* the owner's: the site must not take the end for a detach */
 	enum line_state state;
 	struct mono_ns began; /* this state */
 	struct mono_ns due;   /* the owner's: IDLE, when to try again */

@@ -166,6 +166,12 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 	return 0;
 }
 
+void remote_keep_reservation(struct remote *r)
+{
+	for (uint32_t i = 0; i < r->line_count; i++)
+		r->lines[i].keeps_reservation = true;
+}
+
 void remote_close(struct remote **remote, struct completion *done)
 {
 	struct remote *r = *remote;

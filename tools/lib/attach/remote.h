@@ -72,6 +72,9 @@ struct remote;
 MUST_CHECK int remote_open(const struct env *env, const struct remote_opts *opts, struct op *owner,
 			   struct remote **ret_remote);
 
+/* Before remote_close: another helper may resume the session, so an exclusive volume is to wait for it. */
+void remote_keep_reservation(struct remote *remote);
+
 /* What is not answered yet gets -ERR_CLOSED.  done fires when the last connection is gone; frees the remote. */
 void remote_close(struct remote **remote, struct completion *done);
 

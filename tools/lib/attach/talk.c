@@ -108,8 +108,8 @@ static void ask_map(const struct talk *t, struct cursor *out)
 static void ask_go(const struct talk *t, struct cursor *out)
 {
 	char name[NAME_BYTES], session[UUID_TEXT_BYTES];
-	bool hands_off = t->handoff.slot != 0;
-	uint16_t infos = (uint16_t)(3 + t->resumes + hands_off + t->handoff.read_only);
+	bool hands_off = t->handoff.slot != 0, sends_disc = !t->tls && !t->for_kernel;
+	uint16_t infos = (uint16_t)(3 + t->resumes + hands_off + t->handoff.read_only + sends_disc);
 	int bytes;
 
 	uuid_format(&t->session, session);
@@ -126,6 +126,8 @@ static void ask_go(const struct talk *t, struct cursor *out)
 		put_u16_be(out, NBD_INFO_TWINSHORE_HANDOFF);
 	if (t->handoff.read_only)
 		put_u16_be(out, NBD_INFO_TWINSHORE_READ_ONLY);
+	if (sends_disc)
+		put_u16_be(out, NBD_INFO_TWINSHORE_SENDS_DISC);
 	put_u16_be(out, NBD_INFO_TWINSHORE_GROUP);
 	put_u16_be(out, NBD_INFO_DESCRIPTION);
 	put_u16_be(out, NBD_INFO_BLOCK_SIZE);
