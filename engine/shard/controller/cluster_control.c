@@ -131,7 +131,8 @@ void cluster_note(struct group *g)
 		memset(own->lost, 0, sizeof(own->lost));
 		own->reason = PLAN_IDLE;
 		own->switch_at.v = 0;
-		if (g->view.config.locality == VG_LOCALITY_CLIENT)
+		own->locality.due = 0;
+		if (g->view.config.locality == VG_LOCALITY_CLIENT && g->open_epoch != 0)
 			plan_locality_begin(&own->locality, &g->view, now_ns(g) / MS_NS);
 	}
 	if (!needs_step(g) && !cluster_is_retired(g)) {
@@ -450,6 +451,10 @@ static void observe_clients(struct conductor *c, uint64_t now)
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 
+		if (g->cluster->locality.trial_since_ms != 0 && g->view.primary != c->o.site) {
+			state->observes = true;
+			locality_verify(g);
+		}
 		if (g->view.config.locality != VG_LOCALITY_CLIENT || !is_primary(g) ||
 		    g->cluster->epoch != g->open_epoch)
 			continue;

@@ -3,7 +3,7 @@
  * Locating the clients of a group.
  *
  * `attach` sends its host ID in the NBD handshake, and each site has its own in its reports.  A client
- * is at the site with the same ID.  One that sends none, or that might not find the next primary, is at
+ * is at the site with the same ID.  One that sends none, or that might not get to the next primary, is at
  * no site, and so keeps the role where it is.  engine/shard/plan/locality.c decides from these observations.
  */
 #include "engine/shard/controller/locality.h"
@@ -14,6 +14,8 @@
 #include "engine/shard/controller/unreliable.h"
 #include "engine/shard/volume/activity.h"
 #include "proto/nbd.h"
+
+#define TAKEOVER_NS (10 * SEC_NS)
 
 struct census {
 	struct group *g;
@@ -60,8 +62,8 @@ static void count_client(void *arg, const struct volume_activity *v,
 	if (client == NULL || (v->snapshot_uuid != NULL && client->follows))
 		return;
 	site = site_on_host(census, client->host);
-	census->scattered |= !client->follows || client->fixed_sites || site == 0 ||
-			     (found->site != 0 && found->site != site);
+	census->scattered |= !client->follows || client->fixed_sites || client->stranded ||
+			     site == 0 || (found->site != 0 && found->site != site);
 	found->site = site;
 	if (site == 0 || site == census->g->c->o.site)
 		return;
@@ -127,4 +129,20 @@ void locality_attempted(struct group *g, uint32_t site)
 	conductor_event(g->c, EVENT_ROLE, g, "primary", "draining", 0, 0,
 			"switching over to %s, where all clients run (--locality client)",
 			conductor_site_name(g->c, site));
+}
+
+void locality_verify(struct group *g)
+{
+	struct plan_locality *l = &g->cluster->locality;
+
+	if (g->view.primary != l->site || !vg_in_isr(&g->view, g->c->o.site))
+		l->trial_since_ms = 0; /* a failure has intervened */
+	if (!plan_locality_has_failed(l, g->io.redirected_at.v / MS_NS, now_ms(g)))
+		return;
+	g->c->o.ops->request_takeover(g, TAKEOVER_NS);
+	op_wake(&g->op);
+	conductor_event(
+		g->c, EVENT_ROLE, g, "secondary", "claiming", 0, 0,
+		"taking the role back for a day, because a client has not followed it to %s; run 'twinshore attached' there",
+		conductor_site_name(g->c, g->view.primary));
 }

@@ -11,5 +11,7 @@ void locality_observe(struct group *g);
 uint32_t locality_target(struct group *g);
 /* The controller has asked for that switchover. */
 void locality_attempted(struct group *g, uint32_t site);
+/* At the former primary, about once a second during the trial: undoes a move that has stopped a client. */
+void locality_verify(struct group *g);
 
 #endif

@@ -48,7 +48,7 @@ static void count_client(void *arg, const struct volume_activity *v,
 
 	if (client == NULL || v->snapshot_uuid != NULL)
 		return;
-	found->plain |= !client->follows;
+	found->plain |= !client->follows || client->stranded;
 	found->fixed_sites |= client->fixed_sites;
 }
 

@@ -100,6 +100,11 @@ static void ask_for_switchover(struct group *g, uint32_t site, uint64_t timeout_
 	g->wish.switch_until.v = clock_now(g->c->env->clock).v + timeout_ns;
 }
 
+static void ask_for_takeover(struct group *g, uint64_t timeout_ns)
+{
+	g->wish.take_over_until.v = clock_now(g->c->env->clock).v + timeout_ns;
+}
+
 static void ask_for_drop(struct group *g, uint32_t site, uint64_t timeout_ns)
 {
 	g->wish.let_go = site;
@@ -138,6 +143,7 @@ const struct ops_upcalls *ops_upcalls(void)
 		.repair_is_settled = unreadable_is_settled,
 		.kept_bytes = reclaim_group_bytes,
 		.request_switchover = ask_for_switchover,
+		.request_takeover = ask_for_takeover,
 		.request_drop = ask_for_drop,
 		.sweep = sweep_progress,
 		.note_changes = group_note_changes,

@@ -13,9 +13,15 @@
  * neither prevent nor end the hold.
  *
  * Each site also gives a group away only once in a period, so that wandering clients cause few pauses.
+ *
+ * The primary cannot know whether the peer will admit its clients: that site has its own addresses, certificate
+ * and allow list.  But a client that no site serves keeps asking all of them.  If the former primary is still
+ * being asked after a few seconds, it takes the role back and keeps it for a day.
  */
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/plan/plan.h"
+
+#define QUIET_MS 2000U /* `attach` asks at least once a second */
 
 void plan_locality_begin(struct plan_locality *l, const struct vg_view *v, uint64_t now_ms)
 {
@@ -44,6 +50,8 @@ void plan_locality_update(struct plan_locality *l, const struct plan_clients *f,
 {
 	uint32_t site = site_set_has(&f->normal, f->site) ? f->site : 0;
 
+	if (now_ms >= l->trial_since_ms + PLAN_LOCALITY_TRIAL_MS)
+		l->trial_since_ms = 0; /* the role has stayed */
 	update_hold(l, f, now_ms);
 	if (site != l->site) {
 		l->site = site;
@@ -59,5 +67,17 @@ void plan_locality_update(struct plan_locality *l, const struct plan_clients *f,
 void plan_locality_attempted(struct plan_locality *l, uint64_t now_ms)
 {
 	l->retry_ms = now_ms + PLAN_LOCALITY_PERIOD_MS;
+	l->trial_since_ms = now_ms;
 	l->due = 0;
+}
+
+bool plan_locality_has_failed(struct plan_locality *l, uint64_t redirected_ms, uint64_t now_ms)
+{
+	if (l->trial_since_ms == 0 || now_ms < l->trial_since_ms + PLAN_LOCALITY_TRIAL_MS)
+		return false;
+	l->trial_since_ms = 0;
+	if (now_ms >= redirected_ms + QUIET_MS)
+		return false;
+	l->retry_ms = now_ms + PLAN_LOCALITY_FAILED_MS;
+	return true;
 }

@@ -18,6 +18,8 @@
 #define PLAN_MASS_LOSS_WINDOW_MS 300000u /* sites that are lost within it are lost together (PL5) */
 #define PLAN_LOCALITY_SETTLE_MS 30000u	 /* before the role follows the clients (PL18) */
 #define PLAN_LOCALITY_PERIOD_MS 300000u	 /* between two such moves from one site */
+#define PLAN_LOCALITY_TRIAL_MS 5000u	 /* for the clients to reach the new primary */
+#define PLAN_LOCALITY_FAILED_MS 86400000u /* until the next move, if they have not */
 
 /* Seeded bugs; tests only.  They share a selector with enum rules_mutant. */
 enum plan_mutant {
@@ -248,10 +250,14 @@ struct plan_locality {
 	uint32_t held; /* the peer that a switchover has taken it from; 0: none */
 	uint32_t site;
 	uint64_t since_ms, held_seen_ms, arrivals_until_ms, retry_ms;
+	uint64_t
+		trial_since_ms; /* when this site gave the role away; 0: the clients have followed */
 };
 
 /* This site has opened the epoch of `v`. */
 void plan_locality_begin(struct plan_locality *l, const struct vg_view *v, uint64_t now_ms);
+/* After that, as a secondary.  Returns true once if the role must return because a client has not followed. */
+bool plan_locality_has_failed(struct plan_locality *l, uint64_t redirected_ms, uint64_t now_ms);
 void plan_locality_update(struct plan_locality *l, const struct plan_clients *f, uint64_t now_ms,
 			  uint32_t mutant);
 void plan_locality_attempted(struct plan_locality *l, uint64_t now_ms);

@@ -33,6 +33,7 @@ struct client_activity {
 	const char *path; /* how its data travels; NULL: unknown */
 	uint64_t host;	  /* as by net_host_digest; 0: unknown */
 	bool resumed;	  /* it was attached before this connection */
+	bool stranded;	  /* although it follows, no primary would get it back after a switchover */
 };
 
 /* Called with `client` NULL for each volume, and then for each of its clients. */

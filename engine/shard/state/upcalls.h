@@ -36,6 +36,8 @@ struct ops_upcalls {
 	bool (*repair_is_settled)(const struct group *g); /* of unreadable blocks */
 	uint64_t (*kept_bytes)(const struct group *g);	  /* in its snapshots, that can yield */
 	void (*request_switchover)(struct group *g, uint32_t site, uint64_t timeout_ns);
+	void (*request_takeover)(struct group *g,
+				 uint64_t timeout_ns); /* at an in-sync secondary */
 	void (*request_drop)(struct group *g, uint32_t site, uint64_t timeout_ns);
 	/* For engine/shard/group. */
 	void (*sweep)(struct group *g);

@@ -7,8 +7,11 @@
  */
 #include "engine/shard/volume/activity.h"
 
+#include <string.h>
+
 #include "engine/base/counters.h"
 #include "engine/shard/volume/export.h"
+#include "proto/nbd.h"
 
 void activity_collect(struct volume_client *client)
 {
@@ -26,6 +29,39 @@ void activity_collect(struct volume_client *client)
 	counter_add(counters, CTR_IO_ZERO_BYTES,
 		    client->done[VOLUME_TRIM].bytes + client->done[VOLUME_ZERO].bytes);
 	client->done[VOLUME_TRIM].bytes = client->done[VOLUME_ZERO].bytes = 0;
+}
+
+static bool is_direct(const struct volume_client *c)
+{
+	return c->path != NULL && strcmp(c->path, NBD_PATH_DIRECT) == 0;
+}
+
+/* A direct device keeps its connection without a helper, but cannot make another. */
+static bool has_lost_helper(const struct volume_client *c)
+{
+	if (!is_direct(c))
+		return false;
+	LIST_FOR_EACH(n, &c->volume->clients) {
+		const struct volume_client *other = container_of(n, struct volume_client, link);
+
+		if (uuid_equal(&other->session.uuid, &c->session.uuid) && !is_direct(other))
+			return false;
+	}
+	return true;
+}
+
+/* Of the writers that were connected when a volume became exclusive, only one could return. */
+static bool has_rival(const struct volume_client *c)
+{
+	if (!c->volume->options.exclusive || c->read_only)
+		return false;
+	LIST_FOR_EACH(n, &c->volume->clients) {
+		const struct volume_client *other = container_of(n, struct volume_client, link);
+
+		if (!other->read_only && !uuid_equal(&other->session.uuid, &c->session.uuid))
+			return true;
+	}
+	return false;
 }
 
 static void visit_volume(struct volume *v, activity_visitor *visit, void *arg)
@@ -59,7 +95,8 @@ static void visit_volume(struct volume *v, activity_visitor *visit, void *arg)
 		visit(arg, &a,
 		      &(struct client_activity){c->id, c->peer, c->certificate, c->since,
 						c->read_only, c->follows, c->fixed_sites, excluded,
-						totals, c->path, c->host, c->session.resumes});
+						totals, c->path, c->host, c->session.resumes,
+						excluded || has_lost_helper(c) || has_rival(c)});
 	}
 }
 

@@ -51,15 +51,44 @@ def bytes_per_byte(c, client, value):
     return (network_bytes(c) - written) / SIZE, (written - before) / SIZE
 
 
-@pytest.mark.full
-def test_a_client_at_the_secondary_gets_the_primary_and_the_local_path(cluster):
-    c = cluster(netns=True, timers=PATIENT, config={"nbd.listen": ["0.0.0.0:10809"]})
+def separate_hosts(cluster, **more):
+    """A pair, and the options with which a client attaches to it."""
+    c = cluster(netns=True, timers=PATIENT, config={"nbd.listen": ["0.0.0.0:10809"]}, **more)
     c.create(str(SIZE))
     hosts = {site: c.address(site, 0).partition(":")[0] for site in c.sites}
     for site, host in hosts.items():
         c.make_cert(site, host, "--force")
         assert reload(c.bin("twinshored"), c.procs[site].pid)[0] == 0
-    options = *(f"--site={host}" for host in hosts.values()), "--tls-certs", client_certs(c)
+    return c, (*(f"--site={host}" for host in hosts.values()), "--tls-certs", client_certs(c))
+
+
+def test_the_role_does_not_leave_a_client_behind(cluster):
+    """West's own list refuses the client of pg.  The others could not return to any site."""
+    c, options = separate_hosts(cluster, member_config={"west": {"nbd.allow": ["db2"]}})
+    with inside(c.ns("west")), contextlib.ExitStack() as stack:
+        for group, clients in ("excluded", 1), ("shared", 2):
+            c.ctl("east", "group", "create", group, "--sync", "west", "--allow", "db1")
+            c.ctl("east", "volume", "create", f"{group}/v", "--size", "1MiB")
+            c.wait("east", "in-sync", group)
+            for i in range(clients):
+                state = "--state", c.path(f"{group}{i}", "state")
+                c.sh([c.bin("twinshore"), "attach", f"{group}/v", "--socket", c.path(f"{group}{i}", "socket"),
+                      *options, *state])
+                stack.callback(c.sh, [c.bin("twinshore"), "detach", f"{group}/v", *state])
+        c.ctl("east", "group", "set", "excluded", "--allow", "db2")
+        c.ctl("east", "volume", "set", "shared/v", "--exclusive", "on")
+        client = stack.enter_context(contextlib.closing(Attachment(c, *options))).start().client
+        for group in "excluded", "shared", "pg":
+            c.ctl("east", "group", "set", group, "--locality", "client")
+        wait_for("east takes the role back", 120, lambda: "has not followed it to west" in c.log("east"))
+        client.send(WRITE, 0, 1, [1])
+        client.reply()
+        assert c.in_sync() == "east" and c.log("east").count("where all clients run") == 1
+
+
+@pytest.mark.full
+def test_a_client_at_the_secondary_gets_the_primary_and_the_local_path(cluster):
+    c, options = separate_hosts(cluster)
     with inside(c.ns("west")), contextlib.closing(Attachment(c, *options)) as a:
         client = a.start().client
         reads, writes = bytes_per_byte(c, client, 2)
