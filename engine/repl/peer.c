@@ -267,6 +267,8 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	if (!p->hello_sent[k]) {
 		repl_hello(p, (enum frame_conn)k, p->session, &hello);
 		p->hello_sent[k] = true;
+		if (p->reached.v == 0) /* only once, because the kernel also accepts for a frozen site */
+			p->reached = clock_now(p->env->clock);
 		if (peer_is_reached(p))
 			peer_limit_handshake(p, HANDSHAKE_NS);
 		if (conn_send(p->conns[k], &h, head, frame_hello_encode(head, &hello)) < 0)
@@ -305,6 +307,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	p->lineage = hello.lineage;
 	p->features = hello.features;
 	peer_limit_handshake(p, HANDSHAKE_NS); /* the path is not cut, but may lose packets */
+	p->reached = clock_now(p->env->clock);
 	p->shaken[k] = true;
 	return true;
 }
@@ -406,6 +409,7 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 	conn_set_owner(*c, &p->op);
 	p->conns[k] = *c;
 	*c = NULL;
+	p->reached = clock_now(p->env->clock);
 	p->shaken[k] = true;
 	op_wake(&p->op);
 }

@@ -180,6 +180,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.up = p->state == PEER_UP,
 		.session = p->session,
 		.last_heard = p->last_heard,
+		.reached = p->reached,
 		.features = p->features,
 		.store = p->store,
 		.incarnation = p->incarnation,

@@ -58,6 +58,9 @@ const char *const sim_mutant_names[] = {"none",
 					"unscheduled",
 					"snapshot-in-split",
 					"keep-replaced",
+					"forget-fence",
+					"start-unasked",
+					"ignore-later-epoch",
 					"sweep-deleted",
 					"no-grants",
 					"no-reservation",
@@ -109,7 +112,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 58u
+#define RULES_MUTANTS 61u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

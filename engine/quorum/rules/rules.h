@@ -69,6 +69,9 @@ enum rules_mutant {
 	RULES_MUTANT_UNSCHEDULED, /* volume/write_turn.c: no budgets, and the peer is blamed for the queue */
 	RULES_MUTANT_SNAPSHOT_IN_SPLIT, /* volume/group_io.c: a snapshot has part of a write */
 	RULES_MUTANT_KEEP_REPLACED, /* volume/writer.c: a replaced writer is admitted again */
+	RULES_MUTANT_FORGET_FENCE, /* R27: any attachment resumes once its fence is lifted */
+	RULES_MUTANT_START_UNASKED, /* J17: a cold start waits only for replicas that are connected */
+	RULES_MUTANT_IGNORE_LATER_EPOCH, /* J17: only the length of a replica's journal counts */
 	RULES_MUTANT_SWEEP_DELETED, /* ops/deleted.c: a deleted volume is swept as garbage */
 	RULES_MUTANT_NO_GRANTS, /* sched/admission.c: a waiting request does not step aside */
 	RULES_MUTANT_NO_RESERVATION, /* R26: a waiting client can overtake the recorded writer */

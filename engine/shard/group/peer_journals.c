@@ -11,16 +11,24 @@
  *
  * The answers of the members show whether one of them can supply what is missing.  If none can,
  * the store is stale (tenure.c).
+ *
+ * A replica may also have been promoted without the quorum while all members were down (rule J17).  Their
+ * quorum knows nothing of that, and a distant link comes up long after theirs.  So a restarted member waits
+ * for the sites outside the set even if it has a watermark, unless a member that kept running has answered.
+ * That time starts when the quorum is back, because the network may return later than the machines.  An answer
+ * from a later epoch holds the claim without a deadline; the view of that epoch normally follows at once.
  */
 #include "engine/shard/group/peer_journals.h"
 
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/group/features.h"
 
 #define ASK_NS (100 * MS_NS)
 #define REPEAT_NS SEC_NS
 #define CONNECT_NS (5 * SEC_NS)
-#define QUESTION (1ULL << 62) /* apart from those of claims and surveys */
+#define CONNECT_NEAR_NS (1500 * MS_NS) /* a site calls again after a second */
+#define QUESTION (1ULL << 62)	       /* apart from those of claims and surveys */
 
 static const struct conductor_peer *link_to(const struct group *g, uint32_t site)
 {
@@ -44,6 +52,30 @@ static bool awaits_connections(const struct group *g)
 	       !SEEDED_BUG(g->c->o.mutant, MEMBERSHIP_MUTANT_NO_CONNECT_WAIT);
 }
 
+static bool is_cold_start(const struct group *g)
+{
+	FOR_EACH_SYNC_PEER(p, g) {
+		if (p->tail.whole)
+			return false;
+	}
+	return !SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_START_UNASKED) &&
+	       !SEEDED_BUG(g->c->o.mutant, MEMBERSHIP_MUTANT_NO_CONNECT_WAIT);
+}
+
+/* Whether the site still has time to connect and to answer. */
+static bool has_time(const struct group *g, uint32_t site)
+{
+	const struct mono_ns since = {
+		max_u64(g->c->boot.v, g->features->journals.unconfirmed_at.v)};
+	uint64_t patience_ns = vg_is_sync(&g->view, site) ? CONNECT_NEAR_NS : CONNECT_NS;
+
+	if (awaits_connections(g))
+		return true;
+	return !vg_in_isr(&g->view, site) && is_cold_start(g) &&
+	       (clock_now(g->c->env->clock).v < since.v + patience_ns ||
+		survey_site_is_arriving(g, site, since));
+}
+
 /* The other member of a pair has a wait of its own (peer_wait.c). */
 static bool is_always_asked(const struct group *g, uint32_t site)
 {
@@ -53,7 +85,7 @@ static bool is_always_asked(const struct group *g, uint32_t site)
 
 static bool may_still_connect(const struct group *g, uint32_t site)
 {
-	return is_always_asked(g, site) && link_to(g, site) == NULL && awaits_connections(g);
+	return is_always_asked(g, site) && link_to(g, site) == NULL && has_time(g, site);
 }
 
 static bool is_due(const struct group *g, uint32_t site)
@@ -63,7 +95,7 @@ static bool is_due(const struct group *g, uint32_t site)
 
 	return j == NULL ||
 	       (!j->answered &&
-		(now < j->asked_at.v + g->c->o.timers.drop_ms * MS_NS || awaits_connections(g)));
+		(now < j->asked_at.v + g->c->o.timers.drop_ms * MS_NS || has_time(g, site)));
 }
 
 static struct peer_journal *take_entry(struct group *g, uint32_t site)
@@ -136,6 +168,32 @@ bool peer_journals_are_due(const struct group *g)
 		    (is_always_asked(g, s->id) && link_to(g, s->id) != NULL && is_due(g, s->id)))
 			return true;
 	return false;
+}
+
+void peer_journals_step(struct group *g)
+{
+	if (!currency_is_established(g->c))
+		g->features->journals.unconfirmed_at = clock_now(g->c->env->clock);
+}
+
+bool peer_journals_delay_claim(const struct group *g)
+{
+	return !g->claim.whole && g->eff.role == RULES_CLAIMANT && !g->eff.ask_tail &&
+	       !g->rules.proposed && authority_has_quorum(g->c->site.authority) &&
+	       peer_journals_are_due(g);
+}
+
+uint32_t peer_journals_later_site(const struct group *g)
+{
+	const struct peer_journal *all = g->features->journals.of;
+
+	if (g->claim.whole || !vg_in_isr(&g->view, g->c->o.site) || !currency_confirms(g) ||
+	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_IGNORE_LATER_EPOCH))
+		return 0;
+	for (const struct peer_journal *j = all; j < all + SITES_MAX; j++)
+		if (j->epoch > g->view.epoch && vg_site_index(&g->view, j->site) >= 0)
+			return j->site;
+	return 0;
 }
 
 struct lsn peer_journals_commit(const struct group *g)

@@ -4,7 +4,7 @@
  *
  * Without a quorum, only the other sites know whether one of them was promoted.  A primary that
  * restarts therefore asks each of them for the end of its journal before it serves, and gives up
- * after a few seconds so that an outage of the recovery site does not stop production.  `promote`
+ * after a few seconds of silence so that an outage of the recovery site does not stop production.  `promote`
  * and `group adopt` ask the same question.
  *
  * The answers also expose a primary that was restored from an older copy, because an asynchronous
@@ -18,9 +18,26 @@
 #include "engine/shard/group/features.h"
 
 #define PATIENCE_NS (3 * SEC_NS)
+#define ANSWER_NS (10 * SEC_NS)	      /* long enough to repeat a handshake that has lost packets */
+#define PATIENCE_MAX_NS (30 * SEC_NS) /* for a site that keeps connecting without an answer */
 #define ASK_NS (100 * MS_NS)
 #define ASK_LATE_NS SEC_NS
 #define QUESTION_BASE (1ull << 63) /* apart from the questions that precede a claim */
+
+bool survey_site_is_arriving(const struct group *g, uint32_t site, struct mono_ns since)
+{
+	const struct peer_site *s = conductor_peer(g->c, site);
+	uint64_t now = clock_now(g->c->env->clock).v;
+	struct repl_peer_status link;
+
+	if (s == NULL || g->c->repl == NULL || now >= since.v + PATIENCE_MAX_NS)
+		return false;
+	for (const struct conductor_peer *p = s->links; p < s->links + s->link_count; p++)
+		if (!p->gone && repl_peer_status(g->c->repl, p->link, &link) == 0 &&
+		    link.reached.v != 0 && !link.rejected && now < link.reached.v + ANSWER_NS)
+			return true;
+	return false;
+}
 
 static bool is_over(const struct group *g)
 {
@@ -60,6 +77,15 @@ static bool lacks_answers(const struct group *g)
 	return false;
 }
 
+/* A long link needs seconds for its handshakes, which is not silence. */
+static bool expects_answers(const struct group *g)
+{
+	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++)
+		if (!survey_has_answer(g, s->id) && survey_site_is_arriving(g, s->id, g->c->boot))
+			return true;
+	return false;
+}
+
 /* This site's file may be from an image, taken before the group returned to the quorum and moved. */
 static bool may_have_moved(const struct group *g)
 {
@@ -74,7 +100,7 @@ static bool may_be_ahead(const struct group *g, uint32_t site, uint64_t epoch)
 	       (may_have_moved(g) && epoch > group_local_status(g).epoch.number);
 }
 
-uint32_t survey_site_ahead(const struct group *g)
+static uint32_t site_ahead(const struct group *g)
 {
 	const struct survey *s = &g->features->survey;
 
@@ -82,6 +108,17 @@ uint32_t survey_site_ahead(const struct group *g)
 	    !may_be_ahead(g, s->ahead_site, s->ahead_epoch))
 		return 0;
 	return s->ahead_site;
+}
+
+/* Under a quorum, a store that is known to be stale has a report and a remedy of its own. */
+uint32_t survey_site_ahead(const struct group *g)
+{
+	uint32_t site;
+
+	if (decides_alone(g))
+		return site_ahead(g);
+	site = peer_journals_later_site(g);
+	return site != 0 && tenure_missing_bytes(g) == 0 ? site : 0;
 }
 
 static bool is_refused(const struct conductor *c, bool or_contested)
@@ -106,7 +143,7 @@ bool survey_delays_start(const struct group *g)
 
 	if (g->view.primary_incarnation == c->incarnation || !decides_alone(g))
 		return false;
-	if (survey_site_ahead(g) != 0 || is_refused(c, true))
+	if (site_ahead(g) != 0 || is_refused(c, true) || expects_answers(g))
 		return true;
 	return clock_now(c->env->clock).v < c->boot.v + PATIENCE_NS &&
 	       (lacks_answers(g) || may_have_moved(g) ||
@@ -154,7 +191,7 @@ void survey_progress(struct group *g)
 
 	if (c->repl != NULL && decides_alone(g))
 		repl_probe_peers(c->repl);
-	s->ahead_site = survey_site_ahead(g);
+	s->ahead_site = site_ahead(g);
 	if (!urgent && s->ahead_site == 0 && !(lacks_answers(g) && decides_alone(g)))
 		return;
 	if (g->eff.next.v > next)

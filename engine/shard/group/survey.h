@@ -22,6 +22,8 @@ struct survey {
 };
 void survey_progress(struct group *g);
 void survey_repeat(struct group *g, uint32_t sites); /* a mask of indexes in the view */
+/* A handshake with the site has just advanced, and the wait that began at `since` may be extended for it. */
+bool survey_site_is_arriving(const struct group *g, uint32_t site, struct mono_ns since);
 
 /* The local journal continues a history that ends at `until` in that epoch. */
 bool survey_has_history(const struct group *g, const struct epoch *epoch, struct lsn until);

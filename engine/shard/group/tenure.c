@@ -233,7 +233,8 @@ static void await_other_journals(const struct group *g, struct rules_facts *f)
 {
 	struct lsn commit = commit_to_reach(g);
 
-	f->claim_held |= peer_journals_are_due(g);
+	f->claim_held |= peer_journals_are_due(g) ||
+			 (peer_journals_later_site(g) != 0 && !f->damage_accepted);
 	if (commit.v == 0 || f->damage_accepted ||
 	    SEEDED_BUG(g->c->o.mutant, MEMBERSHIP_MUTANT_ANY_PEER_SUPPLIES))
 		return;
@@ -368,6 +369,7 @@ void tenure_step(struct group *g)
 		earn(g, g->eff.cmd.cfg);
 		t->unverified_epoch = knows_the_tail(g) ? 0 : g->view.epoch + 1;
 	}
+	peer_journals_step(g);
 	if (is_unproven(g) && (g->eff.role == RULES_CLAIMANT || commit_to_reach(g).v != 0))
 		peer_journals_ask(g, commit_to_reach(g).v != 0);
 	if (t->shared != 0)

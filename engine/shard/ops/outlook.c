@@ -50,7 +50,7 @@ static void outlook_moves(struct group *g, struct group_status *s)
 	if (s->state == GROUP_FAILED)
 		return;
 	split_brain_status(g, s);
-	s->outlook.surveying = survey_delays_start(g);
+	s->outlook.surveying = survey_delays_start(g) || peer_journals_delay_claim(g);
 	s->outlook.switching_to = s->demoted && handover_is_running(g) ? handover_target(g) : 0;
 }
 

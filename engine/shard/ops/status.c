@@ -117,7 +117,8 @@ static enum group_state group_state_of(struct group *g)
 		return GROUP_SUSPENDED;
 	if (survey_delays_start(g))
 		return survey_site_ahead(g) != 0 ? GROUP_BLOCKED : GROUP_STARTING;
-	if (g->eff.blocked || tenure_missing_bytes(g) != 0 || outlook_last_is_replaced(g))
+	if (g->eff.blocked || tenure_missing_bytes(g) != 0 || outlook_last_is_replaced(g) ||
+	    (g->open_epoch == 0 && survey_site_ahead(g) != 0))
 		return GROUP_BLOCKED;
 	if (g->open_phase == OPEN_RECORD ||
 	    (g->open_epoch == 0 && (g->eff.role == RULES_CLAIMANT || g->eff.role == RULES_OPENING)))
