@@ -9,6 +9,7 @@ proto_sources = files(
   'labels.c',
   'holders.c',
   'service_label.c',
+  'fence_labels.c',
   'writer_label.c',
   'label_terms.c',
   'record_extension.c',

@@ -143,6 +143,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_SERVICES (1ull << 42)	/* answers the runners of services */
 #define REPL_FEATURE_HOLDERS (1ull << 40)	/* honors several holders of a volume */
 #define REPL_FEATURE_WRITER (1ull << 41) /* records and honors the writer of an exclusive volume */
+#define REPL_FEATURE_FENCE_HISTORY (1ull << 37) /* maintains and honors proto/fence_labels.h */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
 #define FRAME_HELLO_BYTES_MIN 96u

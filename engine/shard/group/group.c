@@ -253,6 +253,7 @@ static void group_step(struct op *op)
 	group_track_suspension(g);
 	silence_note(g);
 	(void)fence_progress(g);
+	fence_history_progress(g);
 	writer_progress(g);
 	g->c->o.ops->sweep(g);
 	group_set_history(g);

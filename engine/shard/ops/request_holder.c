@@ -13,6 +13,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/port/random.h"
+#include "engine/shard/ops/fence_record.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/request_label.h"
 #include "engine/shard/ops/request_object.h"
@@ -60,7 +61,7 @@ static int replace_all(struct conductor_request *r, struct volume *v, struct rec
 {
 	int rc;
 
-	holders_put_only(&d->cursor, labels_of(v), &v->uuid, holder);
+	fence_record_holder(d, v, holder);
 	rc = draft_finish(r, v->g, d, REQ_WRITTEN);
 	if (request_state(r)->phase == REQ_WRITTEN)
 		fence_volume(v);

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/shard/ops/fence_record.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/label_roles.h"
 #include "engine/shard/ops/request_label.h"
@@ -41,6 +42,8 @@ static int change_labels(struct conductor_request *r, struct group *g, struct re
 	rc = label_roles_admit(r, g);
 	if (rc == 0)
 		rc = draft_terms(r, g, d);
+	if (rc == 0)
+		rc = fence_record_terms(r, g, d);
 	if (rc == 0)
 		note_last_copy(r);
 	return rc < 0 ? rc : draft_finish(r, g, d, REQ_WRITTEN);

@@ -13,6 +13,7 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
+#include "engine/shard/ops/fence_record.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/service.h"
@@ -91,8 +92,7 @@ static int set_owner(struct change *c, const struct service_runner *runner)
 		service_holder(s, &holder);
 		if (runner != NULL)
 			holder_issue_token(v, &holder);
-		holders_put_only(&c->draft.cursor, labels_of(c->g), &v->uuid,
-				 runner != NULL ? &holder : NULL);
+		fence_record_holder(&c->draft, v, runner != NULL ? &holder : NULL);
 		c->fenced[i] = v;
 	}
 	return service_restart_clock(c->g, s, false);

@@ -228,6 +228,12 @@ struct group_fence {
 	bool closing;		 /* fenced clients are still attached */
 };
 
+/* Fences that have been lifted (volume/fence_history.c). */
+struct group_fence_history {
+	uint32_t serial; /* of the last fence that has been enforced */
+	bool due;	 /* the label of a volume is outdated */
+};
+
 /* The writers of exclusive volumes (volume/writer.c). */
 struct group_writers {
 	bool clients_wait;	     /* for their admission */
@@ -241,6 +247,7 @@ struct group_writers {
 /* Client operations and the records that carry them (engine/shard/volume). */
 struct group_io {
 	struct group_fence fence;
+	struct group_fence_history fence_history;
 	struct group_writers writers;
 	struct mono_ns redirected_at; /* when a client was last sent to another site's primary */
 	struct sched_queue queued; /* operations ready for the next record, io_state.entry */

@@ -13,6 +13,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/shard/volume/fence_history.h"
 #include "engine/shard/volume/io.h"
 
 #define UNSPLIT_BLOCKS (CHUNK_BLOCKS + 1) /* 64 KiB at any alignment */
@@ -170,7 +171,9 @@ static void gather(struct group *g, struct list *from, const struct write_turn *
 			continue;
 		if (!has_room(b, turn, io))
 			return;
-		if (io != g->io.split)
+		if (io != g->io.split && fence_history_delays_write(io->client))
+			room = ROOM_WAIT;
+		else if (io != g->io.split)
 			room = room_admit(g, io, b->waiting, split);
 		if (room != ROOM_OK && from == &g->io.held &&
 		    g->view.config.on_full == VG_FULL_STOP)

@@ -16,6 +16,7 @@
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/volume/export.h"
+#include "engine/shard/volume/fence_history.h"
 #include "engine/shard/volume/io.h"
 #include "engine/shard/volume/standby_lock.h"
 #include "proto/holders.h"
@@ -189,6 +190,7 @@ bool fence_progress(struct group *g)
 		closing |= enforce(container_of(link, struct volume, link));
 	LIST_FOR_EACH(link, &g->catalog.exports)
 		closing |= enforce(&container_of(link, struct export, link)->v);
+	fence_history_enforced(g);
 	if (g->io.fence.closing && !closing)
 		g->c->o.ops->wake_requests(g->c);
 	g->io.fence.closing = closing;

@@ -36,6 +36,13 @@ struct volume_writer {
 	struct uuid session;
 };
 
+/* fence_history.c.  The serials are those of this epoch, and 0 before its first write. */
+struct volume_fence_history {
+	uint32_t written;   /* at the last write, which may still be queued */
+	uint32_t journaled; /* the same, as far as the journal has the label */
+	bool due;	    /* the label is outdated */
+};
+
 struct volume {
 	struct group *g;
 	struct list_link link; /* of group, slot order */
@@ -52,6 +59,7 @@ struct volume {
 	struct throttle throttle;
 	struct volume_demand demand;
 	struct volume_writer writer;
+	struct volume_fence_history fence_history;
 	struct volume_silence *silence;		 /* silence.c; NULL until it has had a holder */
 	bool fencing;				 /* a change of its holder is not committed yet */
 	char fenced_token[BDEV_TOKEN_BYTES + 1]; /* while fencing: whom it revokes; "": all */
@@ -92,6 +100,9 @@ void fence_holder(struct volume *v, const char *token);
 /* End the sessions that the committed deny list names.  Returns true while fenced clients remain. */
 bool fence_progress(struct group *g);
 bool fence_denies(const struct group *g, const struct volume_client *client);
+
+/* fence_history.c */
+void fence_history_progress(struct group *g);
 
 /* group_state.c */
 void group_io_open(struct group *g);

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 
+#include "engine/shard/volume/fence_history.h"
 #include "engine/shard/volume/io.h"
 #include "engine/shard/volume/silence.h"
 #include "engine/shard/volume/write_turn.h"
@@ -33,6 +34,7 @@ void group_io_start(struct group *g, struct lsn commit)
 	g->io.told_commit = commit;
 	group_refresh_volumes(g);
 	writer_start(g);
+	fence_history_start(g);
 }
 
 void group_io_harvest(struct group *g)

@@ -28,6 +28,7 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/shard/volume/fence_history.h"
 #include "engine/shard/volume/io.h"
 #include "engine/store/labels.h"
 #include "proto/nbd.h"
@@ -196,7 +197,7 @@ int writer_check(const struct volume *v, const struct volume_session *session, c
 }
 
 /* As for any change of labels, we decide only while no other control record is in flight. */
-static bool may_record(const struct group *g)
+bool writer_may_record(const struct group *g)
 {
 	return g->catalog.volumes_at.v == UINT64_MAX && g->eff.admit && group_is_current(g);
 }
@@ -221,7 +222,7 @@ static void put_labels(struct cursor *out, const struct volume *v, const char *v
 	assert(cursor_ok(out));
 }
 
-static int append_labels(struct group *g, const uint8_t *labels, const struct cursor *out)
+int writer_append_labels(struct group *g, const uint8_t *labels, const struct cursor *out)
 {
 	uint8_t body[RECORD_BODY_BYTES_MAX];
 	struct record_extension extension = {.labels = labels,
@@ -259,30 +260,41 @@ static int record_admission(struct volume *v, const struct volume_session *sessi
 	changes = writer_label_next(old, &session->uuid, v->options.exclusive, value);
 	if (!changes && (!writer_label_is_known(old) || is_maintained(v)))
 		return 0;
-	if (!may_record(v->g))
+	if (!writer_may_record(v->g))
 		return -ERR_AGAIN;
 	cursor_init(&out, labels, sizeof(labels));
 	put_labels(&out, v, changes ? value : NULL);
-	rc = append_labels(v->g, labels, &out);
+	rc = writer_append_labels(v->g, labels, &out);
 	v->writer_changing = rc == 0;
 	return rc < 0 ? rc : -ERR_AGAIN;
+}
+
+static int admit_exclusive(struct volume_client *client, char *message, uint32_t message_bytes)
+{
+	struct volume *v = client->volume;
+	int rc;
+
+	if (uuid_is_nil(&client->session.uuid) ||
+	    !writer_label_names(label_of(v, LABEL_WRITER), &client->session.uuid))
+		v->writer.reserved = false;
+	if (v->writer_changing)
+		return -ERR_AGAIN;
+	rc = writer_check(v, &client->session, message, message_bytes);
+	return rc == 0 ? record_admission(v, &client->session) : rc;
 }
 
 int writer_admit(struct volume_client *client, char *message, uint32_t message_bytes)
 {
 	struct volume *v = client->volume;
-	int rc = -ERR_AGAIN;
+	int rc;
 
 	if (v->export != NULL || client->read_only)
 		return 0;
-	if (uuid_is_nil(&client->session.uuid) ||
-	    !writer_label_names(label_of(v, LABEL_WRITER), &client->session.uuid))
-		v->writer.reserved = false;
-	if (!v->writer_changing) {
-		rc = writer_check(v, &client->session, message, message_bytes);
-		if (rc == 0)
-			rc = record_admission(v, &client->session);
-	}
+	rc = fence_history_admit(client, message, message_bytes);
+	if (rc == 0)
+		rc = admit_exclusive(client, message, message_bytes);
+	if (rc == 0)
+		fence_history_admitted(client);
 	client->awaits_admission = rc == -ERR_AGAIN;
 	v->g->io.writers.clients_wait |= client->awaits_admission;
 	return rc;
@@ -349,7 +361,7 @@ static void update_labels(struct group *g)
 			changed = v;
 	}
 	g->io.writers.checked_catalog = g->catalog.volumes_last;
-	g->io.writers.due = out.at != labels && append_labels(g, labels, &out) < 0;
+	g->io.writers.due = out.at != labels && writer_append_labels(g, labels, &out) < 0;
 	if (changed != NULL && !g->io.writers.due)
 		changed->writer_changing = true;
 }
@@ -379,6 +391,6 @@ void writer_progress(struct group *g)
 		w->suspended_at = clock_now(g->c->env->clock);
 	if ((w->due || w->checked_catalog.v != g->catalog.volumes_last.v ||
 	     (w->awaits_upgrade && sites_are_upgraded(g))) &&
-	    may_record(g) && !group_is_shut(g))
+	    writer_may_record(g) && !group_is_shut(g))
 		update_labels(g);
 }

@@ -28,14 +28,14 @@ def block_of(tag):
 
 
 class Client:
-    def __init__(self, path, export):
+    def __init__(self, path, export, resumes=False):
         self.name, self.blocks = f"{export} at {path}", 0
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.settimeout(PATIENCE_S)
         self.stream = self.sock.makefile("rb")
         try:
             self._call(self.sock.connect, path)
-            self._negotiate(export.encode())
+            self._negotiate(export.encode(), resumes)
         except BaseException:
             self.close()
             raise
@@ -58,9 +58,9 @@ class Client:
             raise Disconnected(f"{self.name}: closed")
         return data
 
-    def _negotiate(self, export):
+    def _negotiate(self, export, resumes):
         self._receive(18)
-        option = struct.pack(">I", len(export)) + export + b"\0\0"
+        option = struct.pack(">I", len(export)) + export + (b"\0\1\x54\x54" if resumes else b"\0\0")
         self._call(self.sock.sendall, struct.pack(">I8sII", 3, b"IHAVEOPT", OPT_GO, len(option)) + option)
         while True:
             kind, length = struct.unpack(">12xII", self._receive(20))

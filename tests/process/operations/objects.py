@@ -18,10 +18,10 @@ def check_labels(run, group):
             run.last = str(document)
 
 
-def expect_refused(run, export):
+def expect_refused(run, export, resumes=False):
     for site in run.cluster.sites:
         try:
-            Client(run.cluster.path(site, "nbd"), export).close()
+            Client(run.cluster.path(site, "nbd"), export, resumes).close()
         except Disconnected:
             continue
         raise Failed(f"{site} admits a fenced client to {export}")
@@ -59,6 +59,7 @@ def change_holders(run, group):
         except Disconnected as e:
             run.last = str(e)
     run.command(group, "holder", "release", volume)
+    expect_refused(run, f"{volume}?session=00000000-0000-4000-8000-00000000000f", resumes=True)  # it missed the hold
 
 
 @operation(1)
