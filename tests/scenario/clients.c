@@ -83,7 +83,7 @@ void exclusive_volume_has_one_client(struct sim *s)
 	expect_acks(s, SEC_NS, "of the only client");
 }
 
-static struct client *add_session(struct sim *s, const char *name)
+static struct client *add_session(struct sim *s, const char *name, uint32_t read_percent)
 {
 	struct client_opts o = {.export = "g/x",
 				.address = {"tcp:a:10809", "tcp:b:10809"},
@@ -93,7 +93,7 @@ static struct client *add_session(struct sim *s, const char *name)
 				.think_ns = 20 * MS_NS,
 				.timeout_ns = 600 * SEC_NS,
 				.seed = s->w->seed,
-				.read_percent = 100,
+				.read_percent = read_percent,
 				.align = 4096,
 				.max_bytes = 4096,
 				.names_session = true};
@@ -128,10 +128,9 @@ static uint64_t connects_on_return(struct sim *s, struct client *c, uint64_t wit
 	return client_stats(c)->connects - before;
 }
 
-void replaced_writer_stays_out(struct sim *s)
+static void create_volume(struct sim *s, bool exclusive)
 {
 	struct conductor_request *q = calloc(1, sizeof(*q));
-	struct client *first, *second;
 
 	assert(q != NULL);
 	q->kind = REQUEST_VOLUME_CREATE;
@@ -139,16 +138,73 @@ void replaced_writer_stays_out(struct sim *s)
 	snprintf(q->name, sizeof(q->name), "x");
 	*volume_args(q) = (struct volume_args){.bytes = 1u << 20,
 					       .block_bytes = 4096,
-					       .options = {.exclusive = true},
+					       .options = {.exclusive = exclusive},
 					       .given = VOLUME_OPTION_BIT(EXCLUSIVE)};
-	(void)sim_request(s, q, "creating the exclusive volume");
+	(void)sim_request(s, q, "creating the volume");
 	free(q);
-	first = add_session(s, "first");
+}
+
+static void change_deny_list(struct sim *s, const char *address, bool add)
+{
+	struct conductor_request *q = calloc(1, sizeof(*q));
+	char key[LABEL_KEY_BYTES_MAX + 1];
+
+	assert(q != NULL);
+	expect(s, 20 * SEC_NS, sim_is_in_sync, "the pair is in sync");
+	if (!is_open_at(s, 0) && ask_role(s, 1, REQUEST_SWITCHOVER) != 0)
+		sim_fail(s, "the switchover to a failed");
+	q->kind = REQUEST_LABEL;
+	snprintf(q->group, sizeof(q->group), "g");
+	snprintf(key, sizeof(key), LABEL_DENY "%s", address);
+	(void)label_terms_add(&q->terms, add ? TERM_SET : TERM_REMOVE, key, "");
+	(void)sim_request(s, q, "changing the deny list");
+	free(q);
+}
+
+/* A client's name is its address.  The seed decides which sites lose power during the fence. */
+void fenced_writer_stays_out(struct sim *s)
+{
+	struct client *fenced, *other;
+
+	create_volume(s, false);
+	fenced = add_session(s, "192.0.2.1", 0);
+	change_deny_list(s, "192.0.2.1", true);
+	lose_session(s, fenced);
+	change_deny_list(s, "192.0.2.1", false);
+	if (connects_on_return(s, fenced, 3 * SEC_NS) != 1)
+		sim_fail(s, "R27: a fence under which nobody wrote was more than a pause");
+	lose_session(s, fenced);
+	change_deny_list(s, "192.0.2.1", true);
+	other = add_session(s, "192.0.2.2", 0);
+	client_set_addresses(other, (const char *const[]){"tcp:a:1"}, 1);
+	for (uint32_t i = 0; i <= s->w->seed % 2; i++)
+		sim_site_crash(&s->sites[i], WORLD_CRASH_POWER, FOREVER);
+	sim_run(s, 3 * SEC_NS, NULL);
+	for (uint32_t i = 0; i <= s->w->seed % 2; i++)
+		sim_site_boot(&s->sites[i]);
+	sim_run(s, 10 * SEC_NS, NULL);
+	change_deny_list(s, "192.0.2.1", false);
+	if (connects_on_return(s, fenced, 3 * SEC_NS) != 0)
+		sim_fail(s, "R27: a fenced writer has resumed after another one's writes");
+	else if (connects_on_return(s, other, 3 * SEC_NS) != 1)
+		sim_fail(s, "R27: a writer that was not fenced could not reconnect");
+	world_crash(client_node(fenced), WORLD_CRASH_KILL);
+	world_crash(client_node(other), WORLD_CRASH_KILL);
+	client_free(&fenced);
+	client_free(&other);
+}
+
+void replaced_writer_stays_out(struct sim *s)
+{
+	struct client *first, *second;
+
+	create_volume(s, true);
+	first = add_session(s, "first", 100);
 	lose_session(s, first);
 	if (connects_on_return(s, first, 3 * SEC_NS) != 1)
 		sim_fail(s, "the only writer could not reconnect");
 	lose_session(s, first);
-	second = add_session(s, "second");
+	second = add_session(s, "second", 100);
 	lose_session(s, second);
 	if (connects_on_return(s, first, BDEV_RESERVATION_NS + 3 * SEC_NS) != 0)
 		sim_fail(s, "a replaced writer was admitted at the next primary");

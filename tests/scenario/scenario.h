@@ -11,6 +11,7 @@ struct scenario {
 	const char *name;
 	void (*act)(struct sim *s);
 	bool alone;	     /* one site stays out: an operator must decide */
+	bool ends_at_c;	     /* the group does not return to the pair */
 	bool older;	     /* a's version has neither comparisons nor block versions */
 	bool third, ships;   /* c is there, distant and async; it gets snapshots, one a second */
 	bool silent;	     /* d is in the configurations, and never starts */

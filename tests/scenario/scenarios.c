@@ -15,6 +15,7 @@
 #include "proto/repl.h"
 #include "tests/scenario/checksums.h"
 #include "tests/scenario/clients.h"
+#include "tests/scenario/cold_start.h"
 #include "tests/scenario/crossed.h"
 #include "tests/scenario/deferred.h"
 #include "tests/scenario/duplicate.h"
@@ -35,6 +36,7 @@
 #include "tests/scenario/slow.h"
 #include "tests/scenario/steps.h"
 #include "tests/scenario/third.h"
+#include "tests/scenario/words.h"
 #include "tests/sim/site_sim.h"
 #include "tests/sim/verdict.h"
 
@@ -80,31 +82,12 @@ static uint32_t isr_count(const struct sim *s)
 	return (uint32_t)__builtin_popcount(s->newest.isr);
 }
 
-static bool isr_is_one(struct sim *s)
-{
-	return isr_count(s) == 1;
-}
-
-static bool client_moved(struct sim *s)
-{
-	return client_stats(client_of(s))->acked > s->acked_before + 5;
-}
-
 static bool witness_leads(struct sim *s)
 {
 	struct member_status st;
 
 	member_status(s->sites[2].member, &st);
 	return st.leader == 3;
-}
-
-/* Writes are acknowledged within ns from now. */
-static void expect_acks(struct sim *s, uint64_t ns, const char *when)
-{
-	s->acked_before = client_stats(client_of(s))->acked;
-	if (!sim_run(s, ns, client_moved))
-		sim_fail(s, "no write is acknowledged within %llu ms %s",
-			 (unsigned long long)(ns / MS_NS), when);
 }
 
 static void expect_no_acks(struct sim *s, uint64_t ns, const char *when)
@@ -114,12 +97,6 @@ static void expect_no_acks(struct sim *s, uint64_t ns, const char *when)
 	sim_run(s, ns, NULL);
 	if (client_stats(client_of(s))->acked > s->acked_before)
 		sim_fail(s, "writes are acknowledged %s", when);
-}
-
-static void expect(struct sim *s, uint64_t ns, bool (*pred)(struct sim *s), const char *what)
-{
-	if (!sim_run(s, ns, pred))
-		sim_fail(s, "not within %llu ms: %s", (unsigned long long)(ns / MS_NS), what);
 }
 
 static void expect_epoch_kept(struct sim *s, uint64_t epoch, uint64_t ns, const char *when)
@@ -138,12 +115,6 @@ static void expect_gap(struct sim *s, uint64_t since, uint64_t ns)
 		sim_fail(s, "writes stood still for %llu ms, allowed are %llu (last at %llu ms)",
 			 (unsigned long long)(client_stats(client_of(s))->gap_max / MS_NS),
 			 (unsigned long long)(ns / MS_NS), (unsigned long long)(at / MS_NS));
-}
-
-static void cut(struct sim *s, uint32_t a, uint32_t b, bool on)
-{
-	world_cut(s->sites[a].node, s->sites[b].node, on);
-	world_cut(s->sites[b].node, s->sites[a].node, on);
 }
 
 static void cut_from_client(struct sim *s, uint32_t a, bool on)
@@ -167,7 +138,6 @@ static void heal(struct sim *s)
 	}
 }
 
-#define FOREVER (1000 * SEC_NS)
 
 /* --- the scenarios --- */
 
@@ -601,6 +571,7 @@ static const struct scenario scenarios[] = {
 	{"limited-volume-keeps-its-limit", limited_volume_keeps_its_limit, false},
 	{"rename-leaves-clients-alone", rename_leaves_clients_alone, false},
 	{"exclusive-volume-has-one-client", exclusive_volume_has_one_client, false},
+	{"fenced-writer-stays-out", fenced_writer_stays_out, false},
 	{"replaced-writer-stays-out", replaced_writer_stays_out, false},
 	{"one-of-several-holders-is-revoked", one_of_several_holders_is_revoked, false},
 	{"only-reads-wait-for-a-stuck-disk", only_reads_wait_for_a_stuck_disk, false},
@@ -731,6 +702,9 @@ static const struct scenario scenarios[] = {
 	 .own = true},
 	{"switchover-of-a-demoted-group", switchover_of_a_demoted_group_excludes_c, .third = true,
 	 .own = true},
+	{"cold-start-after-a-takeover", cold_start_after_a_takeover, .third = true, .own = true,
+	 .ends_at_c = true},
+	{"cold-start-without-the-distant-site", cold_start_without_the_distant_site, .third = true},
 	{"older-site-is-recalled", older_site_is_recalled, .third = true, .own = true},
 	{"clone-runs-beside-its-original", clone_runs_beside_its_original, .own = true},
 	{"clone-stands-in-for-a-paused-site", clone_stands_in_for_a_paused_site, .own = true},
@@ -802,7 +776,7 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 			expect(s, 15 * SEC_NS, witness_leads, "the witness leads");
 		if (!s->failed)
 			x->act(s);
-		if (!s->failed) {
+		if (!s->failed && !x->ends_at_c) {
 			heal(s);
 			if (!x->alone)
 				expect(s, 20 * SEC_NS, sim_is_in_sync, "in sync after healing");

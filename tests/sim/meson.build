@@ -109,7 +109,7 @@ sim_roster = executable('sim_roster', 'sim_roster.c', 'runner.c', '../unit/quoru
                         dependencies: [quorum_dep, testlib_dep], include_directories: root_inc)
 sim_etcd = executable('sim_etcd', 'site_sim.c', 'runner.c', link_with: simsite, c_args: '-DSIM_ETCD=true',
                       dependencies: [node_dep, testlib_dep], include_directories: root_inc)
-scenarios = executable('scenarios', '../scenario/scenarios.c', '../scenario/checksums.c', '../scenario/clients.c', '../scenario/crossed.c', '../scenario/deferred.c', '../scenario/duplicate.c', '../scenario/force.c', '../scenario/frozen.c', '../scenario/heal.c', '../scenario/holders.c', '../scenario/kept.c', '../scenario/members.c', '../scenario/older.c', '../scenario/policy.c', '../scenario/promotion.c', '../scenario/protection.c', '../scenario/received.c', '../scenario/restart.c', '../scenario/resync.c', '../scenario/slow.c', '../scenario/steps.c', '../scenario/third.c', '../scenario/words.c', link_with: simsite,
+scenarios = executable('scenarios', '../scenario/scenarios.c', '../scenario/checksums.c', '../scenario/clients.c', '../scenario/cold_start.c', '../scenario/crossed.c', '../scenario/deferred.c', '../scenario/duplicate.c', '../scenario/force.c', '../scenario/frozen.c', '../scenario/heal.c', '../scenario/holders.c', '../scenario/kept.c', '../scenario/members.c', '../scenario/older.c', '../scenario/policy.c', '../scenario/promotion.c', '../scenario/protection.c', '../scenario/received.c', '../scenario/restart.c', '../scenario/resync.c', '../scenario/slow.c', '../scenario/steps.c', '../scenario/third.c', '../scenario/words.c', link_with: simsite,
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 
 # Fixed seeds; test_seeds.py has longer runs and the seeded bugs.  The longest begin first: both cores are busy to the end.
@@ -123,6 +123,8 @@ test('sim-authority', sim_authority, args: ['--seeds', '1..25', '--twice', '2'],
 test('sim-roster', sim_roster, args: ['--seeds', '1..20', '--twice', '2'], suite: 'sim', timeout: 240)
 test('sim-scenarios', scenarios, args: ['--seeds', '1..1'], suite: ['sim', 'ci'], timeout: 300, priority: 10)
 test('sim-scenarios-2', scenarios, args: ['--seeds', '2..2'], suite: ['sim', 'full'], timeout: 300)
+test('sim-scenarios-cold-start', scenarios, args: ['--seeds', '2..12', 'cold-start-after-a-takeover'],
+  suite: ['sim', 'ci'], timeout: 300)
 test('sim-scenarios-power-failure', scenarios, args: ['--seeds', '3..10', 'last-writes-are-lost-in-a-power-failure'],
      suite: ['sim', 'full'], timeout: 120)
 test('sim-steps', scenarios, args: ['--steps', '--seeds', '1..1'], suite: ['sim', 'full'], timeout: 600, priority: 10)

@@ -539,6 +539,11 @@ void sim_ask_role(struct sim_site *x, const struct request_kind *kind)
 		snprintf(role_args(x->role)->failover.fenced[0],
 			 sizeof(role_args(x->role)->failover.fenced[0]), "%s",
 			 s->sites[x->id == 1 ? 1 : 0].name);
+		if (x == &s->sites[SIM_THIRD]) {
+			role_args(x->role)->failover.fenced_count = 2;
+			snprintf(role_args(x->role)->failover.fenced[1],
+				 sizeof(role_args(x->role)->failover.fenced[1]), "%s", s->sites[1].name);
+		}
 	}
 	op_init(&x->role_op, x->engine->env.ready, role_step);
 	completion_arm(&x->role->done, &x->role_op, 1);
