@@ -18,6 +18,7 @@ SERVICE = "tests/process/services/service_model_test.py BUILD"
 PROGRAMS = [
     ("lint", "lint", "tools/dev/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
+    ("machine-short", "install root", "tests/install/machine_short_test.py BUILD"),
     ("csi-node", "", "tests/csi/node_test.py BUILD"),
     ("failover", "root", f"{FAILOVER} --rounds 12"),
     ("many-100", "", "tests/process/failover/many_test.py BUILD --groups 100"),
