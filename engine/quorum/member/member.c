@@ -514,6 +514,7 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 		memcpy(s->note, p->refusal, sizeof(s->note));
 		/* The protocol sends a refusal as text, and every version names this command. */
 		s->needs_replacing = strstr(p->refusal, "quorum replace") != NULL;
+		s->needs_replacing |= ret->forming && p->open && !p->hello.empty;
 		memcpy(s->name, m->name[i], sizeof(s->name));
 		s->reachable = i == m->self || p->open;
 		s->fsm_version = i == m->self ? m->identity.fsm_version : p->hello.fsm_version;

@@ -201,6 +201,16 @@ static bool quorum_reaches(const struct authority_status *q, uint32_t site)
 	return false;
 }
 
+/* This member has no state, and so many others have none that no majority is left to readmit it. */
+static bool majority_is_empty(const struct authority_status *q)
+{
+	uint32_t empty = 0;
+
+	for (uint32_t i = 0; i < q->member_count; i++)
+		empty += q->member[i].reachable && !q->member[i].needs_replacing;
+	return q->forming && q->member_count - empty <= q->member_count / 2;
+}
+
 /* These explain other findings, and are not reported without one. */
 static void check_links(const struct group_context *x)
 {
@@ -226,6 +236,10 @@ static void check_links(const struct group_context *x)
 	for (const struct authority_member *m = q->member; m < q->member + q->member_count; m++) {
 		if (m->reachable || !m->needs_replacing)
 			continue;
+		if (majority_is_empty(q)) {
+			REPORT(x, CAUSE_QUORUM_STATE_LOST, .detail = "lost");
+			break;
+		}
 		REPORT_IF(x, q->has_quorum || q->forming, CAUSE_MEMBER_STATE_LOST,
 			  .site = q->forming ? x->subject.self : m->name,
 			  .name = !q->forming	    ? x->subject.self

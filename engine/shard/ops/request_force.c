@@ -57,6 +57,17 @@ static bool awaits_sign_of_life(struct conductor_request *r, const struct group 
 	       group_link_status(g, site, &peer) == 0 && peer.last_heard.v <= began.v;
 }
 
+/*
+ * J16: an in-sync site whose journal ends before a committed write is stale.  One that was restored from an image
+ * finds that out only when it tries to claim, which it never does without a quorum that knows the group.
+ */
+static bool is_stale_member(const struct recovery_copy *copy, uint64_t committed)
+{
+	return (copy->flags & RECOVERY_DAMAGED) != 0 ||
+	       ((copy->flags & (RECOVERY_CANDIDATE | RECOVERY_HAS_MEMORY)) == RECOVERY_CANDIDATE &&
+		copy->tail < committed);
+}
+
 /* FO4: 1 if that connected site is behind this one and cannot claim, 0 if not, or -ERR_AGAIN. */
 static int is_outranked(struct conductor_request *r, const struct group *g, uint32_t site)
 {
@@ -70,7 +81,7 @@ static int is_outranked(struct conductor_request *r, const struct group *g, uint
 	if (other == NULL)
 		return reports == NULL ? -ERR_AGAIN : 0;
 	if ((other->flags & COPY_SERVING) != 0 ||
-	    (vg_in_isr(&g->view, site) && (other->recovery.flags & RECOVERY_DAMAGED) == 0))
+	    (vg_in_isr(&g->view, site) && !is_stale_member(&other->recovery, committed.end)))
 		return 0;
 	return copy_compare(committed, recovery_rank(site, &other->recovery)) == COPY_AHEAD;
 }

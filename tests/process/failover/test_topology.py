@@ -8,12 +8,16 @@ import json
 import os
 import pathlib
 import re
+import secrets
+import shutil
 import subprocess
 
 import pytest
 
 import topology as shapes
+from advice import find, follow, problems
 from cluster import BUILD, Failed, wait_for
+from machine_image import restore_image, take_image
 from marks import full
 from operations.client import PATIENCE_S, WRITE, Client, Disconnected, read_export
 from scenes import expect, play
@@ -376,6 +380,120 @@ class Life:
         self.runbook("Only a store is left")
         self.serves("east")
 
+    def lose_power(self, *sites):
+        for site in sites:
+            self.c.freeze(site)
+        for site in sites:
+            self.c.reboot(site)
+
+    def one_site_returns(self):
+        self.ctl("east", "group", "create", "logs", "--sync", "west")
+        self.ctl("east", "volume", "create", "logs/db", "--size", "4MiB")
+        for group in "pg", "logs":
+            self.c.wait("east", "in-sync", group)
+        logs = [0] * BLOCKS
+        self.write("east", logs, "logs/db")
+        self.lose_power("east", "west")
+        self.c.start_all(["west"])
+        find(self.c, "west", "no-watermark")
+        steps = self.steps("Only one site returns after a power failure")
+        next(steps)
+        self.serves("west")
+        next(steps)
+        self.holds("west", "logs/db", logs)
+
+    def restore_images(self, *sites):
+        """These sites go back to before a write that south has, and are left stopped. Returns their data."""
+        self.drain("east")
+        self.c.stop_all()
+        images, old = {site: take_image(self.c, site) for site in sites}, list(self.image)
+        self.restart("east")
+        self.drain("east")
+        self.lose_power(*sites)
+        for site, image in images.items():
+            restore_image(self.c, site, image)
+        return old
+
+    def south_takes_over_and_back(self):
+        self.serves("south")
+        self.replicates("south")
+        self.fail_back()
+
+    def restored_pair(self):
+        self.restore_images("east", "west")
+        self.c.start_all()
+        find(self.c, "east", "newer-copy")
+        self.runbook("Both synchronous sites were restored from images")
+        self.south_takes_over_and_back()
+
+    def restored_pair_by_the_advice(self):
+        self.restore_images("east", "west")
+        self.c.start_all()
+        find(self.c, "east", "newer-copy")
+        wait_for("the advice is to recover the quorum", PATIENCE_S,
+                 lambda: "too many members" in str(self.ctl("east", "explain", "pg")["advice"]))
+        expect("no majority could readmit a member", "member-state-lost" not in problems(self.c, "east"))
+        follow(self.c, "south", "source-idle", "failover")
+        self.serves("south")
+        self.ctl("east", "quorum", "recover")
+        self.south_takes_over_and_back()
+
+    def intact_site_is_not_bypassed(self):
+        """It has all that south has, and could serve as soon as it reaches a quorum."""
+        self.drain("east")
+        self.lose_power("east", "west", "witness")
+        self.c.start_all(["west"])
+        wait_for("west is connected", PATIENCE_S, lambda: "west is still connected" in str(
+            self.c.run("south", "failover", "pg", "--to", "south", "--without-quorum")))
+        self.ctl("south", "failover", "pg", "--to", "south", "--without-quorum", "--accept-loss", "unknown",
+                 "--fenced", "east", want=1)
+
+    def old_primary_is_kept(self):
+        old = self.restore_images("east")
+        newer, self.image = self.image, old
+        self.c.stop("south")
+        self.c.start_all(["east"])
+        self.serves("east")
+        self.c.start_all()
+        find(self.c, "east", "primary-outdated")
+        self.runbook("The primary has lost data")
+        self.serves("east")
+        self.replicates("east")
+        self.holds("south", f"pg/db@{wait_for('a branch', PATIENCE_S, lambda: self.c.branches('south'))[0]}", newer)
+
+    def add_target(self):
+        key = pathlib.Path(self.c.dir, "backup.key")
+        if not key.exists():
+            key.touch(0o600)
+            key.write_text(secrets.token_hex(32))
+        self.ctl("east", "backup", "target", "add", "nas", f"{self.c.dir}/nas", "--key-file", str(key))
+
+    def reinstalled_primary(self):
+        self.add_target()
+        self.ctl("east", "backup", "create", "pg")
+        self.serves("east")
+        self.drain("east")
+        self.c.reboot("east")
+        shutil.rmtree(self.c.path("east", ""))
+        self.c.start_all()
+        self.add_target()
+        self.runbook("The primary was reinstalled")
+        self.serves("east")
+        self.replicates("east")
+
+    def every_copy_is_lost(self):
+        self.add_target()
+        self.ctl("east", "backup", "create", "pg")
+        self.lose_power(*self.c.sites)
+        for site in self.c.sites:
+            for path in self.c.store_paths(site):
+                os.unlink(path)
+        self.c.start_all()
+        find(self.c, "east", "all-stores-replaced")
+        self.runbook("Every copy is lost")
+        self.serves("east")
+        self.add_replicas()
+
 
 CYCLE = (Life.planned_move, Life.two_steps, Life.local_clone, Life.disaster, Life.only_a_store)
 NO_QUORUM = (Life.clean_stop_states_the_loss, Life.split_brain, Life.unseen_promotion_is_fenced,
@@ -396,10 +514,17 @@ CASES = {  # the topology, the mode of south, the steps, and the arguments of Li
     "sync-distant-snapshots": (shapes.SYNC_DISTANT, SHIP, CYCLE, None),
     "three-members": (shapes.THREE_MEMBERS, (), CYCLE, None),
     "etcd": (shapes.ETCD, (), CYCLE, [shapes.ETCD_DISTANT]),
+    "one-site-returns": (shapes.SYNC_PAIR, (), (Life.one_site_returns,), None),
+    "restored-pair": (shapes.SYNC_DISTANT, (), (Life.restored_pair, Life.intact_site_is_not_bypassed), None),
+    "restored-pair-snapshots": (shapes.SYNC_DISTANT, SHIP, (Life.restored_pair,), None),
+    "restored-pair-advice": (shapes.SYNC_DISTANT, (), (Life.restored_pair_by_the_advice,), None),
+    "old-primary": (shapes.ASYNC_PAIR, (), (Life.old_primary_is_kept,), None),
+    "reinstalled-primary": (shapes.ASYNC_PAIR, (), (Life.reinstalled_primary,), None),
+    "every-copy-lost": (shapes.SYNC_PAIR, (), (Life.every_copy_is_lost,), None),
 }
 
 
-SAMPLE = ("async-pair", "async-pair-snapshots", "standalone-to-metro", "sync-distant")
+SAMPLE = ("async-pair", "async-pair-snapshots", "standalone-to-metro", "sync-distant", "restored-pair")
 
 
 @pytest.mark.parametrize("name", [name if name in SAMPLE else full(name) for name in CASES])
