@@ -342,7 +342,7 @@ def check_recovery_fields(ctl):
         expect(f"{path} has a type", {"type", "x-kubernetes-int-or-string"} & set(fields[path]))
         expect(f"the manual has {path}", f"`{path}`" in page)
     examples = [item for name in ("recovery-objects", "kubernetes-dr")
-                for text in re.findall(r"```yaml\n(apiVersion: app.twinshore.*?)```",
+                for text in re.findall(r"\n(apiVersion: app.twinshore.*?)\n(?:```|EOF)",
                                        pathlib.Path(ROOT, f"docs/kubernetes/{name}.md").read_text(), re.S)
                 for item in yaml.safe_load_all(text)]
     expect("the manual's examples use those fields", examples and all(

@@ -58,7 +58,7 @@ class Side(ControlPlane):
                         for pool in pools for kind in ("admin", "nbd")]
         self.create(SYSTEM, *snapshot_definitions(), *certificates,
                     item("v1", "Secret", "twinshore-app-key", stringData={"key": self.bed.key}))
-        values = {"cluster": self.name, "snapshots": {"enabled": True},
+        values = {"cluster": self.name, "snapshots": {"enabled": True}, **self.bed.values,
                   "agent": {"enabled": True, "standby": self.name in self.bed.standbys},
                   "storageClasses": {name: {"parameters": parameters} for name, parameters in classes.items()},
                   "pools": [{"name": p.name, "adminSecret": f"{p.name}-admin", "nbdSecret": f"{p.name}-nbd",
@@ -123,11 +123,15 @@ class Side(ControlPlane):
             expect(f"app {' '.join(args)} succeeds", p.wait() == 0, p.stdout.read())
             return False
 
+    def agent(self, *options):
+        return self.service("agent", "agent", *options)
+
     @contextlib.contextmanager
-    def agent(self):
-        command = [self.bed.twinshore, "app", "agent", "--config", f"{self.csi.dir}/csi.yaml",
-                   "--kubeconfig", self.account_config(SYSTEM, f"{SYSTEM}-agent")]
-        with open(f"{self.dir}/agent.log", "ab") as log, \
+    def service(self, component, *words):
+        """Run `twinshore app` with the service account of one of the chart's Deployments."""
+        command = [self.bed.twinshore, "app", *words, "--config", f"{self.csi.dir}/csi.yaml",
+                   "--kubeconfig", self.account_config(SYSTEM, f"{SYSTEM}-{component}")]
+        with open(f"{self.dir}/{component}.log", "ab") as log, \
                 subprocess.Popen(command, stdout=log, stderr=log, preexec_fn=die_with_parent) as p:
             try:
                 yield p
@@ -136,15 +140,17 @@ class Side(ControlPlane):
 
 
 class Bed(contextlib.ExitStack):
+    names, values = tuple(HOMES), {}  # of the clusters; further values of the chart
+
     def __init__(self, build, standbys=("b",)):
         super().__init__()
         install(CLUSTER)
         self.build, self.key, self.standbys = os.path.abspath(build), secrets.token_hex(32), standbys
         self.pools = self.make_pools()
         self.twinshore = find_bin(self.build, "twinshore")
-        self.a, self.b = sides = [Side(self, name) for name in HOMES]
+        self.a, self.b = sides = [Side(self, name) for name in self.names]
         self.kubeconfig = write(f"{self.a.dir}/both", {
-            "apiVersion": "v1", "kind": "Config", "current-context": "a",
+            "apiVersion": "v1", "kind": "Config", "current-context": self.a.name,
             "clusters": [{"name": s.name, "cluster": {"server": s.url, "certificate-authority": s.cert}}
                          for s in sides],
             "users": [{"name": s.name, "user": {"token": s.token}} for s in sides],

@@ -87,14 +87,14 @@ class Cluster(Side):
     def wait_protection(self, seconds=400, **fields):
         return self.wait_status("protections", "shop", fields, lambda s: fields.items() <= s.items(), seconds)
 
-    def wait_ready(self, name):
-        self.plane.kubectl("wait", "--for=condition=Ready", f"recovery/{name}", "--timeout=10m")
+    def wait_ready(self, name, condition="Ready"):
+        self.plane.kubectl("wait", f"--for=condition={condition}", f"recovery/{name}", "--timeout=10m")
         return self.read(f"recovery/{name}")["status"]
 
     def run(self, item):
         self.apply(item)
-        status = self.wait_ready(item["metadata"]["name"])
-        expect("Ready means that the run has succeeded", status["phase"] == "Succeeded", status)
+        status = self.wait_ready(item["metadata"]["name"], "Succeeded")
+        expect("the run has succeeded", status["phase"] == "Succeeded" and holds(status, "Ready"), status)
         return status
 
     def delete(self, *names):

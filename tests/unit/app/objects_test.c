@@ -305,9 +305,29 @@ START_TEST(a_run_begins_with_ready_false_and_survives_a_restart)
 	r = begin(object, UNTIL_S + 1);
 	ck_assert(!reconcile_needs_survey(&r));
 	answer(&r, "shop", STEP_WAIT, "{'unchanged':true,'loss':{'possible':false}}");
-	ck_assert_str_eq(summary(&r), "Succeeded: Ready");
+	ck_assert_str_eq(summary(&r), "Succeeded: Ready Succeeded");
 	assert_says(text_at(reconcile_item(r.status, "shop"), "loss"), "all changes after");
 	ck_assert_int_eq(due(&r, "shop"), STEP_NONE);
+}
+END_TEST
+
+START_TEST(succeeded_holds_only_once_the_present_run_has_done_every_namespace)
+{
+	SCOPE;
+	struct reconciliation r = surveyed(FAILOVER ",'noWait':true," RUN, "[" SHOP "]");
+	json_t *object = copy_of(r.object);
+
+	answer(&r, "shop", STEP_START, "{}");
+	ck_assert_str_eq(summary(&r), "Succeeded: Ready Succeeded");
+	json_object_set(object, "status", r.status);
+	set_text(object, "spec.run.until", time_of(UNTIL_S + 1));
+	set_at(object, "metadata.generation", json_integer(2));
+	r = begin(object, NOW_S);
+	ck_assert(!condition_holds(r.status, "Succeeded"));
+	reconcile_select(&r, parse("[" SHOP "," BLOG "]"), NULL);
+	answer(&r, "shop", STEP_START, "{}");
+	answer(&r, "blog", STEP_START, "{'superseded':true}");
+	ck_assert_str_eq(summary(&r), "Succeeded: Ready");
 }
 END_TEST
 
@@ -388,7 +408,7 @@ START_TEST(a_run_takes_all_applications_of_its_start_and_no_later_ones)
 		&r,
 		parse("[{'namespace':'new','group':'n','owner':'production','recoverable':true}]"),
 		NULL);
-	ck_assert_str_eq(summary(&r), "Succeeded: Ready");
+	ck_assert_str_eq(summary(&r), "Succeeded: Ready Succeeded");
 }
 END_TEST
 
@@ -529,6 +549,7 @@ Suite *make_suite(SRunner *runner)
 		an_object_for_the_other_cluster_does_nothing,
 		a_plan_is_ready_only_while_every_dry_run_succeeds,
 		a_run_begins_with_ready_false_and_survives_a_restart,
+		succeeded_holds_only_once_the_present_run_has_done_every_namespace,
 		one_namespace_never_delays_another_and_retries_end_at_the_deadline,
 		a_deadline_that_is_too_far_ahead_never_becomes_valid,
 		a_recreated_object_only_continues_what_it_had_started,

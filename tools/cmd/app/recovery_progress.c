@@ -36,6 +36,15 @@ static bool is_in(const json_t *item, const char *states)
 	return is_among(text_at(item, "state"), states);
 }
 
+static size_t count_in(const json_t *items, const char *states)
+{
+	size_t count = 0;
+
+	FOR_ITEMS(item, items)
+		count += is_in(item, states);
+	return count;
+}
+
 static bool is_expired(const struct reconciliation *r)
 {
 	return has_run(r) && r->now_s >= spec_until_s(r->object);
@@ -65,11 +74,17 @@ static void set_state(json_t *item, const char *state, const char *message)
 		drop_at(item, "", "next failures obstacle");
 }
 
+/*
+ * Ready means healthy, which an idle plan is too.  Succeeded is the condition to wait for after setting a run.
+ * That of an earlier run has an older observedGeneration until we replace it, so `kubectl wait` ignores it.
+ */
 static void set_phase(json_t *status, const char *phase, bool reconciling, const char *message,
 		      int64_t now_s)
 {
 	bool ready = is_among(phase, "Ready Succeeded Superseded Ignored"),
-	     stalled = is_among(phase, "Blocked Refused Expired Failed");
+	     stalled = is_among(phase, "Blocked Refused Expired Failed"),
+	     succeeded = equal(phase, "Succeeded") &&
+			 count_in(at(status, "namespaces"), "Superseded") == 0;
 
 	set_text(status, "phase", phase);
 	set_message(status, "message", message);
@@ -80,6 +95,7 @@ static void set_phase(json_t *status, const char *phase, bool reconciling, const
 		      (struct condition){"Stalled", stalled, phase,
 					 stalled ? text_at(status, "message") : ""},
 		      now_s);
+	condition_set(status, (struct condition){"Succeeded", succeeded, phase, ""}, now_s);
 }
 
 void reconcile_refuse(json_t *status, int64_t now_s)
@@ -356,15 +372,6 @@ void reconcile_result(const struct reconciliation *r, json_t *item, enum recover
 		set_state(item, step == STEP_START && spec_waits(r->object) ? "Started" : "Done",
 			  "");
 	}
-}
-
-static size_t count_in(const json_t *items, const char *states)
-{
-	size_t count = 0;
-
-	FOR_ITEMS(item, items)
-		count += is_in(item, states);
-	return count;
 }
 
 static void set_oldest(json_t *status, const char *key)
