@@ -28,6 +28,7 @@
 #define LABEL_RETENTION_CLOCK ".retention" /* group: a recent reading, in seconds */
 #define LABEL_UNDELETED_AS ".undeleted-as" /* snapshot: the volume that still awaits its labels */
 #define LABEL_UNDELETED_FROM ".undeleted-from" /* volume: "UUID NAME" of the deleted one */
+#define LABEL_LAST_DELETED ".last-deleted"     /* undeleted volume: TIME_NS of the deletion */
 
 #define DELETED_MARK ".deleted"
 #define DELETED_SUFFIX_BYTES (sizeof(DELETED_MARK "-XXXXXXXX") - 1)

@@ -210,7 +210,7 @@ static void list_volumes(struct listing *l)
 		qsort(l->volumes, count, sizeof(l->volumes[0]), volume_order);
 	for (const struct volume_status *v = l->volumes; v < l->volumes + count; v++) {
 		Adm__Object *m = add_object(l, v->name, &v->uuid);
-		const char *origin;
+		const char *origin, *deleted;
 
 		if (m == NULL)
 			continue;
@@ -219,6 +219,9 @@ static void list_volumes(struct listing *l)
 		origin = label_set_get(set, &v->uuid, LABEL_ORIGIN);
 		if (origin != NULL)
 			add_origin(l, m, origin);
+		deleted = label_set_get(set, &v->uuid, LABEL_LAST_DELETED);
+		if (deleted != NULL)
+			m->time_ns = strtoull(deleted, NULL, 10);
 	}
 }
 

@@ -232,6 +232,13 @@ int provision_volume(struct conductor_request *r, struct group *g, struct record
 	d.extended = rc == 1 || volume_options_set(&d.extension.options);
 	origin_format(&volume_args(r)->origin, origin);
 	if (r->kind == REQUEST_VOLUME_UNDELETE) {
+		struct deletion entry;
+
+		if (deletion_parse(replica_label(group_replica(g), &s->snapshot, LABEL_DELETED),
+				   &entry)) {
+			snprintf(origin, sizeof(origin), "%llu", (unsigned long long)entry.time.v);
+			draft_label(&d, LABEL_LAST_DELETED, origin);
+		}
 		snprintf(origin, sizeof(origin), "%s %s", UUID_TEXT(&s->origin.volume),
 			 volume_args(r)->deleted_name);
 		draft_label(&d, LABEL_UNDELETED_FROM, origin);
