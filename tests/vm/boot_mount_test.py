@@ -20,7 +20,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/distro"))
 import trixie  # noqa: E402
-from machine import Machine, Skipped, initramfs, install_nbd_driver, kernel, outcome, sh  # noqa: E402
+from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome, sh  # noqa: E402
 from cluster import die_with_parent, find_bin  # noqa: E402
 from scenes import expect, play  # noqa: E402
 from systemd_test import CONSOLE  # noqa: E402
@@ -55,33 +55,36 @@ def refused(command, text):
     return f"if {command} > /run/said 2>&1; then exit 1; fi; cat /run/said; grep -q '{text}' /run/said"
 
 
-def base_system(build):
+def base_system():
     if os.geteuid() != 0 or shutil.which("debootstrap") is None:
         raise Skipped("needs root and debootstrap")
-    system = build / "vm/system"
-    if not system.exists():
-        draft = system.with_suffix(".new")
-        shutil.rmtree(draft, ignore_errors=True)
-        sh(["unshare", "--mount", "debootstrap", "--variant=minbase", f"--include={trixie.BASE}",
-            platform.freedesktop_os_release()["VERSION_CODENAME"], str(draft), trixie.mirror()])
-        draft.rename(system)
-    return system
+    suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
+    return cached(f"system-{suite}", lambda draft: sh(
+        ["unshare", "--mount", "debootstrap", "--variant=minbase", f"--include={trixie.BASE}", suite, str(draft),
+         trixie.mirror()]))
 
 
-def install_client(build, root):
-    """What the package twinshore-client has."""
-    program = find_bin(build, "twinshore")
+def install_program(program, root):
     shutil.copy(program, root / "usr/bin")
     for library in re.findall(r"(/\S+) \(0x", sh(["ldd", program])):
         if not os.path.lexists(f"{root}{library}"):
             shutil.copy(library, f"{root}{library}")
+
+
+def install_client(build, root):
+    """What the package twinshore-client has."""
+    install_program(find_bin(build, "twinshore"), root)
     for name, folder in (("twinshore-attach@.service", "systemd/system"), ("60-twinshore.rules", "udev/rules.d"),
-                         ("twinshore-attach-shutdown.service", "systemd/system")):
+                         ("twinshore-attach-shutdown.service", "systemd/system"),
+                         ("twinshore-service@.service", "systemd/system")):
         text = (build / "tools/deploy/systemd" / name).read_text()
         (root / "usr/lib" / folder / name).write_text(text.replace("/usr/local/bin/", "/usr/bin/"))
 
 
 class Lab(contextlib.ExitStack):
+    PROGRAMS, MODULES = (), ()  # further ones for the guest
+    CUSTOMIZE = ""  # a script that runs in its system before the first boot
+
     def __init__(self, build, work):
         super().__init__()
         self.build, self.work, self.linux, self.servers, self.guest = build, work, kernel(build), {}, None
@@ -98,8 +101,10 @@ class Lab(contextlib.ExitStack):
         init = printed("Set up the cluster")[0].replace("--store-size 256MiB", "--in-place")
         sh([twinshore, *init.split()[1:]], cwd=self.work)
         root = self.work / "root"
-        sh(["cp", "-a", str(base_system(self.build)), str(root)])
+        sh(["cp", "-a", str(base_system()), str(root)])
         install_client(self.build, root)
+        for name in self.PROGRAMS:
+            install_program(shutil.which(name), root)
         for name in "admin", "client":
             shutil.copytree(self.work / "cluster" / name, root / "root" / name)
         install_nbd_driver(self.linux, root)
@@ -108,10 +113,10 @@ class Lab(contextlib.ExitStack):
         (root / "etc/systemd/system/writer.service").write_text(WRITER)
         (root / "etc/systemd/network/lan.network").write_text(NETWORK)
         trixie.inside(root, "systemctl enable console systemd-networkd; "
-                            "systemctl mask serial-getty@ttyS0 getty@tty1 getty-static")
+                            f"systemctl mask serial-getty@ttyS0 getty@tty1 getty-static; {self.CUSTOMIZE}")
         sh(["mkfs.ext4", "-q", "-d", str(root), str(self.work / "disk"), "1G"])
         shutil.rmtree(root)
-        self.initrd = initramfs(self.linux, str(self.work / "initrd"), shutil.which("busybox"),
+        self.initrd = initramfs(self.linux, str(self.work / "initrd"), shutil.which("busybox"), self.MODULES,
                                 init=ROOT / "tests/distro/boot", without=("nbd",))
         sh(["ip", "link", "set", "lo", "up"])
         for name, address in SERVERS.items():
@@ -134,7 +139,8 @@ class Lab(contextlib.ExitStack):
 
     def boot(self):
         drive = f"file={self.work / 'disk'},if=virtio,format=raw,cache=unsafe"
-        self.guest = Machine(self.linux, self.initrd, "--verbose" in sys.argv, ["-m", "512", "-drive", drive],
+        self.guest = Machine(self.linux, self.initrd, "--verbose" in sys.argv,
+                             ["-m", "512", "-cpu", "qemu64", "-drive", drive],
                              forward=GUEST_NETWORK)
         self.guest.wait("up", SECONDS)
 
@@ -272,7 +278,7 @@ SCENES = (the_tutorial_mounts_a_filesystem, it_stays_mounted_through_a_failover_
 
 def run(build):
     kernel(build)
-    base_system(build)
+    base_system()
     if "--inside" not in sys.argv:
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv, "--inside"])
     with tempfile.TemporaryDirectory(prefix="ts-boot-") as work, Lab(build, Path(work)) as lab:

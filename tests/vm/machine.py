@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The distribution's kernel in qemu, with an initramfs of what a test needs and `guest` as init."""
+import fcntl
 import glob
 import lzma
 import os
@@ -16,6 +17,7 @@ import crash_log  # noqa: E402
 from cluster import Cluster, Failed, die_with_parent  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "twinshore/vm")
 COMMANDS = ("qemu-system-x86_64", "busybox", "cpio", "depmod", "modprobe", "mkfs.ext4", "e2fsck", "resize2fs", "dpkg", "apt-get")
 MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "nbd", "crc32c_generic", "ext4")
 
@@ -46,26 +48,39 @@ def sh(args, **kw):
     return Cluster.sh(args, **kw)
 
 
+def cached(name, make):
+    """A folder that all checkouts share.  The first caller fills it with make(draft), and the others wait for that."""
+    folder, draft = CACHE / name, CACHE / f"{name}.new"
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with open(CACHE / f"{name}.lock", "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not folder.exists():
+            shutil.rmtree(draft, ignore_errors=True)
+            draft.mkdir()
+            make(draft)
+            draft.rename(folder)
+    return folder
+
+
+def fetch_kernel(package, folder):
+    try:
+        sh(["apt-get", "download", package], cwd=folder, timeout=300)
+    except (Failed, subprocess.TimeoutExpired) as e:
+        raise Skipped(f"cannot download {package}: {e}") from e
+    archive, = folder.glob("*.deb")
+    sh(["dpkg", "-x", str(archive), str(folder)])
+    archive.unlink()
+    unpack(f"{folder}/boot")
+    sh(["depmod", "-b", str(folder), os.listdir(folder / "lib/modules")[0]])
+
+
 def kernel(build):
     """A folder with the files of the distribution's kernel package."""
-    folder = os.path.join(build, "vm")
-    root = os.path.join(folder, "kernel")
-    if os.path.exists(os.path.join(root, "boot/vmlinux")):
-        return root
-    os.makedirs(folder, exist_ok=True)
     try:
-        depends = re.findall(r"Depends: (linux-image-\S+)", sh(["apt-cache", "depends", "linux-image-amd64"]))
-        sh(["apt-get", "download", depends[0]], cwd=folder, timeout=300)
-    except (Failed, IndexError, subprocess.TimeoutExpired) as e:
+        package = re.findall(r"Depends: (linux-image-\S+)", sh(["apt-cache", "depends", "linux-image-amd64"]))[0]
+    except (Failed, IndexError) as e:
         raise Skipped(f"no package linux-image-amd64 to be had: {e}") from e
-    shutil.rmtree(root + ".new", ignore_errors=True)
-    for package in glob.glob(os.path.join(folder, "*.deb")):
-        sh(["dpkg", "-x", package, root + ".new"])
-        os.unlink(package)
-    unpack(root + ".new/boot")
-    shutil.rmtree(root, ignore_errors=True)
-    os.rename(root + ".new", root)
-    return root
+    return str(cached(package, lambda draft: fetch_kernel(package, draft)))
 
 
 def unpack(boot):
@@ -102,7 +117,6 @@ def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE
     version = os.listdir(os.path.join(packages, "lib/modules"))[0]
     for program in (shutil.which("busybox"), shutil.which("mkfs.ext4"), shutil.which("e2fsck"), shutil.which("resize2fs"), twinshore):
         put(root, program)
-    sh(["depmod", "-b", packages, version])
     order = []
     for module in (m for m in MODULES + more_modules if m not in without):
         shown = sh(["modprobe", "-d", packages, "-S", version, "--show-depends", module])
@@ -118,14 +132,17 @@ def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE
 
 
 class Machine:
-    """no_timer_check: the kernel would panic when this machine is so busy that ten ticks are late."""
+    """no_timer_check: the kernel would panic when this machine is so busy that ten ticks are late.
+
+    norandmaps: qemu would translate a program and its libraries again for each address.
+    """
 
     def __init__(self, packages, initrd, verbose, options=(), forward=""):
         self.text, self.verbose = "", verbose
         self.p = subprocess.Popen(
             ["qemu-system-x86_64", "-accel", "tcg,thread=single", "-cpu", "max", "-m", "768", "-smp", "1", "-nographic", "-no-reboot",
              "-nodefaults", "-serial", "stdio", "-kernel", os.path.join(packages, "boot/vmlinux"), "-initrd", initrd,
-             "-append", f"console=ttyS0 quiet panic=-1 mitigations=off no_timer_check {crash_log.GUEST_ARGUMENTS}",
+             "-append", f"console=ttyS0 quiet panic=-1 mitigations=off no_timer_check norandmaps {crash_log.GUEST_ARGUMENTS}",
              *crash_log.qemu_options(), "-netdev", "user,id=n0" + forward,
              "-device", "virtio-net-pci,netdev=n0,romfile=", *options],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, preexec_fn=die_with_parent)

@@ -42,7 +42,7 @@ def server_system(build):
     if not system.exists():
         draft = system.with_suffix(".new")
         shutil.rmtree(draft, ignore_errors=True)
-        sh(["cp", "-a", str(base_system(build)), str(draft)])
+        sh(["cp", "-a", str(base_system()), str(draft)])
         for proxy in re.findall(r"^Acquire::https?::Proxy .*", sh(["apt-config", "dump"]), re.M):
             (draft / "etc/apt/apt.conf.d/proxy").write_text(proxy + "\n")
         trixie.inside(draft, f"apt-get -q update; {trixie.INSTALL} install postgresql openssh-server psmisc lvm2 "

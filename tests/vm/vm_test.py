@@ -7,7 +7,7 @@ usage: vm_test.py BUILD [--verbose] [--rounds N]
 ext4 on /dev/nbd0 of `twinshore attach`; four writers, each block durable before it counts.  The primary is killed, frozen, switched
 over and restarted, both sites are down, the volume grows, the helper is killed.  No error, every block as it was last acknowledged,
 fsck finds nothing.  Then systemd does it, and then it is done over TLS; at last the clock of the machine is set back under our services.  The
-kernel comes from the distribution's package, once, into BUILD/vm.  Skipped, with the reason, where something for it is missing.
+kernel comes from the distribution's package, once, into a cache.  Skipped, with the reason, where something for it is missing.
 """
 import argparse
 import os
