@@ -153,6 +153,18 @@ def a_raw_volume_has_statistics_where_kubelet_binds_it(csi):
     other.unmount()
 
 
+def a_device_in_use_is_flushed_and_not_unstaged(csi):
+    v = Claim(csi, "open", "block").mount()
+    csi.sh("(exec 3> /dev/$(ls /sys/block/nbd*/pid | cut -d/ -f4); echo kept >&3; touch /run/open; exec sleep 9999) & "
+           "echo $! > /run/user; until [ -e /run/open ]; do sleep 0.1; done")
+    csi.NodeUnpublishVolume(**v.unpublish)
+    csi.refuses("FAILED_PRECONDITION", "NodeUnstageVolume", "in use by process", **v.unstage)
+    csi.sh("kill $(cat /run/user)")
+    csi.retry("NodeUnstageVolume", **v.unstage)
+    expect("what was only cached is kept", csi.sh(f"head -c 4 {v.mount().path}") == "kept")
+    v.unmount()
+
+
 def a_raw_volume_is_shared_with_another_node(csi):
     def stage(mode):
         request = dict(volume_id=v.id, volume_capability=capability("block", mode))
@@ -369,7 +381,7 @@ CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, ever
          *unless_sampled(xfs_restores_beside_its_source, an_interrupted_format_never_erases_later_data,
                          attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged,
                          publishing_replaces_a_failed_staging, a_missing_nbd_module_is_named,
-                         a_direct_volume_resumes_and_is_fenced,
+                         a_direct_volume_resumes_and_is_fenced, a_device_in_use_is_flushed_and_not_unstaged,
                          a_raw_volume_has_statistics_where_kubelet_binds_it,
                          a_raw_volume_is_shared_with_another_node, a_shutdown_never_leaves_umount_waiting))
 

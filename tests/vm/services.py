@@ -31,7 +31,7 @@ def install(root, build):
             shutil.copy(path, root + UNITS)
     for path in glob.glob(os.path.join(build, "tools/deploy/systemd/*.service")):
         with open(path, encoding="utf-8") as f:
-            text = re.sub(r"=(-?)\S*/(twinshore\S*) ", r"=\1/bin/\2 ", f.read())
+            text = re.sub(r"/[\w/]*bin/(twinshore)", r"/bin/\1", f.read())
         with open(os.path.join(root + UNITS, os.path.basename(path)), "w", encoding="utf-8") as f:
             f.write(text)
     for name in PROGRAMS:

@@ -84,7 +84,6 @@ void shutdown_finish(struct call *call)
 	while (!written_back && monotonic_ms() < deadline_ms)
 		poll(NULL, 0, POLL_MS);
 	for (void *at = NULL; attachment_next(directory, &at, &a);)
-		if (attachment_owns_device(&a) &&
-		    attachment_disconnect(directory, &a, DEVICE_END, reason) < 0)
+		if (attachment_owns_device(&a) && attachment_disconnect(directory, &a, reason) < 0)
 			csi_log("cannot disconnect %s: %s", a.device, reason);
 }

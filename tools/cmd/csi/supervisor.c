@@ -157,7 +157,7 @@ static int end_device(struct call *call, struct attachment *attachment)
 {
 	char reason[DEVICE_REASON_BYTES] = "";
 
-	if (attachment_disconnect(staging_attachments(call), attachment, DEVICE_END, reason) < 0)
+	if (attachment_disconnect(staging_attachments(call), attachment, reason) < 0)
 		return call_fail(call, GRPC_INTERNAL, "cannot disconnect %s: %s",
 				 attachment->device, reason);
 	return call_fail(call, GRPC_FAILED_PRECONDITION, "the attachment has failed: %s",

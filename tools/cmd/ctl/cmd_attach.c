@@ -27,7 +27,6 @@
 #include "tools/lib/attach/background.h"
 #include "tools/lib/attach/device.h"
 #include "tools/lib/attach/device_link.h"
-#include "tools/lib/attach/disconnect.h"
 #include "tools/lib/attach/driver.h"
 #include "tools/lib/attach/helper.h"
 #include "tools/cmd/ctl/attach_sites.h"
@@ -37,6 +36,7 @@
 #include "tools/cmd/ctl/commands.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
+#include "tools/cmd/ctl/detach_device.h"
 #include "tools/cmd/ctl/nbd_module.h"
 #include "tools/cmd/ctl/objects.h"
 
@@ -815,43 +815,21 @@ static uint32_t count_of_volume(const char *folder, const char *volume)
 	return count;
 }
 
-/* A flush would wait for a stopped helper, and for a direct device that has no site. */
-static enum device_care care_of(const struct attachment *a, bool force)
-{
-	if (force)
-		return DEVICE_END;
-	if (!a->running || (attachment_bypasses_helper(a) && a->state != REMOTE_SERVED))
-		return DEVICE_END_UNUSED;
-	return DEVICE_WRITE_BACK;
-}
-
-/* A flush cannot be interrupted, so it is not started while no site serves the volume. */
-static bool wait_for_site(const char *folder, const struct attachment *a, uint32_t timeout_ms)
-{
-	const struct timespec pause = {0, 10000000};
-	struct attachment now = *a;
-
-	for (uint32_t ms = 0; now.state == REMOTE_SEEKING; ms += 10) {
-		(void)nanosleep(&pause, NULL);
-		if (ms >= timeout_ms || attachment_load(folder, a->key, &now) < 0)
-			return false;
-	}
-	return true;
-}
-
 int cmd_detach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *folder = ATTACHMENT_FOLDER, *what;
-	bool force = false, had_device;
+	bool force = false, no_flush = false, had_device;
 	const struct opt opts[] = {{"--state", &folder, NULL, false},
 				   {"--force", NULL, &force, false},
+				   {"--no-flush", NULL, &no_flush, false},
 				   {NULL, NULL, NULL, false}};
-	char reason[DEVICE_REASON_BYTES] = "";
 	struct attachment a;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &what);
 
 	if (rc != 0)
 		return rc;
+	if (no_flush && !force)
+		return ctl_usage(ctl, "--no-flush requires --force");
 	if (count_of_volume(folder, what) > 1)
 		return ctl_fail(ctl, CTL_FAILED, "invalid",
 				"Name its socket or device; 'twinshore attached' lists them.",
@@ -864,19 +842,8 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 				"'%.140s' is not attached to this machine", what);
 	}
 	had_device = attachment_owns_device(&a);
-	if (had_device && care_of(&a, force) == DEVICE_WRITE_BACK &&
-	    !wait_for_site(folder, &a, ctl->timeout_ms))
-		return ctl_fail(ctl, CTL_TIMEOUT, "timeout",
-				"Use --force to detach it without flushing.",
-				"cannot flush %s: no site serves %s", a.device, a.volume);
-	if (attachment_owns_device(&a) &&
-	    (rc = attachment_disconnect(folder, &a, care_of(&a, force), reason)) < 0)
-		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc),
-				rc == -ERR_IN_USE
-					? "Use --force to detach it anyway. Its users will get I/O "
-					  "errors."
-					: "",
-				"cannot detach %s: %s", a.volume, reason);
+	if (had_device && (rc = detach_device(ctl, folder, &a, force, no_flush)) != 0)
+		return rc;
 	attachment_mark_ending(folder, &a);
 	if (!end_helper(folder, &a, ctl->timeout_ms))
 		return ctl_fail(ctl, CTL_TIMEOUT, "timeout", "",

@@ -24,7 +24,10 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "tools/lib/attach/stack.h"
 
+#define USER_POLL_MS 100
+#define USER_POLLS_MAX 10U /* a scan by blkid or LVM is over by then */
 #define STOP_INTERVAL_MS 500
 #define STOPS_MAX 16U /* a helper of 0.6.0 takes 5 s to exit */
 
@@ -52,8 +55,8 @@ static void *watch(void *arg)
 	return NULL;
 }
 
-static int end_watched(const char *folder, const struct attachment *a,
-		       char reason[DEVICE_REASON_BYTES])
+int attachment_disconnect(const char *folder, const struct attachment *a,
+			  char reason[DEVICE_REASON_BYTES])
 {
 	bool bypasses = attachment_bypasses_helper(a);
 	struct watchdog w = {folder, a, bypasses ? -1 : eventfd(0, EFD_CLOEXEC)};
@@ -61,6 +64,7 @@ static int end_watched(const char *folder, const struct attachment *a,
 	bool watched = w.done_fd >= 0 && pthread_create(&thread, NULL, watch, &w) == 0;
 	int rc;
 
+	attachment_mark_ending(folder, a);
 	if (!watched && !bypasses)
 		attachment_stop(folder, a);
 	rc = device_end(a->device, reason);
@@ -73,28 +77,53 @@ static int end_watched(const char *folder, const struct attachment *a,
 	return rc;
 }
 
-int attachment_disconnect(const char *folder, const struct attachment *a, enum device_care care,
-			  char reason[DEVICE_REASON_BYTES])
+/* Finds the users that do not hold the device exclusively. */
+static bool is_open(const char *device, char reason[DEVICE_REASON_BYTES])
 {
-	int fd, rc;
+	struct device_stack stack;
+	struct stack_process p;
 
-	if (care == DEVICE_END)
-		return end_watched(folder, a, reason);
-	/* The exclusive open finds mounts in every namespace and prevents new ones. */
-	fd = open(a->device, O_RDONLY | O_EXCL | O_CLOEXEC);
-	if (fd < 0) {
-		if (errno == EBUSY)
-			snprintf(reason, DEVICE_REASON_BYTES, "%s is in use: unmount it first",
-				 a->device);
-		else
-			snprintf(reason, DEVICE_REASON_BYTES,
-				 "cannot check whether %s is mounted: %s", a->device,
-				 strerror(errno));
-		return -ERR_IN_USE;
+	reason[0] = '\0';
+	device_stack_read(device, &stack);
+	for (uint32_t i = 0; i < stack.count && reason[0] == '\0'; i++)
+		if (strncmp(stack.layers[i].name, "loop", strlen("loop")) == 0)
+			snprintf(reason, DEVICE_REASON_BYTES, "%s is in use by /dev/%.32s", device,
+				 stack.layers[i].name);
+	for (DIR *at = NULL; stack_process_next(&at, &p);)
+		if (reason[0] == '\0' &&
+		    stack_process_has(p.pid, "fd", device_stack_has_file, &stack))
+			snprintf(reason, DEVICE_REASON_BYTES, "%s is in use by process %d (%s)",
+				 device, p.pid, p.name);
+	return reason[0] != '\0';
+}
+
+static bool stays_open(const char *device, char reason[DEVICE_REASON_BYTES])
+{
+	for (uint32_t polls = 0; is_open(device, reason); polls++) {
+		if (polls == USER_POLLS_MAX)
+			return true;
+		(void)poll(NULL, 0, USER_POLL_MS);
 	}
-	if (care == DEVICE_WRITE_BACK)
-		(void)fsync(fd); /* fails only for a failed attachment, which has to be detached */
-	rc = end_watched(folder, a, reason);
-	close(fd);
-	return rc;
+	return false;
+}
+
+/* The exclusive open finds mounts and mappings in every namespace, and prevents new ones. */
+int device_claim_unused(const char *device, char reason[DEVICE_REASON_BYTES])
+{
+	int fd = open(device, O_RDONLY | O_EXCL | O_CLOEXEC);
+
+	if (fd < 0 && errno == EBUSY)
+		snprintf(
+			reason, DEVICE_REASON_BYTES,
+			"%s is in use: unmount it first, also from bind mounts and containers, and "
+			"close any LVM or dm-crypt device on it",
+			device);
+	else if (fd < 0)
+		snprintf(reason, DEVICE_REASON_BYTES, "cannot check whether %s is mounted: %s",
+			 device, strerror(errno));
+	else if (stays_open(device, reason))
+		close(fd);
+	else
+		return fd;
+	return -ERR_IN_USE;
 }

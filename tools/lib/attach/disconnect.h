@@ -5,14 +5,11 @@
 
 #include "tools/lib/attach/attachment.h"
 
-enum device_care {
-	DEVICE_END,	   /* its users get errors */
-	DEVICE_END_UNUSED, /* not while it is opened exclusively, as by a mount */
-	DEVICE_WRITE_BACK, /* the same, after a flush, which waits until a site serves the volume */
-};
+/* Returns a descriptor that keeps the device from being mounted, or -ERR_IN_USE with a sentence in `reason`. */
+MUST_CHECK int device_claim_unused(const char *device, char reason[DEVICE_REASON_BYTES]);
 
-/* May end the helper too.  -ERR_IN_USE, or an error of device_end, with a sentence in `reason`. */
+/* Flushes nothing, and may end the helper too.  Returns an error of device_end, with a sentence in `reason`. */
 MUST_CHECK int attachment_disconnect(const char *folder, const struct attachment *a,
-				     enum device_care care, char reason[DEVICE_REASON_BYTES]);
+				     char reason[DEVICE_REASON_BYTES]);
 
 #endif

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The part of `detach` that ends a kernel device.
+ *
+ * A disconnect drops whatever the machine has cached, so a flush comes first.  A plain detach stops if that fails or
+ * the device has a user.  A forced one goes on, and its note on the flush is what the runner of a service reports.
+ */
+#include "tools/cmd/ctl/detach_device.h"
+
+#include <unistd.h>
+
+#include "engine/base/err.h"
+#include "tools/lib/attach/disconnect.h"
+#include "tools/lib/attach/flush.h"
+
+#define FAILOVER_MS 5000U /* how long a forced detach waits for a site */
+
+static int disconnect(const struct ctl *ctl, const char *folder, const struct attachment *a)
+{
+	char reason[DEVICE_REASON_BYTES] = "";
+	int rc = attachment_owns_device(a) ? attachment_disconnect(folder, a, reason) : 0;
+
+	return rc == 0 ? 0
+		       : ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "cannot detach %s: %s",
+				  a->volume, reason);
+}
+
+static int disconnect_by_force(const struct ctl *ctl, const char *folder,
+			       const struct attachment *a)
+{
+	const struct flush_options flush = {ctl->timeout_ms,
+					    ctl->timeout_given ? ctl->timeout_ms : FAILOVER_MS};
+	char reason[DEVICE_REASON_BYTES] = "";
+
+	if (attachment_flush(folder, a, flush, reason) == 0)
+		ctl_note("flushed %s before disconnecting it", a->device);
+	else
+		ctl_note("cannot flush %s: %s; writes that were not synced may be lost", a->device,
+			 reason);
+	return disconnect(ctl, folder, a);
+}
+
+/* A device in use is flushed too, because twinshore-attach@ stops the helper after a refusal. */
+static int disconnect_unused(const struct ctl *ctl, const char *folder, const struct attachment *a)
+{
+	char reason[DEVICE_REASON_BYTES] = "", user[DEVICE_REASON_BYTES] = "";
+	int claim = device_claim_unused(a->device, user), rc = 0;
+	const struct flush_options flush = {ctl->timeout_ms, ctl->timeout_ms, claim >= 0};
+
+	/* A flush would wait for a stopped helper, and for a direct device that has no site. */
+	if (a->running && (!attachment_bypasses_helper(a) || a->state == REMOTE_SERVED))
+		rc = attachment_flush(folder, a, flush, reason);
+	if (rc < 0 && rc != -ERR_STALE)
+		rc = ctl_fail(ctl, rc == -ERR_TIMEOUT ? CTL_TIMEOUT : CTL_FAILED,
+			      err_admin_code(rc), "Use --force to detach it without flushing.",
+			      "cannot flush %s: %s", a->device, reason);
+	else if (claim < 0)
+		rc = ctl_fail(ctl, CTL_FAILED, err_admin_code(claim),
+			      "Use --force to detach it anyway. Its users will get I/O errors.",
+			      "cannot detach %s: %s", a->volume, user);
+	else
+		rc = disconnect(ctl, folder, a);
+	if (claim >= 0)
+		close(claim);
+	return rc;
+}
+
+int detach_device(const struct ctl *ctl, const char *folder, const struct attachment *a, bool force,
+		  bool no_flush)
+{
+	if (!force)
+		return disconnect_unused(ctl, folder, a);
+	return no_flush ? disconnect(ctl, folder, a) : disconnect_by_force(ctl, folder, a);
+}
