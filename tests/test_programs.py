@@ -69,6 +69,7 @@ PROGRAMS = [
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
     ("vm-service", "vm", "tests/vm/service_test.py BUILD"),
+    ("vm-stop", "vm", "tests/vm/stop_test.py BUILD"),
     ("vm-lvm", "vm", "tests/vm/lvm_test.py BUILD"),
     ("vm-direct", "vm", "tests/vm/direct.py BUILD"),
     ("vm-local-path", "vm", "tests/vm/local_path.py BUILD"),

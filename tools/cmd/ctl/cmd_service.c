@@ -77,6 +77,8 @@ static int change(struct ctl *ctl, const char *name, Adm__ServiceRequest__Action
 	rc = action == SERVICE_ACTION(STOP)
 		     ? service_session_await(&s, action, judge_stopped, NULL)
 		     : service_session_await(&s, SERVICE_ACTION(QUERY), judge_running, &goal);
+	if (rc == 0 && s.service != NULL && s.service->failures > goal.failures)
+		ctl_note("on %s, %s", s.service->failure_machine, s.service->failure);
 	return service_session_finish(&s, rc);
 }
 

@@ -6,22 +6,28 @@
  * So a restarted runner adopts a running service by starting it, and the harsher steps of a stop simply follow
  * the gentle ones.
  *
- * A stop flushes the volumes, and so needs a primary.  An abort does not: it disconnects the devices, which
- * fails the I/O that keeps the units and mounts from ending.  The volumes are then as after a power cut.  A stop
- * that takes too long becomes an abort, and an abort always ends, because the holds fence whatever it leaves.
+ * A stop ends the users of the volumes, flushes and unmounts them, and so needs a primary.  A device that stays in
+ * use is flushed and disconnected by force, as are all devices if a step takes too long.
+ *
+ * An abort needs no primary: it disconnects the devices, which fails the I/O that keeps the units and mounts from
+ * ending.  The volumes are then as after a power cut.  A stop that cannot flush becomes an abort, and an abort
+ * always ends, because the holds fence whatever it leaves.
  */
 #include "tools/lib/service/resources.h"
 
 #include <mntent.h>
 #include <stdarg.h>
+#include <unistd.h>
 
 #include "engine/base/assert.h"
 #include "engine/base/utf8.h"
 #include "tools/lib/service/address.h"
+#include "tools/lib/service/evict.h"
 
 #define START_NS (3600 * SEC_NS) /* of one step; a database may have to recover first */
 #define STOP_NS (900 * SEC_NS)
 #define STOP_UNSERVED_NS (120 * SEC_NS)
+#define FLUSH_TIMEOUT "2m" /* as long */
 #define ABORT_NS (10 * SEC_NS)
 #define PROBE_NS (2 * SEC_NS)
 #define PROBE_TIMEOUT_NS (60 * SEC_NS)
@@ -41,8 +47,11 @@ enum step_kind {
 	STEP_UNMOUNT,
 	STEP_KILL_USERS,
 	STEP_UNMOUNT_LAZILY,
+	STEP_EVICT,
 	STEP_DETACH,
+	STEP_FORCE_DETACH,
 	STEP_DISCONNECT,
+	STEP_EVICT_DISCONNECTED,
 };
 
 struct command_line {
@@ -85,29 +94,39 @@ static const char *volume_name(const struct resources *r, uint32_t index,
 static bool find_attachment(struct resources *r, uint32_t index, struct attachment *ret)
 {
 	const char *token = r->tokens.items[index];
-	struct attachment a;
-	bool found = r->keys[index][0] != '\0' &&
-		     attachment_load(ATTACHMENT_FOLDER, r->keys[index], ret) == 0 &&
+	struct attachment *last = &r->attachments[index], a;
+	bool found = last->key[0] != '\0' &&
+		     attachment_load(ATTACHMENT_FOLDER, last->key, ret) == 0 &&
 		     strcmp(ret->holder_token, token) == 0;
 
-	if (found)
+	if (found) {
+		*last = *ret;
 		return true;
+	}
 	for (void *at = NULL; attachment_next(ATTACHMENT_FOLDER, &at, &a);) {
 		if (strcmp(a.holder_token, token) != 0)
 			continue;
-		COPY(r->keys[index], a.key);
-		*ret = a;
+		*last = *ret = a;
 		found = true;
 	}
 	return found;
 }
 
-/* The first failure explains the later ones.  It becomes a label, and so one line of valid text. */
+/* A label is one line of valid text. */
+static void make_label(char *text, char ret[SERVICE_FAILURE_BYTES_MAX + 1])
+{
+	for (char *c = text; (c = strchr(c, '\n')) != NULL;)
+		*c = ' ';
+	for (size_t length = strlen(text); length > 0 && text[length - 1] == ' ';)
+		text[--length] = '\0';
+	utf8_escape(text, ret, SERVICE_FAILURE_BYTES_MAX + 1);
+}
+
+/* The first failure explains the later ones. */
 PRINTF_LIKE(2, 3)
 static void fail(struct resources *r, const char *fmt, ...)
 {
 	char text[2 * PATH_BYTES];
-	size_t length;
 	va_list ap;
 
 	if (r->failure[0] != '\0')
@@ -115,11 +134,25 @@ static void fail(struct resources *r, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
-	for (char *c = text; (c = strchr(c, '\n')) != NULL;)
-		*c = ' ';
-	for (length = strlen(text); length > 0 && text[length - 1] == ' ';)
-		text[--length] = '\0';
-	utf8_escape(text, r->failure, sizeof(r->failure));
+	make_label(text, r->failure);
+}
+
+/* Adds the first line of `outcome`.  Each volume has its own. */
+static void note_force(struct resources *r, const char *outcome)
+{
+	char text[2 * PATH_BYTES];
+
+	FORMAT(text, "%s%s %.*s", r->forced, r->forced[0] == '\0' ? "the stop was forced:" : ";",
+	       (int)strcspn(outcome, "\n"), outcome);
+	make_label(text, r->forced);
+}
+
+static const char *task_message(const struct resources *r)
+{
+	const char *text = r->task.output;
+
+	text += starts_with(text, "twinshore: ") ? strlen("twinshore: ") : 0;
+	return text + (starts_with(text, "note: ") ? strlen("note: ") : 0);
 }
 
 /* --- plans --- */
@@ -142,14 +175,22 @@ static void add_backward(struct resources *r, enum step_kind kind, uint32_t coun
 		add_step(r, kind, count);
 }
 
-static void add_unmounts(struct resources *r)
+/* systemd goes first, because it stops the other units that need the mount.  fuser also finds bound sockets. */
+static void add_unmounts(struct resources *r, enum step_kind evict)
 {
 	for (uint32_t i = r->definition->volumes.count; i-- > 0;) {
 		add_step(r, STEP_UNMOUNT, i);
+		add_step(r, evict, i);
 		add_step(r, STEP_KILL_USERS, i);
 		add_step(r, STEP_UNMOUNT, i);
-		add_step(r, STEP_UNMOUNT_LAZILY, i);
 	}
+}
+
+static void add_forced_detaches(struct resources *r)
+{
+	add_backward(r, STEP_FORCE_DETACH, r->definition->volumes.count);
+	add_backward(r, STEP_EVICT_DISCONNECTED, r->definition->volumes.count);
+	add_backward(r, STEP_UNMOUNT_LAZILY, r->definition->volumes.count);
 }
 
 static void write_plan(struct resources *r, enum resource_plan plan)
@@ -158,9 +199,10 @@ static void write_plan(struct resources *r, enum resource_plan plan)
 
 	r->plan = plan;
 	r->step_count = r->next = 0;
-	r->began = r->abort_is_due = false;
+	r->began = r->timed_out = false;
 	r->leased_ns = monotonic_ns();
 	if (plan == PLAN_START) {
+		r->forced[0] = '\0';
 		add_forward(r, STEP_ATTACH, volumes);
 		add_forward(r, STEP_MOUNT, volumes);
 		add_step(r, STEP_ADD_ADDRESSES, 0);
@@ -169,16 +211,22 @@ static void write_plan(struct resources *r, enum resource_plan plan)
 	} else if (plan == PLAN_STOP) {
 		add_backward(r, STEP_STOP_UNIT, units);
 		add_step(r, STEP_REMOVE_ADDRESSES, 0);
-		add_unmounts(r);
+		add_unmounts(r, STEP_EVICT);
 		add_backward(r, STEP_DETACH, volumes);
-		add_backward(r, STEP_DISCONNECT, volumes);
+		add_forced_detaches(r);
+	} else if (plan == PLAN_FORCE) {
+		add_step(r, STEP_REMOVE_ADDRESSES, 0);
+		add_forward(r, STEP_QUEUE_STOP, units != 0);
+		add_forward(r, STEP_KILL_UNITS, units != 0);
+		add_forced_detaches(r);
 	} else {
 		add_step(r, STEP_REMOVE_ADDRESSES, 0);
 		add_forward(r, STEP_QUEUE_STOP, units != 0);
 		add_backward(r, STEP_DISCONNECT, volumes);
 		add_backward(r, STEP_STOP_UNIT, units);
 		add_forward(r, STEP_KILL_UNITS, units != 0);
-		add_unmounts(r);
+		add_unmounts(r, STEP_EVICT_DISCONNECTED);
+		add_backward(r, STEP_UNMOUNT_LAZILY, volumes);
 		add_backward(r, STEP_DISCONNECT, volumes);
 	}
 }
@@ -321,6 +369,21 @@ static bool start_unmount(struct resources *r, enum step_kind kind, uint32_t ind
 	return true;
 }
 
+static bool start_evict(struct resources *r, enum step_kind kind, uint32_t index)
+{
+	struct attachment a;
+	bool is_connected = find_attachment(r, index, &a) && kind == STEP_EVICT;
+
+	/* Without backend identifiers, only a running helper shows that the device is still ours. */
+	r->attachments[index].running &= is_connected;
+	if (!attachment_owns_device(&r->attachments[index]))
+		return false;
+	if (!service_task_fork(&r->task))
+		return true;
+	service_evict(&r->attachments[index], !is_connected);
+	_exit(0);
+}
+
 static bool start_detach(struct resources *r, enum step_kind kind, uint32_t index)
 {
 	struct command_line c = {0};
@@ -330,7 +393,9 @@ static bool start_detach(struct resources *r, enum step_kind kind, uint32_t inde
 		return false;
 	ADD(&c, r->program, "detach", a.socket);
 	if (kind == STEP_DISCONNECT)
-		ADD(&c, "--force");
+		ADD(&c, "--force", "--no-flush");
+	else if (kind == STEP_FORCE_DETACH)
+		ADD(&c, "--force", "--timeout", FLUSH_TIMEOUT);
 	service_task_start(&r->task, c.argv);
 	return true;
 }
@@ -372,7 +437,11 @@ static bool begin_step(struct resources *r, struct resource_step step)
 	case STEP_KILL_USERS:
 	case STEP_UNMOUNT_LAZILY:
 		return start_unmount(r, step.kind, step.index);
+	case STEP_EVICT:
+	case STEP_EVICT_DISCONNECTED:
+		return start_evict(r, step.kind, step.index);
 	case STEP_DETACH:
+	case STEP_FORCE_DETACH:
 	case STEP_DISCONNECT:
 		return start_detach(r, step.kind, step.index);
 	case STEP_RESET_UNITS:
@@ -385,11 +454,16 @@ static bool begin_step(struct resources *r, struct resource_step step)
 	return start_systemctl(r, step.kind, step.index);
 }
 
+static bool is_flushing(const struct resources *r)
+{
+	return r->plan == PLAN_STOP || r->plan == PLAN_FORCE;
+}
+
 static bool is_overdue(const struct resources *r)
 {
 	uint64_t now_ns = monotonic_ns();
 
-	if (r->plan == PLAN_STOP)
+	if (is_flushing(r))
 		return now_ns - r->step_ns >= STOP_NS || now_ns - r->leased_ns >= STOP_UNSERVED_NS;
 	return now_ns - r->step_ns >= (r->plan == PLAN_START ? START_NS : ABORT_NS);
 }
@@ -408,14 +482,27 @@ static bool judge_start(struct resources *r, struct resource_step step)
 	if (step.kind == STEP_ATTACH && r->task.status == EXIT_TIMEOUT)
 		return false;
 	if (step.kind == STEP_ATTACH)
-		fail(r, "%s",
-		     output + (starts_with(output, "twinshore: ") ? strlen("twinshore: ") : 0));
+		fail(r, "%s", task_message(r));
 	else if (step.kind == STEP_MOUNT)
 		fail(r, "cannot mount %s (does the volume have a filesystem?): %s",
 		     d->mounts.items[step.index], output);
 	else
 		fail(r, "cannot start %s: %s", d->units.items[step.index], output);
 	return true;
+}
+
+static void judge_stop(struct resources *r, struct resource_step step)
+{
+	if (!r->timed_out) {
+		if (step.kind == STEP_FORCE_DETACH && r->attachments[step.index].device[0] != '\0')
+			note_force(r, task_message(r));
+	} else if (r->plan == PLAN_STOP && monotonic_ns() - r->leased_ns < STOP_UNSERVED_NS) {
+		note_force(r, "it did not finish in time");
+		resources_plan(r, PLAN_FORCE);
+	} else {
+		note_force(r, "cannot flush in time; writes that were not synced may be lost");
+		resources_plan(r, PLAN_ABORT);
+	}
 }
 
 /* An address that cannot be removed is waited for, because the release lets another machine add it. */
@@ -429,7 +516,7 @@ static bool is_in_progress(struct resources *r, struct resource_step step)
 	if (!is_overdue(r))
 		return true;
 	service_task_abandon(&r->task);
-	r->abort_is_due = r->plan == PLAN_STOP;
+	r->timed_out = true;
 	return false;
 }
 
@@ -457,8 +544,8 @@ bool resources_advance(struct resources *r, bool leased)
 			return false;
 		r->began = false;
 		r->next += r->plan != PLAN_START || judge_start(r, step);
-		if (r->abort_is_due)
-			resources_plan(r, PLAN_ABORT);
+		if (is_flushing(r))
+			judge_stop(r, step);
 	}
 	return r->next == r->step_count;
 }

@@ -9,7 +9,7 @@
 
 #define RESOURCE_STEPS_MAX 64U
 
-enum resource_plan { PLAN_START, PLAN_STOP, PLAN_ABORT };
+enum resource_plan { PLAN_START, PLAN_STOP, PLAN_FORCE, PLAN_ABORT };
 
 struct resources {
 	const struct service_definition *definition;
@@ -20,17 +20,19 @@ struct resources {
 	bool has_addresses; /* they are to be renewed */
 	bool attachment_failed;
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* "": none */
+	char forced[SERVICE_FAILURE_BYTES_MAX + 1];  /* how the stop was forced; "": it was not */
 	/* Private. */
 	enum resource_plan plan;
 	struct resource_step {
 		uint8_t kind, index;
 	} steps[RESOURCE_STEPS_MAX];
 	uint32_t step_count, next;
-	bool began, abort_is_due;
+	bool began, timed_out;
 	struct service_task task, probe;
 	uint64_t step_ns, probed_ns, leased_ns;
 	uint32_t misses[SERVICE_LIST_MAX]; /* probes in a row that found the unit down */
-	char keys[SERVICE_VOLUMES_MAX][ATTACHMENT_KEY_BYTES];
+	struct attachment
+		attachments[SERVICE_VOLUMES_MAX]; /* as last seen, for after a disconnect */
 };
 
 /* Replaces the current plan.  Each step leaves alone what is already as it should be. */

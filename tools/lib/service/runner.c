@@ -148,6 +148,10 @@ static void end_stop(struct runner *r)
 	f->tokens = (struct service_tokens){0};
 	f->must_release = true;
 	f->exit_ns = f->exit_ns != 0 ? monotonic_ns() : 0;
+	if (r->resources.forced[0] != '\0')
+		say(r, "%s", r->resources.forced);
+	if (r->failure[0] == '\0')
+		COPY(r->failure, r->resources.forced);
 	if (r->failure[0] != '\0')
 		f->backoff_ns = monotonic_ns() + service_backoff_ns(++r->failures);
 	say(r, "stopped");

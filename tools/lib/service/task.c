@@ -65,6 +65,19 @@ void service_task_start(struct service_task *t, const char *const *argv)
 	FORMAT(t->output, "cannot run %s: %s", argv[0], strerror(cause));
 }
 
+bool service_task_fork(struct service_task *t)
+{
+	pid_t pid = fork();
+
+	*t = (struct service_task){.pid = pid > 0 ? pid : 0,
+				   .output_fd = -1,
+				   .began_ns = monotonic_ns(),
+				   .status = -1};
+	if (pid == 0)
+		closefrom(STDERR_FILENO + 1);
+	return pid == 0;
+}
+
 bool service_task_is_running(struct service_task *t)
 {
 	const off_t room = sizeof(t->output) - 1;

@@ -20,6 +20,8 @@ struct service_task {
 
 /* The program is searched in PATH.  One that cannot start ends at once, with the cause as its output. */
 void service_task_start(struct service_task *t, const char *const *argv);
+/* Like fork(2), with true in the child, which has only the standard descriptors and must end with _exit. */
+bool service_task_fork(struct service_task *t);
 bool service_task_is_running(struct service_task *t);
 /* Kills it, and does not wait: it may be blocked on a volume. */
 void service_task_abandon(struct service_task *t);
