@@ -18,6 +18,7 @@ store_sources = files(
   'snapshot/copy_size.c',
   'snapshot/delta.c', 'snapshot/labels.c', 'snapshot/names.c', 'snapshot/past_state.c', 'snapshot/replica_anchor.c',
   'snapshot/replica_history.c', 'snapshot/replica_keep.c', 'snapshot/replica_mark.c', 'snapshot/replica_snap.c',
+  'snapshot/release_size.c',
   'snapshot/snapshot.c', 'snapshot/snapshot_catalog.c', 'snapshot/snapshot_owned.c', 'snapshot/volume_create.c',
   'snapshot/snapshot_index.c', 'snapshot/snapshot_limit.c', 'snapshot/snapshot_roots.c', 'snapshot/snapshot_slots.c',
   'repair/repair.c',

@@ -56,6 +56,7 @@ struct store_ledger {
 /* usage.c */
 void usage_refresh(struct store *s); /* after maps or volumes have changed */
 uint64_t usage_margin_bytes(const struct store *s);
+uint64_t usage_less_metadata(uint64_t free_bytes); /* the part of it that data can take */
 /* The space for new data, before reservations are subtracted. */
 uint64_t usage_room_bytes(const struct store *s, bool follower);
 

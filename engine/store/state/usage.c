@@ -100,6 +100,11 @@ uint64_t usage_margin_bytes(const struct store *s)
 	       space_segment_bytes(s->space);
 }
 
+uint64_t usage_less_metadata(uint64_t free_bytes)
+{
+	return free_bytes - free_bytes / METADATA_PART;
+}
+
 uint64_t usage_room_bytes(const struct store *s, bool follower)
 {
 	uint64_t room =
@@ -107,7 +112,7 @@ uint64_t usage_room_bytes(const struct store *s, bool follower)
 
 	if (space_spare_pages(s->space) < SPARE_PAGES_MIN >> follower)
 		return 0;
-	return (room - room / METADATA_PART) / BLOCK_BYTES * BLOCK_BYTES;
+	return usage_less_metadata(room) / BLOCK_BYTES * BLOCK_BYTES;
 }
 
 uint64_t store_writable_bytes(const struct store *s)

@@ -6,6 +6,7 @@
 
 #include "engine/base/err.h"
 #include "engine/store/admission.h"
+#include "engine/store/release_size.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "tests/lib/test_main.h"
@@ -175,6 +176,62 @@ static uint64_t stored(struct rb *b)
 	store_usage(b->store, &u);
 	return u.live_bytes + u.snapshot_bytes + u.metadata_bytes;
 }
+
+static uint64_t settled_data_bytes(struct rb *b)
+{
+	struct store_usage u;
+
+	rb_settle(b);
+	ck_assert_int_eq(fold(b), 0);
+	fake_run_for(b->f, 5 * SEC_NS);
+	store_usage(b->store, &u);
+	return u.live_bytes + u.snapshot_bytes;
+}
+
+static void ignore(struct op *op)
+{
+}
+
+/* Four of five snapshots go, in an order that depends on the seed.  Some of them are equal. */
+START_TEST(a_release_size_is_what_each_deletion_frees)
+{
+	uint32_t seed = (uint32_t)_i, ids[4];
+	struct rb *b = started(140 + seed);
+	struct release_item items[4];
+	struct release_result result;
+	struct replica_status status;
+	struct release_size *m;
+	uint64_t before, total = 0;
+	struct op op;
+
+	for (uint32_t id = 1; id <= 5; id++) {
+		ck_assert_int_eq(sb_create(b, id), 0);
+		rb_settle(b);
+		rb_work(b, (id + seed) % 3 * 20);
+		before = settled_data_bytes(b);
+	}
+	replica_status(b->r, &status);
+	for (uint32_t i = 0; i < 4; i++) {
+		ids[i] = 1 + (seed + i * (1 + seed % 4)) % 5;
+		items[i] = (struct release_item){status.group, sb_uuid(ids[i])};
+	}
+	op_init(&op, b->f->env->ready, ignore);
+	m = release_size_start(b->store, items, 4, &op);
+	fake_run_for(b->f, SEC_NS);
+	ck_assert(release_size_result(m, &result));
+	release_size_free(&m);
+	for (uint32_t i = 0; i < 4; i++) {
+		uint64_t freed;
+
+		ck_assert_int_eq(sb_delete(b, ids[i]), 0);
+		freed = before - total - settled_data_bytes(b);
+		ck_assert_uint_eq(items[i].bytes, freed - freed / 64);
+		total += freed;
+	}
+	ck_assert_uint_gt(total, 0);
+	end(&b);
+}
+END_TEST
 
 /* What is promised is what becomes free: blocks and pages, but for those that the deletion itself writes anew. */
 START_TEST(owned_is_what_deleting_one_gives_back)
@@ -621,6 +678,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(c, taken_names_and_too_many_are_refused_and_do_nothing);
 	tcase_add_test(c, deleting_every_snapshot_gives_all_their_space_back);
 	tcase_add_test(c, owned_is_what_deleting_one_gives_back);
+	tcase_add_loop_test(c, a_release_size_is_what_each_deletion_frees, 0, 8);
 	tcase_add_test(c, four_thousand_snapshots_are_listed_and_one_more_is_not);
 	tcase_add_test(c, full_store_takes_deletes_and_goes_on);
 	tcase_add_test(c, restored_volume_is_read_before_the_pages_of_its_snapshot_are_written);
