@@ -696,7 +696,7 @@ void follower_end(struct repl_follower *f, enum repl_state state, int rc)
 {
 	if (f->phase == FOLLOWER_ENDED || f->phase == FOLLOWER_DISCARD)
 		return;
-	f->can_measure = !f->ships && replica_find(f->store, &f->member.group) != NULL;
+	f->can_measure = replica_find(f->store, &f->member.group) != NULL;
 	f->phase = FOLLOWER_ENDED;
 	f->state = state;
 	f->rc = rc;

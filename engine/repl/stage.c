@@ -190,7 +190,7 @@ static bool stage_takes_delta(const struct repl_follower *f)
 {
 	struct replica_status st;
 
-	if (!f->ships || f->rebuild || f->dense || f->purpose == REPL_EARLIER ||
+	if (!f->ships || f->rebuild || f->dense || f->measure || f->purpose == REPL_EARLIER ||
 	    replica_staging(f->store, &f->member.group) != NULL)
 		return false;
 	if (f->replica == NULL)
@@ -210,7 +210,7 @@ static void stage_begin(struct repl_follower *f, struct lsn begin)
 	f->rung = f->compares			   ? REPL_RUNG_COMPARE
 		  : f->delta && f->replica != NULL ? REPL_RUNG_DELTA
 						   : REPL_RUNG_FULL;
-	f->measure = f->measure && f->compares && !f->ships;
+	f->measure = f->measure && f->compares;
 	f->spoiled |= f->measure;
 	f->spec = (struct replica_stage_spec){
 		.from_own = f->ships ? stage_can_resume(f) || (!bad && !f->dense) : f->compares,

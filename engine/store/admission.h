@@ -60,8 +60,6 @@ uint64_t store_admitted_bytes(const struct store *s);
 uint64_t store_spare_bytes(const struct store *s);
 /* With less writable space than this, store_room() reports `level`, which is not STORE_ROOM_OK. */
 uint64_t store_room_threshold(const struct store *s, enum store_room level);
-/* The data that deleting snapshots could free, at most. */
-uint64_t store_shared_bytes(const struct store *s);
 /* How much a resync of the group can store. */
 uint64_t store_import_bytes(struct store *s, const struct uuid *group);
 /* Space is being freed in the background, so store_writable_bytes() is about to grow. */

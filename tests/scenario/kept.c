@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A secondary claims the space of a deleted volume that is being read at the primary. */
+/* A secondary claims the space of a deleted volume that is being read at the primary, or frees nothing. */
 #include "tests/scenario/kept.h"
 
 #include <string.h>
@@ -19,7 +19,7 @@ static bool find_entry(struct sim_site *x, struct snapshot_info *ret)
 }
 
 /* The volume is a clone of the client's, which then overwrites what they share. */
-static bool keep_a_volume(struct sim *s)
+static bool keep_a_volume(struct sim *s, bool has_twin)
 {
 	struct conductor_request q = {.kind = REQUEST_VOLUME_CREATE, .group = "g", .name = "old"};
 	struct replica_volume origin;
@@ -30,6 +30,14 @@ static bool keep_a_volume(struct sim *s)
 	memcpy(volume_args(&q)->origin.volume, origin.name, sizeof(origin.name));
 	if (!sim_request(s, &q, "volume clone"))
 		return false;
+	if (has_twin) {
+		struct conductor_request twin = {
+			.kind = REQUEST_VOLUME_CREATE, .group = "g", .name = "twin"};
+
+		volume_args(&twin)->origin = (struct origin_spec){"g", "old"};
+		if (!sim_request(s, &twin, "volume clone"))
+			return false;
+	}
 	request_reuse(&q, REQUEST_VOLUME_DELETE)->cluster_keep_deleted_s = 3600;
 	return sim_request(s, &q, "volume delete");
 }
@@ -50,7 +58,7 @@ void primary_decides_on_a_purge(struct sim *s)
 	struct snapshot_info entry;
 	struct op op;
 
-	if (!keep_a_volume(s) || !find_entry(a, &entry)) {
+	if (!keep_a_volume(s, false) || !find_entry(a, &entry)) {
 		sim_fail(s, "the volume is not kept");
 		return;
 	}
@@ -66,4 +74,17 @@ void primary_decides_on_a_purge(struct sim *s)
 	claim_at_b(s, 20);
 	if (!s->failed && (find_entry(a, &entry) || find_entry(b, &entry)))
 		sim_fail(s, "the entry does not yield to the secondary");
+}
+
+void useless_entries_stay(struct sim *s)
+{
+	struct snapshot_info entry;
+
+	if (!keep_a_volume(s, true)) {
+		sim_fail(s, "the volume is not kept");
+		return;
+	}
+	claim_at_b(s, 12);
+	if (!find_entry(&s->sites[0], &entry))
+		sim_fail(s, "an entry whose blocks a live volume shares has been purged");
 }

@@ -607,6 +607,7 @@ static const struct scenario scenarios[] = {
 	{"failover-with-an-async-site", failover_with_an_async_site, .third = true},
 	{"relayed-requests", relayed_requests_survive_faults, .third = true},
 	{"primary-decides-on-a-purge", primary_decides_on_a_purge, false},
+	{"useless-entries-stay", useless_entries_stay, false},
 	{"deferred-deletion-waits-for-a-record", deferred_deletion_waits_for_a_record, false},
 	{"policy-snapshots-are-shipped", policy_snapshots_are_shipped, .third = true,
 	 .ships = true},

@@ -65,6 +65,7 @@ const char *const sim_mutant_names[] = {"none",
 					"no-grants",
 					"no-reservation",
 					"purge-unchecked",
+					"purge-unmeasured",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -112,7 +113,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 61u
+#define RULES_MUTANTS 62u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

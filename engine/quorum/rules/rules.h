@@ -76,6 +76,7 @@ enum rules_mutant {
 	RULES_MUTANT_NO_GRANTS, /* sched/admission.c: a waiting request does not step aside */
 	RULES_MUTANT_NO_RESERVATION, /* R26: a waiting client can overtake the recorded writer */
 	RULES_MUTANT_PURGE_UNCHECKED, /* ops/reclaim.c: the primary trusts the site that asks */
+	RULES_MUTANT_PURGE_UNMEASURED, /* ops/kept_table.c: an entry's shared blocks count as its own */
 	RULES_MUTANT_COUNT
 };
 

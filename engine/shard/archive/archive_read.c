@@ -22,16 +22,15 @@
 
 #include "engine/shard/archive/archive_resume.h"
 #include "engine/shard/archive/archive_slots.h"
+#include "engine/shard/archive/archive_space.h"
 #include "engine/base/assert.h"
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/pack.h"
-#include "engine/base/saturate.h"
 #include "engine/base/vformat.h"
 #include "engine/shard/ops/command.h"
 #include "engine/port/random.h"
-#include "engine/store/admission.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/stage_progress.h"
@@ -96,6 +95,7 @@ struct archive_read {
 	struct replica_digest digest;
 	struct completion stored; /* one call of the store at a time */
 	struct archive_slots *slots;
+	struct archive_space space;
 	struct pack *pack;
 
 	struct completion *close_done;
@@ -107,22 +107,14 @@ _Static_assert(ARCHIVE_EPOCHS_MAX == EPOCHS_MAX, "all epochs of a group fit");
 
 static void read_step(struct op *op);
 
-/* A full archive tells how much is still to come, so nothing is purged for one that cannot fit. */
-static bool claim_space(struct op *op)
+/* An import that is ending finishes its writes in flight, and waits for nothing. */
+static int claim_space(struct op *op, bool is_full)
 {
 	struct archive_read *a = container_of(op, struct archive_read, op);
-	struct replica_usage staged;
-	uint64_t bytes = 0;
 
-	if (a->phase == READ_DISCARD || a->phase == READ_BROKEN ||
-	    protect_is_drill_name(a->new_name))
-		return false;
-	for (uint32_t i = 0; !a->begin.is_delta && i < a->begin.volume_count; i++)
-		bytes = add_or_max(bytes, a->begin.volumes[i].used_bytes);
-	replica_usage(a->staging, &staged);
-	bytes = sub_or_zero(bytes,
-			    staged.live_bytes + store_import_bytes(a->store, &a->begin.group));
-	return conductor_claim_space(a->c, max_u64(bytes, 1));
+	if (a->phase == READ_DISCARD || a->phase == READ_BROKEN)
+		return is_full ? -ERR_FULL : 0;
+	return archive_space_admit(&a->space, a->staging, is_full);
 }
 
 int archive_read_open(struct env *env, struct conductor *c, struct store *store,
@@ -310,6 +302,7 @@ static int begin_frame(struct archive_read *a)
 	    0)
 		return fail_frame(a, "does not describe a snapshot");
 	a->begun = true;
+	archive_space_init(&a->space, a->c, a->store, b, !protect_is_drill_name(a->new_name));
 	if (a->new_name[0] != '\0')
 		rename_group(a);
 	if (a->progress.token != 0)
@@ -446,7 +439,8 @@ static int data_frame(struct archive_read *a)
 	struct archive_slot *slot = archive_slot_take(a->slots);
 	struct archive_data *m;
 
-	if (slot == NULL)
+	if (slot == NULL ||
+	    (archive_space_is_tight(&a->space) && !archive_slots_are_idle(a->slots)))
 		return 1; /* wait: the store has taken one */
 	m = &slot->m;
 	slot->position = a->progress.position;
@@ -493,6 +487,7 @@ static int labels_frame(struct archive_read *a)
 /* A seed needs every label.  An unrelated group gets the users' labels of the objects that it has. */
 static int labels_store(struct archive_read *a)
 {
+	char source[RESTORE_SOURCE_TEXT_BYTES];
 	const struct replica *r = replica_find(a->store, &a->begin.group);
 	struct snapshot_info info;
 
@@ -507,6 +502,12 @@ static int labels_store(struct archive_read *a)
 		    strncmp(l->key, PROTECT_PREFIX, strlen(PROTECT_PREFIX)) == 0)
 			label_set_remove(&a->labels, &l->owner, l->key);
 	}
+	restore_source_format(&a->space.source, source);
+	if (a->new_name[0] != '\0' &&
+	    label_set_add(&a->labels, &(struct label){.kind = OBJECT_GROUP,
+						      .key = LABEL_RESTORED,
+						      .value = source}) < 0)
+		return -ERR_NOMEM;
 	return replica_stage_labels(a->staging, &a->labels);
 }
 
@@ -692,6 +693,12 @@ static int switched(struct archive_read *a)
 
 /* --- steps --- */
 
+static int fail_block(struct archive_read *a, int rc)
+{
+	return rc == -ERR_FULL ? fail(a, rc, "%s", a->space.refusal)
+			       : fail(a, rc, "cannot import a block: %s", err_text(rc));
+}
+
 static int read_run(struct archive_read *a)
 {
 	int rc;
@@ -699,9 +706,7 @@ static int read_run(struct archive_read *a)
 	switch (a->phase) {
 	case READ_FRAME:
 		rc = archive_slots_rc(a->slots);
-		return rc < 0 ? fail(a, rc, "cannot import a block: %s%s", err_text(rc),
-				     rc == -ERR_FULL ? "; grow the store or delete snapshots" : "")
-			      : frame_next(a);
+		return rc < 0 ? fail_block(a, rc) : frame_next(a);
 	case READ_BASE_OPEN:
 		return base_opened(a);
 	case READ_BASE_DIGEST:
@@ -712,7 +717,7 @@ static int read_run(struct archive_read *a)
 		return truncate_volumes(a);
 	case READ_SETTLE:
 		rc = archive_slots_rc(a->slots);
-		return rc < 0 ? fail(a, rc, "cannot import a block: %s", err_text(rc)) : settled(a);
+		return rc < 0 ? fail_block(a, rc) : settled(a);
 	case READ_DIGEST:
 		return digested(a);
 	case READ_SWITCH:

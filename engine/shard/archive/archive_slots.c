@@ -136,14 +136,15 @@ static bool slot_next(struct archive_slot *s)
 	return true;
 }
 
-static bool slot_awaits_space(struct archive_slot *s)
+static bool slot_awaits_space(struct archive_slot *s, int verdict)
 {
 	struct mono_ns now = clock_now(s->all->clock);
 
 	if (s->stalled_since.v == 0)
 		s->stalled_since = now;
-	if (now.v >= s->stalled_since.v + STALL_NS || !s->all->claim(s->all->wake))
+	if (now.v >= s->stalled_since.v + STALL_NS || verdict != -ERR_AGAIN)
 		return false;
+	s->import.done.rc = -ERR_AGAIN;
 	s->retry.deadline.v = now.v + RETRY_NS;
 	completion_arm(&s->retry.done, &s->op, 1);
 	clock_timer_arm(s->all->clock, &s->retry);
@@ -157,10 +158,9 @@ static void slot_step(struct op *op)
 
 	if (op->waits != 0 || !s->busy)
 		return; /* wait: a piece; a frame */
-	if (s->import.done.rc == -ERR_FULL && s->all->rc == 0 && slot_awaits_space(s)) {
-		s->import.done.rc = -ERR_AGAIN;
+	if (s->import.done.rc == -ERR_FULL && s->all->rc == 0 &&
+	    slot_awaits_space(s, s->all->claim(s->all->wake, true)))
 		return; /* wait: space */
-	}
 	repeats = s->import.done.rc == -ERR_AGAIN && s->stalled_since.v != 0;
 	if (!repeats)
 		s->stalled_since.v = 0;
@@ -168,9 +168,16 @@ static void slot_step(struct op *op)
 		s->all->rc = s->import.done.rc;
 	s->import.done.rc = 0;
 	if (s->all->rc == 0 && (repeats || slot_next(s))) {
-		completion_arm(&s->import.done, op, 1);
-		replica_stage_import(s->staging, &s->import);
-		return; /* wait: the piece */
+		int verdict = s->all->claim(s->all->wake, false);
+
+		if (verdict == 0) {
+			completion_arm(&s->import.done, op, 1);
+			replica_stage_import(s->staging, &s->import);
+			return; /* wait: the piece */
+		}
+		if (slot_awaits_space(s, verdict))
+			return; /* wait: space */
+		s->all->rc = -ERR_FULL;
 	}
 	s->busy = false;
 	op_wake(s->all->wake);

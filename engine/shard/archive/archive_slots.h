@@ -26,8 +26,8 @@ struct archive_slot {
 	bool over, busy;
 };
 
-/* The store is full.  True if space is being freed, so that the piece is tried again. */
-typedef bool archive_space_claim(struct op *wake);
+/* As archive_space_admit().  After -ERR_AGAIN, the piece is tried again. */
+typedef int archive_space_claim(struct op *wake, bool is_full);
 
 /* `wake` is woken whenever a slot becomes free.  -ERR_NOMEM. */
 MUST_CHECK int archive_slots_open(struct env *env, struct op *wake, archive_space_claim *claim,

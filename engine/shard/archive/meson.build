@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 backup_sources = files(
   'archive_read.c',
+  'archive_space.c',
   'archive_resume.c',
   'archive_slots.c',
   'archive_write.c',

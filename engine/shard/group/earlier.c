@@ -161,11 +161,31 @@ static bool copy_is_due(struct group *g)
 	return now_of(g) >= e->copy_at.v;
 }
 
+/* An asynchronous replica claims kept data only for a snapshot whose size it knows. */
+static bool can_measure(const struct group *g)
+{
+	const struct group_earlier *e = &g->features->earlier;
+
+	return shortage_claim_kind(g) == CLAIM_SPARING &&
+	       room_reclaimable_bytes(g->c, CLAIM_SPARING) != 0 &&
+	       !uuid_equal(&e->measured, &e->want.s.uuid);
+}
+
+static bool must_measure(const struct group *g)
+{
+	const struct group_earlier *e = &g->features->earlier;
+	enum store_room room = store_room(g->c->store);
+
+	return can_measure(g) && room != STORE_ROOM_LITTLE &&
+	       (room == STORE_ROOM_LOW || uuid_equal(&e->too_large, &e->want.s.uuid));
+}
+
 static void copy_begin(struct group *g)
 {
 	struct group_earlier *e = &g->features->earlier;
 	struct repl_follow_spec spec = {.site = group_link(g, e->site),
 					.dense = e->dense,
+					.measure = must_measure(g),
 					.group = g->uuid,
 					.purpose = REPL_EARLIER,
 					.earlier = e->want.s,
@@ -173,7 +193,7 @@ static void copy_begin(struct group *g)
 					.like = choose_like(g, e->want.lsn),
 					.wake = &g->op};
 
-	if (store_room(g->c->store) != STORE_ROOM_OK)
+	if (store_room(g->c->store) != STORE_ROOM_OK && !spec.measure)
 		return; /* EA4 */
 	memcpy(spec.name, g->name, sizeof(spec.name));
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
@@ -198,6 +218,8 @@ static void copy_watch(struct group *g)
 		e->dense = false;
 	} else if (fs.state == REPL_FAILED || fs.state == REPL_REFUSED || fs.state == REPL_CLOSED) {
 		e->too_large = fs.rc == -ERR_FULL ? e->want.s.uuid : e->too_large;
+		e->measured = fs.measured ? e->want.s.uuid : (struct uuid){0};
+		e->measured_bytes = fs.differing_bytes;
 		e->dense |= fs.rc == -ERR_CORRUPT || fs.rc == -ERR_IO;
 		e->retry_ms = e->retry_ms == 0 ? RETRY_MIN_MS : e->retry_ms * 2;
 		e->retry_ms = e->retry_ms < RETRY_MAX_MS ? e->retry_ms : RETRY_MAX_MS;
@@ -287,6 +309,8 @@ void earlier_progress(struct group *g)
 				g->name, e->want.s.name);
 		}
 		e->copy_at.v = now_of(g) + RETRY_MAX_MS * MS_NS; /* or until the next session */
+		if (can_measure(g) && uuid_equal(&e->too_large, &e->want.s.uuid))
+			e->copy_at.v = now_of(g) + PURGE_MS * MS_NS;
 		snapshot_sync_rescan(g);
 	}
 	if (!earlier_stop(g))
@@ -501,7 +525,14 @@ uint64_t earlier_missing_bytes(const struct group *g, struct uuid *ret_snapshot)
 	    snapshot_sync_wanted(g, &wanted) == 0)
 		return 0;
 	*ret_snapshot = wanted.s.uuid;
-	return max_u64(missing, uuid_equal(&e->too_large, &wanted.s.uuid));
+	if (shortage_claim_kind(g) != CLAIM_SPARING)
+		return max_u64(missing, uuid_equal(&e->too_large, &wanted.s.uuid));
+	if (!uuid_equal(&e->measured, &wanted.s.uuid))
+		return 0;
+	return max_u64(missing,
+		       sub_or_zero(e->measured_bytes + e->measured_bytes / 16 +
+					   store_room_threshold(g->c->store, STORE_ROOM_LITTLE),
+				   store_writable_bytes(g->c->store)));
 }
 
 void earlier_retry_soon(struct group *g)

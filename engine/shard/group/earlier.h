@@ -58,6 +58,8 @@ struct group_earlier {
 	uint32_t site;	      /* that `want` comes from */
 	struct earlier_one want;
 	struct uuid too_large; /* the last attempt to copy this snapshot ran out of space */
+	struct uuid measured;  /* copying this snapshot takes measured_bytes */
+	uint64_t measured_bytes;
 	bool dense;	       /* the local trees were unreadable: share nothing with them */
 	bool answer_due;       /* `asked` is answered when the list is durable */
 	uint32_t asked;

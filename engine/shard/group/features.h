@@ -24,11 +24,11 @@ struct group_shortage {
 	bool is;
 	bool gave; /* snapshots were deleted for it since it gave up */
 	uint64_t retry_ms, free, needed, missing;
-	bool measure;	/* the next attempt only counts the blocks that differ */
-	bool measured;	/* differing_bytes is known */
-	bool fits;	/* the next attempt is a comparison, which should fit */
-	bool may_purge; /* a shipment has failed, and no entry has been claimed for it yet */
-	bool in_place;	/* an operator has allowed the replica to be discarded (in_place.c) */
+	bool measure;	 /* the next attempt only counts the blocks that differ */
+	bool measured;	 /* differing_bytes is known */
+	bool fits;	 /* the next attempt is a comparison, which should fit */
+	bool fell_short; /* an attempt has failed although it seemed to fit */
+	bool in_place;	 /* an operator has allowed the replica to be discarded (in_place.c) */
 	bool discard_snapshots;
 	bool discarded; /* and it was: the copy has first claim on the freed space */
 	struct space_warning {
@@ -36,6 +36,7 @@ struct group_shortage {
 		struct lsn at; /* its position at the last warning of this primary */
 	} warned[GROUP_PEERS_MAX];
 	uint64_t differing_bytes;
+	uint64_t needed_when_measured;
 	struct mono_ns since, primary_heard;
 	uint64_t free_last; /* at the last look */
 	struct mono_ns tell_at, look_at;

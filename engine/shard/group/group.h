@@ -222,6 +222,8 @@ uint64_t shortage_missing(const struct group *g,
 bool shortage_awaits_purge(const struct group *g, uint32_t site);
 /* The primary has deleted it.  Delete it here too, unless the record is going to arrive. */
 void shortage_forget_snapshot(struct group *g, const struct uuid *snapshot);
+enum claim_kind shortage_claim_kind(const struct group *g); /* of this site's copy */
+bool shortage_would_take_headroom(const struct group *g);
 bool shortage_is_active(const struct group *g); /* this site lacks the space to follow */
 
 /* sick_site.c */

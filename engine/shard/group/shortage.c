@@ -14,7 +14,8 @@
  *              SH4 Until it has more space, a site only measures the resync, which takes none.  That gives the exact shortfall,
  *                  and shows when trims and deletions at the primary have made the resync fit.
  *              SH5 It claims what it lacks from kept data, unless it is a deleted group itself.  An attempt that fails
- *                  although nothing is known to be missing claims one more entry, unless the group has outgrown them all.
+ *                  although nothing is known to be missing claims one more entry for a synchronous copy.  An asynchronous
+ *                  copy claims only what it has measured, with a margin, so that it will then fit.
  * Failure.     A message that is lost is sent again after TELL_MS; a word that is not repeated lapses.
  * Limits.      One shortage per group here, one per peer; one snapshot at a time goes.
  */
@@ -37,6 +38,7 @@
 #define RETRY_MIN_MS 10000u
 #define RETRY_MAX_MS 60000u
 #define LOOK_MS 1000u
+#define MEASURE_MS 15000u /* after this, a measurement is taken to need headroom itself */
 
 /* What the group's volumes take in this store. */
 static uint64_t group_used(const struct group *g)
@@ -176,11 +178,42 @@ static uint64_t certainly_missing(const struct group *g)
 			   store_import_bytes(g->c->store, &g->uuid));
 }
 
-/* SH5.  A shipment cannot be measured, but it needs at least what the volumes have grown by. */
-static bool has_outgrown_kept_data(const struct group *g)
+enum claim_kind shortage_claim_kind(const struct group *g)
 {
-	return sub_or_zero(g->features->space.shortage.needed, group_used(g)) >
-	       add_or_max(store_import_bytes(g->c->store, &g->uuid), g->c->room.reclaimable_bytes);
+	uint32_t site = g->c->o.site;
+
+	return vg_is_sync(&g->view, site) || g->view.config.relocation.to == site ? CLAIM_REQUEST
+										  : CLAIM_SPARING;
+}
+
+/* SH5.  The group may have grown since the measurement. */
+static uint64_t claimed_bytes(const struct group *g)
+{
+	const struct group_shortage *s = &g->features->space.shortage;
+	uint64_t bytes = s->needed;
+	struct store_status st;
+
+	if (shortage_claim_kind(g) != CLAIM_SPARING || (certainly_missing(g) == 0 && !s->fell_short))
+		return certainly_missing(g);
+	if (s->measured)
+		bytes = s->differing_bytes + sub_or_zero(s->needed, s->needed_when_measured);
+	store_status_brief(g->c->store, &st);
+	return sub_or_zero(bytes + (s->fell_short ? bytes / 16 + 3 * st.segment_bytes : bytes / 64),
+			   store_import_bytes(g->c->store, &g->uuid));
+}
+
+bool shortage_would_take_headroom(const struct group *g)
+{
+	const struct group_shortage *s = &g->features->space.shortage;
+
+	if (!s->is || shortage_claim_kind(g) != CLAIM_SPARING)
+		return false;
+	if (s->measured || group_replica(g) == NULL)
+		return certainly_missing(g) != 0;
+	return clock_now(g->c->env->clock).v < s->since.v + MEASURE_MS * MS_NS ||
+	       sub_or_zero(s->needed, group_used(g)) >
+		       add_or_max(store_import_bytes(g->c->store, &g->uuid),
+				  room_reclaimable_bytes(g->c, CLAIM_SPARING));
 }
 
 /* SH5.  The attempt that has just failed seemed to fit. */
@@ -196,14 +229,12 @@ static bool lacks_unknown_amount(const struct group *g)
 bool shortage_awaits_purge(const struct group *g, uint32_t site)
 {
 	const struct peer_space *peer = peer_space_of(g, site, true);
-	uint64_t bytes = site == g->c->o.site ? g->c->room.reclaimable_bytes
+	uint64_t bytes = site == g->c->o.site ? room_reclaimable_bytes(g->c, shortage_claim_kind(g))
 			 : peer != NULL	      ? peer->reclaimable_bytes
 					      : 0;
 
-	if (site == g->c->o.site && has_outgrown_kept_data(g))
-		return false;
 	return bytes != 0 && !is_deleted_group_name(g->name, &g->uuid) &&
-	       bytes >= (site == g->c->o.site ? certainly_missing(g) : shortage_missing(g, site));
+	       bytes >= (site == g->c->o.site ? claimed_bytes(g) : shortage_missing(g, site));
 }
 
 void shortage_begin(struct group *g, const struct repl_follower_status *fs)
@@ -212,9 +243,9 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 	uint64_t now = clock_now(g->c->env->clock).v;
 	bool first = !s->is;
 
-	s->may_purge = !fs->measured && !fs->can_measure && group_replica(g) != NULL &&
-		       !is_deleted_group_name(g->name, &g->uuid);
-	if (!fs->measured && !s->may_purge && lacks_unknown_amount(g))
+	if (!fs->measured)
+		s->fell_short = lacks_unknown_amount(g);
+	if (!fs->measured && s->fell_short && shortage_claim_kind(g) != CLAIM_SPARING)
 		(void)room_claim_more(g->c);
 	if (!s->is) {
 		s->retry_ms = RETRY_MIN_MS;
@@ -233,8 +264,10 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 	s->is = true;
 	s->discarded = false;
 	s->measured |= fs->measured;
-	if (fs->measured)
+	if (fs->measured) {
 		s->differing_bytes = fs->differing_bytes;
+		s->needed_when_measured = s->primary_heard.v >= s->since.v ? s->needed : UINT64_MAX;
+	}
 	s->fits = fs->measured && fs->differing_bytes <= store_import_bytes(g->c->store, &g->uuid);
 	s->measure = fs->can_measure && !s->fits; /* SH4 */
 	s->look_at.v =
@@ -308,9 +341,7 @@ void shortage_progress(struct group *g)
 	if (s->free == 0)
 		s->free = free_bytes + 1;
 	s->missing = missing(g, &st);
-	(void)room_claim(g->c, certainly_missing(g));
-	if (s->may_purge && s->primary_heard.v >= s->since.v && !has_outgrown_kept_data(g))
-		s->may_purge = !room_claim_more(g->c);
+	(void)room_claim_as(g->c, shortage_claim_kind(g), claimed_bytes(g));
 	if (s->missing != before)
 		s->tell_at.v = 0;
 	if (shortage_has_more(g, &st)) {

@@ -3,11 +3,11 @@
  * Kept data: deleted volumes, deleted groups, and the snapshots that a policy keeps as the last copy of a
  * deleted volume.  This file lists the entries of a group, orders them, and estimates their size.
  *
- * The store does not know which blocks only one snapshot has, and finding out would mean reading its maps.
- * But an LSN is a position in the journal, so two versions of a volume differ by no more than the distance
+ * The estimate tells placement how much of a copy a new site could do without; purges are decided by measurement
+ * (kept_table.c).  An LSN is a position in the journal, so two versions of a volume differ by no more than the distance
  * between their LSNs, plus what was trimmed.  We follow each volume through the snapshots to its live version,
  * and add up what can have been written only into entries.  The result is exact for a volume that no other
- * snapshot has, and otherwise too high, so that nothing is refused that a purge could have admitted.
+ * snapshot has, and otherwise too high.
  */
 #include "engine/shard/ops/kept.h"
 

@@ -105,6 +105,7 @@ bool request_makes_clone(const struct group *g); /* its CLONE record is not writ
 MUST_CHECK int room_check_new_group(struct conductor_request *r);
 /* These return 0, -ERR_AGAIN or a refusal. */
 MUST_CHECK int room_check_volume(struct conductor_request *r, struct group *g);
+MUST_CHECK int room_check_restore(struct conductor_request *r, struct group *g); /* if it is one */
 MUST_CHECK int room_check_snapshot(struct conductor_request *r, const struct group *g,
 				   uint64_t bytes); /* for snapshot_admit.c; r may be NULL */
 MUST_CHECK int room_check_clone(struct conductor_request *r);

@@ -7,17 +7,20 @@
  * serves them, and the oldest goes first.  Only a group's serving primary purges, so the store asks it, and the
  * primary checks the entry again.  A replica that receives no records deletes its copy once the primary has answered.
  *
- * A claim starts a round, which purges one entry after another until they can have freed enough.  The next round
- * starts only when the store has stopped freeing and the space is claimed again, so no more is purged than is needed.
- * Entries are also purged for other stores, at their deadline and by command, and those count in the same way.
+ * A claim starts a round only if a measurement shows a set of entries that frees enough (kept_table.c).  The round
+ * purges that set, and ends early if any other entry leaves the store.  The next round starts only when the store has
+ * stopped freeing and the space is claimed again, so no more is purged than is needed.
  */
 #include "engine/shard/ops/reclaim.h"
 
+#include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/ops/deleted.h"
+#include "engine/shard/ops/kept_table.h"
 #include "engine/shard/ops/request_volume.h"
+#include "engine/shard/ops/restore_space.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/protect.h"
 #include "proto/repl.h"
@@ -36,31 +39,33 @@
 #define BUSY_NS (5 * SEC_NS)	  /* a busy store is always freeing something */
 #define PATIENCE_NS (30 * SEC_NS) /* even if its space keeps growing, or is being recounted */
 #define CLAIM_GAP_NS (2 * SEC_NS) /* claims that are closer than this are one wait */
+#define URGENT_NS (3 * SEC_NS)	  /* for which a client's write waits for a measurement */
 #define ALMOST_FULL_NS (500 * MS_NS)
 
+#define ENTRY_NAME_BYTES (2 * NAME_BYTES_MAX + 2)
 #define CAUSE_SPACE "its space is needed"
 
 enum purge_answer { PURGE_DONE, PURGE_DECLINED };
 
 struct reclaim {
+	struct conductor *c;
 	bool has_entries;
 	struct mono_ns survey_at, refresh_at;
+	struct kept_table table;
+	uint64_t digest; /* of what the table was built from */
 	/* The entry that is being purged. */
 	struct {
 		struct uuid group, id; /* nil: there is none */
-		uint64_t bytes;
 		bool absent, answered;
 		struct mono_ns ask_at, until;
 	} victim;
 	struct {
-		uint64_t wanted_bytes, purged_bytes;
-		uint64_t removed_bytes; /* of all entries that have gone since, for any reason */
-		uint64_t reclaimable_bytes; /* when it began */
+		uint64_t offered_bytes; /* when it began */
 		struct mono_ns ended;
-		bool active;
+		bool active, spares;
 	} round;
 	struct mono_ns claimed_since, claimed_at, grew_at, almost_full_since, removed_at;
-	uint64_t writable_bytes, entry_bytes;
+	uint64_t writable_bytes;
 	/* Entries whose primary has declined or has not answered, and whole groups. */
 	struct exclusion {
 		struct uuid id;
@@ -77,7 +82,22 @@ static uint64_t now_ns(const struct conductor *c)
 int reclaim_open(struct conductor *c)
 {
 	c->reclaim = calloc(1, sizeof(*c->reclaim));
-	return c->reclaim != NULL ? 0 : -ERR_NOMEM;
+	if (c->reclaim == NULL)
+		return -ERR_NOMEM;
+	c->reclaim->c = c;
+	return 0;
+}
+
+void reclaim_free(struct conductor *c)
+{
+	if (c->reclaim != NULL)
+		kept_table_free(&c->reclaim->table);
+	free(c->reclaim);
+}
+
+bool reclaim_is_idle(const struct conductor *c)
+{
+	return kept_table_is_idle(&c->reclaim->table);
 }
 
 /* --- what can yield --- */
@@ -120,54 +140,44 @@ static bool can_yield(const struct group *g, const struct kept *k)
 	       !is_excluded(g->c, &g->uuid) && primary_can_purge(g);
 }
 
-static bool find_first(const struct group *g, struct kept *ret)
+static bool is_destaged(const struct kept *k)
 {
-	struct kept k;
-
-	ret->kind = KEPT_NOTHING;
-	for (uint32_t cursor = 0; kept_next(g, &cursor, &k);)
-		if (can_yield(g, &k) &&
-		    (ret->kind == KEPT_NOTHING || kept_yields_before(&k.order, &ret->order)))
-			*ret = k;
-	return ret->kind != KEPT_NOTHING;
-}
-
-static uint64_t entry_bytes(const struct group *g)
-{
-	uint64_t bytes = 0;
-	struct kept k;
-
-	for (uint32_t cursor = 0; kept_next(g, &cursor, &k);)
-		bytes += k.absent ? 0 : kept_bytes_max(g, &k);
-	return bytes;
+	return k->kind == KEPT_GROUP || k->snapshot.pinned || k->snapshot.missing;
 }
 
 static const struct group_reclaim *survey_group(const struct group *g)
 {
 	struct group_reclaim *s = &g->ops->reclaim;
 	uint64_t version = replica_labels_version(group_replica(g));
+	bool yields_whole = false, is_settled = true;
 	struct kept k;
 
 	if (s->labels_version == version && s->cfg == g->view.cfg &&
-	    (!s->has_entries ||
+	    ((!s->has_entries && !s->has_restored) ||
 	     (s->exclusions == g->c->reclaim->exclusion_count && now_ns(g->c) < s->valid_until.v)))
 		return s;
-	*s = (struct group_reclaim){.has_entries = kept_next(g, &(uint32_t){0}, &k),
+	*s = (struct group_reclaim){.digest = restore_space_group_digest(g),
 				    .labels_version = version,
 				    .cfg = g->view.cfg,
 				    .exclusions = g->c->reclaim->exclusion_count,
-				    .counted_bytes = s->counted_bytes,
 				    .noted = s->noted,
 				    .purge_cfg = s->purge_cfg};
-	s->entry_bytes = s->has_entries ? entry_bytes(g) : 0;
-	s->can_yield = s->has_entries && find_first(g, &k);
-	s->first = s->can_yield ? k.order : s->first;
-	if (s->can_yield && kept_find(g, &g->uuid, &k) && can_yield(g, &k))
-		s->group_bytes = kept_bytes_max(g, &k);
-	else if (s->can_yield)
+	s->has_restored = s->digest != 0;
+	for (uint32_t cursor = 0; has_replica(g) && kept_next(g, &cursor, &k);) {
+		bool yields = can_yield(g, &k);
+		const uint64_t state[] = {yields, k.absent, is_destaged(&k), k.order.time.v,
+					  k.order.precedes_failover};
+
+		s->has_entries = true;
+		s->can_yield |= yields;
+		s->digest += crc64(crc64(0, &k.id, sizeof(k.id)), state, sizeof(state));
+		yields_whole |= yields && k.kind == KEPT_GROUP;
+		is_settled &= k.absent || (is_destaged(&k) && k.obstacle != KEPT_IN_USE);
+	}
+	if (s->can_yield && !yields_whole)
 		s->snapshots = kept_snapshots_size(g, can_yield);
 	s->valid_until.v = now_ns(g->c) + (uint64_t)s->snapshots.visits * VISIT_NS +
-			   (s->can_yield && !s->snapshots.pending ? ESTIMATE_NS : ASK_NS);
+			   (s->can_yield == s->has_entries && is_settled ? ESTIMATE_NS : ASK_NS);
 	return s;
 }
 
@@ -176,68 +186,103 @@ uint64_t reclaim_group_bytes(const struct group *g)
 	return has_replica(g) ? survey_group(g)->snapshots.bytes : 0;
 }
 
-/*
- * Each group is compared by itself, or a new entry elsewhere would hide a removal.  An undelete looks like a
- * purge, which can only delay the next one.
- */
-static void note_removals(struct conductor *c)
+/* Returns their number.  `ret` may be NULL. */
+static uint32_t list_entries(struct conductor *c, struct kept_row *ret)
 {
-	struct reclaim *x = c->reclaim;
-	uint64_t bytes = 0, remaining = 0;
+	uint32_t count = 0;
+	struct kept k;
 
 	LIST_FOR_EACH(link, &c->groups) {
 		const struct group *g = container_of(link, struct group, link);
-		uint64_t present = has_replica(g) ? survey_group(g)->entry_bytes : 0;
 
-		remaining += min_u64(present, g->ops->reclaim.counted_bytes);
-		g->ops->reclaim.counted_bytes = present;
-		bytes += present;
+		if (!g->ops->reclaim.has_entries || !has_replica(g))
+			continue;
+		for (uint32_t cursor = 0; kept_next(g, &cursor, &k); count += !k.absent)
+			if (ret != NULL && !k.absent)
+				ret[count] = (struct kept_row){
+					.group = g->uuid,
+					.id = k.id,
+					.order = k.order,
+					.can_yield = can_yield(g, &k),
+					.is_spared = restore_space_spares(g, &k),
+					.is_destaged = is_destaged(&k),
+					.bytes = is_destaged(&k) ? kept_bytes_max(g, &k)
+								 : g->ops->reclaim.snapshots.bytes};
 	}
-	if (remaining < x->entry_bytes) {
-		x->round.removed_bytes += x->entry_bytes - remaining;
-		x->removed_at.v = now_ns(c);
-	}
-	x->entry_bytes = bytes;
+	return count;
 }
 
-static uint64_t round_bytes(const struct reclaim *x)
+/* An undelete looks like a purge, which can only delay the next one. */
+static void rebuild_table(struct conductor *c, uint64_t digest)
 {
-	return max_u64(x->round.purged_bytes, x->round.removed_bytes);
+	struct kept_row *rows = calloc(list_entries(c, NULL) + 1, sizeof(*rows));
+	struct reclaim *x = c->reclaim;
+
+	if (rows == NULL || !restore_space_collect(c)) {
+		free(rows);
+		return;
+	}
+	if (kept_table_replace(&x->table, rows, list_entries(c, rows)))
+		x->removed_at.v = now_ns(c);
+	x->digest = digest;
+	op_wake(&c->op);
 }
 
 /* What a round has purged counts until it shows as writable space. */
-static void survey_store(struct conductor *c)
+static void publish_total(struct conductor *c)
 {
 	struct reclaim *x = c->reclaim;
-	uint64_t snapshots = 0, groups = 0, total;
+	struct kept_total total = kept_table_total(&x->table);
+	uint64_t others = total.bytes - total.spared_bytes, occupied;
 	struct store_status store;
-	bool pending = false;
 
-	note_removals(c);
+	store_status_brief(c->store, &store);
+	occupied = sub_or_zero(store.bytes, store_writable_bytes(c->store));
+	total.bytes = min_u64(total.bytes, occupied);
+	total.spared_bytes = sub_or_zero(total.bytes, others);
+	if (x->round.active)
+		total.bytes = max_u64(total.bytes, x->round.offered_bytes);
+	if (total.bytes != 0 || total.is_pending)
+		room_note_reclaimable(c);
+	room_set_reclaimable(c, total.bytes, total.spared_bytes, total.is_pending);
+}
+
+void reclaim_survey(struct conductor *c)
+{
+	uint64_t digest = restore_space_offers_digest(c);
+	struct reclaim *x = c->reclaim;
+
 	x->has_entries = false;
 	x->survey_at.v = now_ns(c) + SURVEY_NS;
 	LIST_FOR_EACH(link, &c->groups) {
 		const struct group *g = container_of(link, struct group, link);
-		const struct group_reclaim *s = has_replica(g) ? survey_group(g) : NULL;
 
-		if (s == NULL)
+		if (g->known.dropped || group_replica(g) == NULL)
 			continue;
-		x->has_entries |= s->has_entries;
-		snapshots = add_or_max(snapshots, s->snapshots.bytes);
-		groups = add_or_max(groups, s->group_bytes);
-		pending |= s->snapshots.pending;
-		if (s->can_yield)
-			room_note_reclaimable(c);
+		digest += survey_group(g)->digest;
+		x->has_entries |= g->ops->reclaim.has_entries;
 	}
-	store_status_brief(c->store, &store);
-	snapshots = min_u64(snapshots,
-			    pending ? sub_or_zero(store.bytes, store_writable_bytes(c->store))
-				    : store_shared_bytes(c->store));
-	total = add_or_max(snapshots, groups);
-	if (x->round.active)
-		total = max_u64(total, min_u64(add_or_max(total, round_bytes(x)),
-					       x->round.reclaimable_bytes));
-	room_set_reclaimable(c, total, pending);
+	if (digest != x->digest)
+		rebuild_table(c, digest);
+	publish_total(c);
+}
+
+/* The sizes may be about to rise, so the request waits for a moment. */
+void reclaim_demand(struct conductor *c)
+{
+	struct kept_table *t = &c->reclaim->table;
+
+	kept_table_demand(t, c);
+	if (t->count != 0 && t->rows[0].can_yield)
+		room_note_reclaimable(c);
+}
+
+static const struct group *find_row(const struct reclaim *x, const struct kept_row *row,
+				    struct kept *ret)
+{
+	const struct group *g = conductor_group(x->c, &row->group);
+
+	return has_replica(g) && kept_find(g, &row->id, ret) && !ret->absent ? g : NULL;
 }
 
 void reclaim_refresh(struct conductor *c)
@@ -245,7 +290,7 @@ void reclaim_refresh(struct conductor *c)
 	if (c->stopping || c->store_failed || now_ns(c) < c->reclaim->refresh_at.v)
 		return;
 	c->reclaim->refresh_at.v = now_ns(c) + REFRESH_NS;
-	survey_store(c);
+	reclaim_survey(c);
 }
 
 /* --- at the primary --- */
@@ -313,15 +358,14 @@ static bool purge_expired(struct group *g)
 }
 
 static void send_entry(struct conductor *c, enum cluster_message type, const struct uuid *group,
-		       const struct uuid *id, enum purge_answer answer, uint32_t link)
+		       const struct uuid *id, uint8_t detail, uint32_t link)
 {
 	struct cursor out;
 
 	cluster_message_begin(c, type, &out);
 	put_bytes(&out, group->b, sizeof(group->b));
 	put_bytes(&out, id->b, sizeof(id->b));
-	if (type == CLUSTER_PURGE_ANSWER)
-		put_u8(&out, (uint8_t)answer);
+	put_u8(&out, detail);
 	cluster_message_send(c, &out, link);
 }
 
@@ -339,7 +383,8 @@ static bool is_left_at(const struct group *g, uint32_t site, const struct uuid *
  * A group that is suspended until the asking site is back can append no record.  That site may then delete its own
  * copy, because the primary still has the entry.  A purge that is under way gets no answer until it has committed.
  */
-static void purge_asked(struct group *g, const struct link_msg *m, const struct uuid *id)
+static void purge_asked(struct group *g, const struct link_msg *m, const struct uuid *id,
+			bool spares)
 {
 	enum purge_answer answer = PURGE_DECLINED;
 	char cause[SITE_NAME_BYTES_MAX + 32];
@@ -351,6 +396,8 @@ static void purge_asked(struct group *g, const struct link_msg *m, const struct 
 	if (!kept_find(g, id, &k) || k.absent) {
 		if (replica_tombstone(group_replica(g), id) != NULL || is_left_at(g, m->site, id))
 			answer = PURGE_DONE;
+	} else if (spares && restore_space_spares(g, &k)) {
+		answer = PURGE_DECLINED; /* that site has yet to learn of the restore */
 	} else if ((k.obstacle == KEPT_FREE ||
 		    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_PURGE_UNCHECKED)) &&
 		   sweep_may_write(g)) {
@@ -360,7 +407,8 @@ static void purge_asked(struct group *g, const struct link_msg *m, const struct 
 		   shortage_missing(g, m->site) != 0) {
 		answer = PURGE_DONE;
 	}
-	send_entry(g->c, CLUSTER_PURGE_ANSWER, &g->uuid, id, answer, repl_link(m->site, m->shard));
+	send_entry(g->c, CLUSTER_PURGE_ANSWER, &g->uuid, id, (uint8_t)answer,
+		   repl_link(m->site, m->shard));
 }
 
 /* --- at the store that needs the space --- */
@@ -373,6 +421,7 @@ static void exclude_victim(struct conductor *c)
 	x->exclusions[x->exclusion_count++ % EXCLUSIONS_MAX] = (struct exclusion){
 		x->victim.answered ? x->victim.group : x->victim.id, {now_ns(c) + EXCLUDE_NS}};
 	x->victim.id = (struct uuid){0};
+	kept_table_drop_plan(&x->table);
 }
 
 static void purge_answered(struct group *g, const struct link_msg *m, const struct uuid *id,
@@ -404,7 +453,6 @@ static void choose_victim(const struct group *g, const struct kept *k)
 	memset(&x->victim, 0, sizeof(x->victim));
 	x->victim.group = g->uuid;
 	x->victim.id = k->id;
-	x->victim.bytes = kept_bytes_max(g, k);
 	x->victim.absent = k->absent;
 	x->victim.until.v = now_ns(g->c) + ANSWER_NS;
 }
@@ -418,7 +466,6 @@ static void victim_progress(struct conductor *c)
 
 	if (!has_replica(g) || !kept_find(g, &x->victim.id, &k) ||
 	    (x->victim.absent ? x->victim.answered : k.absent)) {
-		x->round.purged_bytes = add_or_max(x->round.purged_bytes, x->victim.bytes);
 		x->round.ended.v = now;
 		if (g != NULL)
 			g->ops->reclaim.valid_until.v = 0;
@@ -431,7 +478,7 @@ static void victim_progress(struct conductor *c)
 		if (g->open_epoch != 0)
 			(void)purge(g, &k, CAUSE_SPACE);
 		else
-			send_entry(c, CLUSTER_PURGE_ASK, &g->uuid, &k.id, PURGE_DONE,
+			send_entry(c, CLUSTER_PURGE_ASK, &g->uuid, &k.id, x->round.spares,
 				   group_link(g, g->view.primary));
 	}
 }
@@ -453,28 +500,24 @@ static bool has_full_older_peer(const struct group *g)
 static const struct group *find_oldest(const struct conductor *c, bool for_older_peer,
 				       struct kept *ret)
 {
-	const struct group *best = NULL;
+	const struct kept_table *t = &c->reclaim->table;
 
-	LIST_FOR_EACH(link, &c->groups) {
-		const struct group *g = container_of(link, struct group, link);
+	for (uint32_t i = 0; i < t->count; i++) {
+		const struct group *g = find_row(c->reclaim, &t->rows[i], ret);
 
-		if (has_replica(g) && survey_group(g)->can_yield &&
-		    (!for_older_peer || has_full_older_peer(g)) &&
-		    (best == NULL ||
-		     kept_yields_before(&g->ops->reclaim.first, &best->ops->reclaim.first)))
-			best = g;
+		if (g != NULL && can_yield(g, ret) && (!for_older_peer || has_full_older_peer(g)))
+			return g;
 	}
-	return best != NULL && find_first(best, ret) ? best : NULL;
+	return NULL;
 }
 
-static void round_begin(struct conductor *c, uint64_t bytes)
+static void round_begin(struct conductor *c, enum claim_kind kind)
 {
 	struct reclaim *x = c->reclaim;
 
 	x->round.active = true;
-	x->round.wanted_bytes = bytes;
-	x->round.purged_bytes = x->round.removed_bytes = 0;
-	x->round.reclaimable_bytes = c->room.reclaimable_bytes;
+	x->round.spares = kind == CLAIM_SPARING;
+	x->round.offered_bytes = c->room.reclaimable_bytes;
 	x->round.ended.v = 0;
 	x->claimed_since.v = now_ns(c);
 }
@@ -490,29 +533,41 @@ static bool is_quiet(const struct conductor *c, struct mono_ns since)
 	return now >= since.v + (now < c->reclaim->grew_at.v + SETTLE_NS ? PATIENCE_NS : BUSY_NS);
 }
 
+static bool choose_planned_victim(struct conductor *c)
+{
+	struct kept_table *t = &c->reclaim->table;
+	struct kept k;
+
+	for (uint32_t i = 0; i < t->count; i++) {
+		const struct group *g =
+			t->rows[i].is_planned ? find_row(c->reclaim, &t->rows[i], &k) : NULL;
+
+		if (g != NULL) {
+			choose_victim(g, &k);
+			return true;
+		}
+	}
+	return false;
+}
+
 static void round_progress(struct conductor *c)
 {
 	struct reclaim *x = c->reclaim;
-	const struct group *g;
-	struct kept k;
 
-	if (!uuid_is_nil(&x->victim.id))
+	if (!uuid_is_nil(&x->victim.id)) {
 		victim_progress(c);
-	if (!uuid_is_nil(&x->victim.id))
-		return;
-	if (x->round.wanted_bytes != 0)
-		note_removals(c);
-	g = round_bytes(x) < x->round.wanted_bytes ? find_oldest(c, false, &k) : NULL;
-	if (g != NULL) {
-		choose_victim(g, &k);
+		if (!uuid_is_nil(&x->victim.id))
+			return;
+		reclaim_survey(c);
+	}
+	if (choose_planned_victim(c)) {
 		victim_progress(c);
 		return;
 	}
-	x->round.wanted_bytes = 0;
 	if (now_ns(c) >= x->round.ended.v + SETTLE_NS && is_quiet(c, x->round.ended)) {
 		x->round.active = false;
 		room_end_claims(c);
-		survey_store(c);
+		reclaim_survey(c);
 	}
 }
 
@@ -530,7 +585,7 @@ static bool a_volume_is_being_deleted(const struct conductor *c)
 
 /*
  * A copy gives its space back if it does not fit, and claims what it lacks when it knows that.  A drill's copy gives
- * it back in any case.
+ * it back in any case.  An asynchronous replica that has outgrown the store would take any headroom at once.
  */
 static bool a_copy_is_under_way(const struct conductor *c)
 {
@@ -538,7 +593,8 @@ static bool a_copy_is_under_way(const struct conductor *c)
 		const struct group *g = container_of(link, struct group, link);
 
 		if ((g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING) ||
-		    earlier_is_copying(g) || (has_replica(g) && protect_is_drill_name(g->name)))
+		    shortage_would_take_headroom(g) || earlier_is_copying(g) ||
+		    (has_replica(g) && protect_is_drill_name(g->name)))
 			return true;
 	}
 	return c->importing;
@@ -573,54 +629,83 @@ static bool may_begin_round(struct conductor *c)
 	x->claimed_at.v = now_ns(c);
 	if (x->round.active || !is_quiet(c, x->claimed_since) || a_volume_is_being_deleted(c))
 		return false;
-	note_removals(c);
+	reclaim_survey(c);
 	return is_quiet(c, x->claimed_since);
+}
+
+/* Only an urgent claim is ever answered without a measurement, and then with one entry. */
+static bool answer_claim(struct conductor *c, enum claim_kind kind, uint64_t bytes)
+{
+	struct reclaim *x = c->reclaim;
+	const struct group *g;
+	struct kept k;
+
+	if (bytes == 0 || bytes > room_reclaimable_bytes(c, kind))
+		return false;
+	kept_table_demand(&x->table, c);
+	if (!may_begin_round(c))
+		return false;
+	if (!kept_table_plan(&x->table, c, bytes, kind == CLAIM_SPARING)) {
+		if (kind != CLAIM_URGENT || now_ns(c) < x->claimed_since.v + URGENT_NS)
+			return false;
+		g = find_oldest(c, false, &k);
+		if (g == NULL)
+			return false;
+		choose_victim(g, &k);
+	}
+	round_begin(c, kind);
+	round_progress(c);
+	return true;
 }
 
 void reclaim_store_progress(struct conductor *c)
 {
 	struct reclaim *x = c->reclaim;
-	uint64_t claimed = room_take_claim(c), writable;
+	uint64_t claimed[CLAIM_KINDS], writable;
 
+	room_take_claims(c, claimed);
+	if (kept_table_progress(&x->table, c))
+		x->survey_at.v = 0;
 	if (c->stopping || c->store_failed ||
-	    (!x->has_entries && !x->round.active && c->room.reclaimable_bytes == 0 && claimed == 0))
+	    (!x->has_entries && !x->round.active && c->room.reclaimable_bytes == 0))
 		return;
 	writable = store_writable_bytes(c->store);
 	if (writable > x->writable_bytes)
 		x->grew_at.v = now_ns(c);
 	x->writable_bytes = writable;
 	if (now_ns(c) >= x->survey_at.v)
-		survey_store(c);
+		reclaim_survey(c);
 	if (x->round.active) {
 		round_progress(c);
 		return;
 	}
-	if (now_ns(c) >= c->room.reclaimable_until.v)
-		return;
-	claimed = max_u64(claimed, missing_headroom(c));
-	if (claimed != 0 && may_begin_round(c)) {
-		round_begin(c, claimed);
-		round_progress(c);
-	}
+	if (room_is_full(c))
+		kept_table_demand(&x->table, c);
+	for (enum claim_kind kind = 0; kind < CLAIM_KINDS; kind++)
+		if (answer_claim(c, kind, claimed[kind]))
+			return;
+	(void)answer_claim(c, CLAIM_SPARING, missing_headroom(c));
 }
 
 /*
  * This replica cannot copy a snapshot for lack of space.  If that snapshot is itself the entry that should yield
- * first, purging it is what ends the wait.
+ * first, purging it is what completes a synchronous copy.  An asynchronous one does without the entry.
  */
 static void make_room_for_snapshot(struct group *g, const struct uuid *snapshot, uint64_t bytes)
 {
+	enum claim_kind kind = shortage_claim_kind(g);
 	struct kept wanted, oldest;
+	bool is_entry = kept_find(g, snapshot, &wanted);
 
-	if (g->open_epoch != 0 || !kept_find(g, snapshot, &wanted) ||
+	if (is_entry && kind == CLAIM_SPARING)
+		return;
+	if (g->open_epoch != 0 || !is_entry ||
 	    (bytes <= g->c->room.reclaimable_bytes && find_oldest(g->c, false, &oldest) != NULL &&
 	     kept_yields_before(&oldest.order, &wanted.order))) {
-		if (!group_is_deleted(g) && room_claim(g->c, bytes) && may_begin_round(g->c)) {
-			round_begin(g->c, bytes);
+		if (!group_is_deleted(g) && answer_claim(g->c, kind, bytes))
 			earlier_retry_soon(g);
-		}
 	} else if (primary_can_purge(g) && !is_excluded(g->c, snapshot) && may_begin_round(g->c)) {
-		round_begin(g->c, 0);
+		round_begin(g->c, kind);
 		choose_victim(g, &wanted);
 		earlier_retry_soon(g);
 	}
@@ -666,7 +751,7 @@ bool reclaim_progress(struct group *g)
 		room_note_reclaimable(c); /* that primary purges when this store is full */
 	if (s->can_yield && has_full_older_peer(g) && may_begin_round(c) &&
 	    (owner = find_oldest(c, true, &k)) != NULL) {
-		round_begin(c, 0);
+		round_begin(c, CLAIM_URGENT);
 		choose_victim(owner, &k);
 	}
 	return sweep_may_write(g) && purge_expired(g);
@@ -687,25 +772,26 @@ void reclaim_receive(struct conductor *c, const struct link_msg *m, uint8_t type
 {
 	struct uuid group, id;
 	struct group *g;
-	uint8_t answer;
+	uint8_t detail;
 
 	if (c->stopping || c->store_failed)
 		return;
 	if (type == CLUSTER_SPACE_CLAIM) {
 		uint64_t missing = sub_or_zero(get_u64(in), store_writable_bytes(c->store));
 
+		reclaim_demand(c);
 		if (cursor_ok(in) && missing != 0)
 			(void)room_claim(c, missing);
 		return;
 	}
 	get_bytes(in, group.b, sizeof(group.b));
 	get_bytes(in, id.b, sizeof(id.b));
-	answer = type == CLUSTER_PURGE_ANSWER ? get_u8(in) : 0;
+	detail = type == CLUSTER_PURGE_ANSWER || cursor_left(in) != 0 ? get_u8(in) : 0;
 	g = cursor_ok(in) ? conductor_group(c, &group) : NULL;
 	if (has_replica(g) && type == CLUSTER_PURGE_ASK)
-		purge_asked(g, m, &id);
+		purge_asked(g, m, &id, detail != 0);
 	else if (has_replica(g))
-		purge_answered(g, m, &id, answer);
+		purge_answered(g, m, &id, detail);
 }
 
 /* --- entries that cannot yield --- */
@@ -728,6 +814,42 @@ static const char *obstacle_text(const struct group *g, const struct kept *k)
 				    : "a reachable primary serves its group";
 }
 
+static void name_entry(const struct group *g, const struct kept *k, char ret[ENTRY_NAME_BYTES])
+{
+	if (k->kind == KEPT_GROUP)
+		snprintf(ret, ENTRY_NAME_BYTES, "%s", k->name);
+	else
+		snprintf(ret, ENTRY_NAME_BYTES, "%s%c%s", g->name,
+			 k->kind == KEPT_VOLUME ? '/' : '@', k->name);
+}
+
+bool reclaim_describe_spared(const struct conductor *c, char ret[KEPT_OBSTACLE_BYTES])
+{
+	static const char *const recovery[] = {[KEPT_LAST_COPY] = "clone",
+					       [KEPT_VOLUME] = "volume undelete",
+					       [KEPT_GROUP] = "group undelete"};
+	const struct kept_table *t = &c->reclaim->table;
+	char name[ENTRY_NAME_BYTES];
+	struct kept k;
+
+	for (uint32_t i = t->count; i-- > 0;) {
+		const struct group *g =
+			t->rows[i].is_spared ? find_row(c->reclaim, &t->rows[i], &k) : NULL;
+
+		if (g == NULL)
+			continue;
+		name_entry(g, &k, name);
+		return snprintf(
+			       ret, KEPT_OBSTACLE_BYTES,
+			       "deleted data that is newer than its backup is kept: recover it with "
+			       "'twinshore %s %s%s', or free its space with 'twinshore %s %s'",
+			       recovery[k.kind], name, k.kind == KEPT_LAST_COPY ? " NAME" : "",
+			       k.kind == KEPT_LAST_COPY ? "snapshot delete" : "deleted purge",
+			       name) > 0;
+	}
+	return false;
+}
+
 bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
 			       char ret[KEPT_OBSTACLE_BYTES])
 {
@@ -744,16 +866,12 @@ bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
 		    vg_site_index(&g->view, site) < 0)
 			continue;
 		for (uint32_t cursor = 0; kept_next(g, &cursor, &k);) {
-			char name[2 * NAME_BYTES_MAX + 2];
+			char name[ENTRY_NAME_BYTES];
 
 			if (k.absent || can_yield(g, &k) || kept_bytes_max(g, &k) <= most)
 				continue;
 			most = kept_bytes_max(g, &k);
-			snprintf(name, sizeof(name), "%s%s%s", k.kind == KEPT_GROUP ? "" : g->name,
-				 k.kind == KEPT_GROUP	 ? ""
-				 : k.kind == KEPT_VOLUME ? "/"
-							 : "@",
-				 k.name);
+			name_entry(g, &k, name);
 			if (snprintf(
 				    ret, KEPT_OBSTACLE_BYTES,
 				    "%s is kept after a deletion, and cannot be purged ('twinshore %s %s') until %s",
@@ -763,5 +881,5 @@ bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
 				return false;
 		}
 	}
-	return most != 0;
+	return most != 0 || (site == c->o.site && reclaim_describe_spared(c, ret));
 }

@@ -209,7 +209,7 @@ int provision_volume(struct conductor_request *r, struct group *g, struct record
 {
 	struct request_state *s = request_state(r);
 	int rc = replica_slot_choose(group_replica(g), &rec->slot);
-	char origin[ORIGIN_TEXT_BYTES];
+	char origin[ORIGIN_TEXT_BYTES], restored[RESTORE_SOURCE_TEXT_BYTES];
 	struct record_draft d;
 
 	if (rc == -ERR_FULL)
@@ -245,6 +245,9 @@ int provision_volume(struct conductor_request *r, struct group *g, struct record
 		deleted_draft_inheritance(&d, group_replica(g), &s->snapshot, &rec->uuid);
 	} else if (origin[0] != '\0') {
 		draft_label(&d, LABEL_ORIGIN, origin);
+	} else if (volume_args(r)->is_restore) {
+		restore_source_format(&volume_args(r)->restored, restored);
+		draft_label(&d, LABEL_RESTORED, restored);
 	}
 	rc = draft_terms(r, g, &d);
 	return rc < 0 ? rc : draft_finish(r, g, &d, REQ_ASKED);

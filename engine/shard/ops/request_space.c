@@ -17,6 +17,7 @@
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/request_snap.h"
 #include "engine/shard/ops/request_volume.h"
+#include "engine/shard/ops/restore_space.h"
 #include "engine/store/volume_create.h"
 #include "proto/protect.h"
 
@@ -26,7 +27,8 @@
 #define LAST_LOOK_NS (500 * MS_NS)   /* a refusal says more than a timeout */
 #define ASK_NS (100 * MS_NS)
 
-#define HEADROOM_BYTES (4 * FULL_BYTES) /* that new groups leave for the existing ones */
+#define HEADROOM_BYTES (4 * FULL_BYTES)	      /* that new groups leave for the existing ones */
+#define RESTORE_MARGIN_BYTES (2 * FULL_BYTES) /* so that a restore does not leave the store full */
 
 static int refuse(struct conductor_request *r, const char *action, uint64_t need, const char *who,
 		  uint64_t has, const char *what)
@@ -101,7 +103,8 @@ static enum space_prospect prospect_without_purge(struct conductor_request *r, u
 struct shortfall {
 	uint32_t site;
 	uint64_t writable_bytes, missing_bytes;
-	bool can_purge; /* that much */
+	bool can_purge;	 /* that much */
+	bool is_pending; /* its kept data has yet to be measured */
 };
 
 /* An undelete also leaves the space below which other entries would be purged. */
@@ -115,6 +118,7 @@ static struct shortfall shortfall_at(struct conductor_request *r, const struct c
 		bytes = add_or_max(bytes, store_room_threshold(c->store, STORE_ROOM_LITTLE));
 	s.missing_bytes = sub_or_zero(bytes, s.writable_bytes);
 	s.can_purge = may_purge(r) && s.missing_bytes <= space->reclaimable_bytes;
+	s.is_pending = space->reclaimable_is_pending;
 	return s;
 }
 
@@ -125,7 +129,8 @@ static uint32_t find_shortfalls(struct conductor_request *r, const struct group 
 	const struct conductor *c = g->c;
 	const struct peer_space own = {.site = c->o.site,
 				       .writable_bytes = store_writable_bytes(c->store),
-				       .reclaimable_bytes = c->room.reclaimable_bytes};
+				       .reclaimable_bytes = c->room.reclaimable_bytes,
+				       .reclaimable_is_pending = c->room.reclaimable_is_pending};
 	uint32_t count;
 
 	ret[0] = shortfall_at(r, c, &own, bytes);
@@ -141,19 +146,24 @@ static uint32_t find_shortfalls(struct conductor_request *r, const struct group 
 	return count;
 }
 
+/* The stores measure their kept data, and purge once each of them has shown that it can. */
 static void claim_shortfalls(struct conductor_request *r, const struct group *g,
 			     const struct shortfall *all, uint32_t count)
 {
 	struct request_state *state = request_state(r);
 	struct mono_ns now = clock_now(r->c->env->clock);
-	bool may_ask = now.v >= state->space_asked.v + ASK_NS;
+	bool may_ask = now.v >= state->space_asked.v + ASK_NS, purges = true;
 
+	for (const struct shortfall *s = all; s < all + count; s++)
+		purges &= s->can_purge && (count == 1 || !s->is_pending);
 	for (const struct shortfall *s = all; s < all + count; s++) {
-		if (s->site == r->c->o.site)
-			(void)room_claim(r->c, s->missing_bytes);
-		else if (may_ask && !r->c->room.reclaimable_is_pending)
+		if (s->site == r->c->o.site) {
+			reclaim_demand(r->c);
+			(void)room_claim(r->c, purges ? s->missing_bytes : 0);
+		} else if (may_ask) {
 			reclaim_ask_peer(r->c, group_peer(g, s->site),
-					 s->writable_bytes + s->missing_bytes);
+					 purges ? s->writable_bytes + s->missing_bytes : 0);
+		}
 	}
 	if (may_ask)
 		state->space_asked = now;
@@ -201,7 +211,7 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 		    "of writable space");
 	if (r == NULL)
 		return rc;
-	if (i == count)
+	if (may_purge(r))
 		claim_shortfalls(r, g, all, count);
 	is_freeing = named->site == c->o.site ? store_is_freeing(c->store)
 					      : room_peers_may_be_freeing(c);
@@ -299,6 +309,77 @@ int room_check_volume(struct conductor_request *r, struct group *g)
 			   v == NULL ? "create the volume"
 			   : resize  ? "grow the volume"
 				     : "reserve the volume");
+}
+
+/* Until a site answers, its last report stands in.  A site of 0.7.0 never does, and is not asked to purge. */
+static bool get_offer(struct conductor_request *r, const struct group *g, uint32_t site,
+		      uint64_t claimed_bytes, struct restore_offer *ret)
+{
+	const struct peer_space *peer = peer_space_of(g, site, true);
+
+	if (site != r->c->o.site && (peer == NULL || !vg_is_sync(&g->view, site)))
+		return false;
+	if (!restore_space_ask(g, site, &volume_args(r)->restored, claimed_bytes, ret) &&
+	    peer != NULL)
+		*ret = (struct restore_offer){
+			site, sub_or_zero(peer->writable_bytes, peer->admitted_bytes)};
+	return true;
+}
+
+/* Like a reservation, but for the synchronous copies only: a small distant store must not prevent a recovery. */
+static int check_restore_space(struct conductor_request *r, const struct group *g, uint64_t bytes)
+{
+	struct restore_offer offer, named = {0};
+	bool can_purge = true, is_pending = false;
+	int rc;
+
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		if (!get_offer(r, g, g->view.site[i].id, 0, &offer) ||
+		    bytes <= offer.writable_bytes)
+			continue;
+		if (can_purge)
+			named = offer;
+		can_purge &= bytes - offer.writable_bytes <= offer.reclaimable_bytes;
+		is_pending |= offer.is_pending;
+	}
+	r->text[0] = '\0';
+	if (named.site == 0)
+		return 0;
+	for (uint32_t i = 0; can_purge && !is_pending && i < g->view.site_count; i++)
+		(void)get_offer(r, g, g->view.site[i].id, bytes, &offer);
+	rc = request_fail(r, -ERR_FULL, "it needs %s, but %s has only %s of writable space; %s",
+			  SIZE_SHORT(bytes), conductor_site_name(r->c, named.site),
+			  SIZE_SHORT(named.writable_bytes),
+			  named.advice[0] != '\0' ? named.advice : "see 'twinshore df'");
+	return wait_for_space(r,
+			      can_purge ? SPACE_PURGING
+					: prospect_without_purge(r, named.site, named.is_freeing),
+			      rc);
+}
+
+int room_check_restore(struct conductor_request *r, struct group *g)
+{
+	const struct volume *v = volume_named(g, r->name, (uint32_t)strlen(r->name));
+	const struct group *last = conductor_group(g->c, &g->c->last_claim);
+	struct replica_usage written = {0};
+	uint64_t bytes;
+	int rc;
+
+	if (!volume_args(r)->is_restore ||
+	    (v == NULL && replica_slot_choose(group_replica(g), &(uint32_t){0}) == -ERR_FULL))
+		return 0;
+	if (last != NULL && last->eff.admit && last->catalog.volumes_at.v != UINT64_MAX)
+		return -ERR_AGAIN;
+	if (v != NULL)
+		replica_volume_usage(group_replica(g), v->slot, v->bytes, v->options.reserve,
+				     &written);
+	bytes = sub_or_zero(volume_args(r)->restored.data_bytes, written.quota_bytes);
+	rc = check_usage(r, g, &(struct replica_usage){.quota_bytes = bytes}, "fill the volume");
+	if (rc == 0 && bytes != 0)
+		rc = check_restore_space(r, g, add_or_max(bytes, RESTORE_MARGIN_BYTES));
+	if (rc == 0)
+		g->c->last_claim = g->uuid;
+	return rc;
 }
 
 int room_check_snapshot(struct conductor_request *r, const struct group *g, uint64_t bytes)

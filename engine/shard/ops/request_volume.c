@@ -145,8 +145,9 @@ static int request_volume(struct conductor_request *r)
 		rec.uuid = volume_args(r)->source;
 	free(list);
 	if (rc != 1)
-		return rc;
+		return rc == 0 ? room_check_restore(r, g) : rc;
 	rc = rec.op == RECORD_VOLUME_DELETE ? 0 : room_check_volume(r, g);
+	rc = rc == 0 ? room_check_restore(r, g) : rc;
 	if (rc < 0)
 		return rc;
 	if (rec.op == RECORD_VOLUME_CREATE)
@@ -202,6 +203,10 @@ bool command_volume_ensure(struct conductor_request *r, const Adm__VolumeCreate 
 		if (strcmp(m->labels[i]->key, STANDBY_SOURCE) == 0 &&
 		    uuid_parse(m->labels[i]->value, &a->source) < 0)
 			a->source = (struct uuid){0};
+	a->is_restore = m->restores[0] != '\0';
+	if (a->is_restore && !request_require(r, restore_source_parse(m->restores, &a->restored),
+					      "the source of the restore is malformed"))
+		return false;
 	a->bytes = m->bytes;
 	a->block_bytes = m->block_bytes == 0 && from == NULL ? BLOCK_BYTES : m->block_bytes;
 	if (from != NULL &&

@@ -5,6 +5,7 @@
 
 #include "engine/shard/ops/command.h"
 #include "engine/shard/option/option.h"
+#include "proto/restore_source.h"
 
 struct origin_spec {
 	char group[NAME_BYTES_MAX + 1]; /* "": the new volume starts empty */
@@ -25,7 +26,9 @@ struct volume_args {
 	struct origin_spec origin;
 	struct uuid source; /* create: the volume that a standby's volume mirrors, or nil */
 	char holder[HOLDER_TEXT_BYTES_MAX +
-		    1]; /* delete: a hold by this node does not prevent it */
+		    1];	 /* delete: a hold by this node does not prevent it */
+	bool is_restore; /* create */
+	struct restore_source restored;
 	struct volume_capture captured;
 	char deleted_name[NAME_BYTES_MAX + 1]; /* undelete */
 	bool reserves_later;		       /* undelete: a thick volume returns thin at first */

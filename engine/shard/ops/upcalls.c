@@ -12,6 +12,7 @@
 #include "engine/shard/ops/adopt.h"
 #include "engine/shard/ops/private.h"
 #include "engine/shard/ops/relay.h"
+#include "engine/shard/ops/restore_space.h"
 #include "engine/shard/ops/unique_data.h"
 #include "engine/shard/ops/unregistered.h"
 #include <stdlib.h>
@@ -22,6 +23,7 @@ static int jobs_open(struct conductor *c)
 
 	c->cluster = calloc(1, sizeof(*c->cluster));
 	rc = c->cluster != NULL ? reclaim_open(c) : -ERR_NOMEM;
+	rc = rc < 0 ? rc : restore_space_open(c);
 	rc = rc < 0 ? rc : scrubs_open(c);
 	return rc < 0 ? rc : verifies_open(c);
 }
@@ -33,7 +35,8 @@ static void jobs_free(struct conductor *c)
 	site_links_free(c);
 	unique_data_free(c);
 	free(c->cluster);
-	free(c->reclaim);
+	reclaim_free(c);
+	restore_space_free(c);
 	free(c->scrubs);
 	free(c->task_problems);
 	verifies_free(c);
@@ -53,7 +56,8 @@ static void jobs_progress(struct conductor *c)
 
 static bool jobs_are_idle(const struct conductor *c)
 {
-	return scrubs_are_idle(c) && verifies_are_idle(c) && unreadable_is_idle(c);
+	return scrubs_are_idle(c) && verifies_are_idle(c) && unreadable_is_idle(c) &&
+	       reclaim_is_idle(c);
 }
 
 static void receive_cluster(struct conductor *c, const struct link_msg *m)
@@ -67,6 +71,8 @@ static void receive_cluster(struct conductor *c, const struct link_msg *m)
 		unique_data_receive(c, m, type, &in);
 	else if (type >= CLUSTER_SPACE_CLAIM && type <= CLUSTER_PURGE_ANSWER)
 		reclaim_receive(c, m, type, &in);
+	else if (type == CLUSTER_RESTORE_ASK || type == CLUSTER_RESTORE_ANSWER)
+		restore_space_receive(c, m, type, &in);
 	else
 		cluster_receive(c, m);
 }

@@ -13,6 +13,7 @@ struct peer_space {
 	uint32_t site;				 /* 0: unused */
 	uint64_t writable_bytes, admitted_bytes; /* as reported */
 	uint64_t reclaimable_bytes;		 /* the same: kept data that can yield */
+	bool reclaimable_is_pending;		 /* that is only an upper bound so far */
 	uint64_t sent_bytes[2];			 /* that the last two reports may not include */
 	struct mono_ns heard;
 };

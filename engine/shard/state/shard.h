@@ -90,6 +90,14 @@ struct shard_changes {
 	bool view_removed;	  /* since the list was last pruned */
 };
 
+/* Who claims the space of kept data, in order of precedence. */
+enum claim_kind {
+	CLAIM_URGENT,  /* a client's write or a stuck repair, which cannot wait for a measurement */
+	CLAIM_REQUEST, /* a reservation, or a synchronous copy */
+	CLAIM_SPARING, /* anything that must leave the later states of restored data alone */
+	CLAIM_KINDS
+};
+
 struct room {
 	uint32_t growths;	   /* of the store that have been reported */
 	uint32_t told;		   /* the level of the last event */
@@ -97,13 +105,14 @@ struct room {
 	struct mono_ns better_since;
 	struct mono_ns freeing; /* when space was last being freed */
 	/* Kept data, which yields to whatever needs its space (engine/shard/ops/reclaim.c). */
-	uint64_t reclaimable_bytes;
-	bool reclaimable_is_pending;	  /* that figure is only a bound so far */
-	struct mono_ns reclaimable_until; /* such data was seen, or made, just before */
-	struct mono_ns reclaimed;	  /* when some was last purged */
-	uint64_t claimed_bytes;		  /* since the shard's last step */
-	struct mono_ns claimed_until;	  /* by room_claim_more */
+	uint64_t reclaimable_bytes, spared_bytes; /* the latter are among the former */
+	bool reclaimable_is_pending;		  /* that figure is only a bound so far */
+	struct mono_ns reclaimable_until;	  /* such data was seen, or made, just before */
+	struct mono_ns reclaimed;		  /* when some was last purged */
+	uint64_t claimed_bytes[CLAIM_KINDS];	  /* since the shard's last step */
+	struct mono_ns claimed_until;		  /* by room_claim_more */
 	uint64_t reported_bytes, reported_reclaimable_bytes, polled_bytes;
+	bool reported_pending;
 	uint32_t reports_due;
 	struct mono_ns reported;
 };
@@ -186,6 +195,7 @@ struct conductor {
 	/* Written by engine/shard/ops. */
 	struct task_problems *task_problems;
 	struct reclaim *reclaim;
+	struct restore_space *restore_space;
 	struct scrubs *scrubs;
 	struct verifies *verifies;
 	struct unreadable_repair *unreadable; /* NULL: never needed */

@@ -152,14 +152,17 @@ bool room_peers_may_be_freeing(const struct conductor *c);
  * The admission of everything that lacks space in this store.  True if kept data can free `missing_bytes`: it is then
  * purged as long as the caller waits and repeats the claim.  Otherwise nothing is purged.
  */
-bool room_claim(struct conductor *c, uint64_t missing_bytes);
+bool room_claim_as(struct conductor *c, enum claim_kind kind, uint64_t missing_bytes);
+bool room_claim(struct conductor *c, uint64_t missing_bytes); /* as CLAIM_REQUEST */
+uint64_t room_reclaimable_bytes(const struct conductor *c, enum claim_kind kind);
 /* The same for a copy that has run out of space and cannot tell what it lacks.  One call purges one entry. */
 bool room_claim_more(struct conductor *c);
 /* Kept data exists or is about to, so for a moment writes and requests wait instead of failing. */
 void room_note_reclaimable(struct conductor *c);
 /* These are for engine/shard/ops/reclaim.c, which answers the claims. */
-void room_set_reclaimable(struct conductor *c, uint64_t bytes, bool is_pending);
-uint64_t room_take_claim(struct conductor *c);
+void room_set_reclaimable(struct conductor *c, uint64_t bytes, uint64_t spared_bytes,
+			  bool is_pending);
+void room_take_claims(struct conductor *c, uint64_t ret_bytes[CLAIM_KINDS]);
 void room_note_reclaimed(struct conductor *c);
 void room_end_claims(struct conductor *c); /* a round of purges is over */
 void room_group_usage(const struct group *g, struct group_usage *ret);

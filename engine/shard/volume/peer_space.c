@@ -28,6 +28,7 @@ void peer_space_report(struct conductor *c)
 	bool due;
 
 	if (writable - admitted != room->reported_bytes ||
+	    room->reclaimable_is_pending != room->reported_pending ||
 	    room->reclaimable_bytes != room->reported_reclaimable_bytes)
 		room->reports_due = REPORTS_PER_CHANGE;
 	if (c->repl == NULL || c->stopping)
@@ -37,12 +38,14 @@ void peer_space_report(struct conductor *c)
 		room->reports_due -= room->reports_due > 0;
 		room->reported_bytes = writable - admitted;
 		room->reported_reclaimable_bytes = room->reclaimable_bytes;
+		room->reported_pending = room->reclaimable_is_pending;
 		room->reported = now;
 	}
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_ROOM;
 	m->room = (struct link_room){
 		.free = writable, .used = admitted, .reserve = room->reclaimable_bytes};
+	m->room.is_short = room->reclaimable_is_pending;
 	FOR_EACH_LINK(p, c) {
 		if (!due && !p->space_due)
 			continue;
@@ -92,6 +95,7 @@ void peer_space_told(struct conductor *c, const struct link_msg *m)
 	p->writable_bytes = m->room.free;
 	p->admitted_bytes = m->room.used;
 	p->reclaimable_bytes = m->room.reserve;
+	p->reclaimable_is_pending = m->room.is_short != 0;
 	p->heard = clock_now(c->env->clock);
 }
 

@@ -14,6 +14,8 @@
 #include "engine/base/saturate.h"
 #include "engine/shard/volume/io.h"
 #include "engine/shard/volume/stall_report.h"
+#include "proto/holders.h"
+#include "proto/restore_source.h"
 #include <stdlib.h>
 #define PEER_WAIT_NS (10 * SEC_NS)
 #define PEER_FREEING_NS (2 * SEC_NS)
@@ -111,15 +113,25 @@ void room_note_reclaimable(struct conductor *c)
 	c->room.reclaimable_until.v = clock_now(c->env->clock).v + RECLAIM_NS;
 }
 
+uint64_t room_reclaimable_bytes(const struct conductor *c, enum claim_kind kind)
+{
+	return sub_or_zero(c->room.reclaimable_bytes,
+			   kind == CLAIM_SPARING ? c->room.spared_bytes : 0);
+}
+
+bool room_claim_as(struct conductor *c, enum claim_kind kind, uint64_t missing_bytes)
+{
+	if (missing_bytes > room_reclaimable_bytes(c, kind))
+		c->o.ops->refresh_reclaimable(c);
+	if (missing_bytes > room_reclaimable_bytes(c, kind))
+		return false;
+	c->room.claimed_bytes[kind] = max_u64(c->room.claimed_bytes[kind], missing_bytes);
+	return true;
+}
+
 bool room_claim(struct conductor *c, uint64_t missing_bytes)
 {
-	if (missing_bytes > c->room.reclaimable_bytes)
-		c->o.ops->refresh_reclaimable(c);
-	if (missing_bytes > c->room.reclaimable_bytes)
-		return false;
-	if (!c->room.reclaimable_is_pending)
-		c->room.claimed_bytes = max_u64(c->room.claimed_bytes, missing_bytes);
-	return true;
+	return room_claim_as(c, CLAIM_REQUEST, missing_bytes);
 }
 
 bool room_claim_more(struct conductor *c)
@@ -131,18 +143,20 @@ bool room_claim_more(struct conductor *c)
 	return true;
 }
 
-void room_set_reclaimable(struct conductor *c, uint64_t bytes, bool is_pending)
+void room_set_reclaimable(struct conductor *c, uint64_t bytes, uint64_t spared_bytes,
+			  bool is_pending)
 {
+	c->room.spared_bytes = spared_bytes;
 	c->room.reclaimable_bytes = bytes;
 	c->room.reclaimable_is_pending = is_pending;
 }
 
-uint64_t room_take_claim(struct conductor *c)
+void room_take_claims(struct conductor *c, uint64_t ret_bytes[CLAIM_KINDS])
 {
-	uint64_t bytes = c->room.claimed_bytes;
-
-	c->room.claimed_bytes = 0;
-	return max_u64(bytes, clock_now(c->env->clock).v < c->room.claimed_until.v);
+	memcpy(ret_bytes, c->room.claimed_bytes, sizeof(c->room.claimed_bytes));
+	memset(c->room.claimed_bytes, 0, sizeof(c->room.claimed_bytes));
+	if (c->room.claimed_until.v != 0 && clock_now(c->env->clock).v < c->room.claimed_until.v)
+		ret_bytes[CLAIM_URGENT] = max_u64(ret_bytes[CLAIM_URGENT], 1);
 }
 
 void room_note_reclaimed(struct conductor *c)
@@ -164,6 +178,28 @@ static bool may_reclaim(const struct conductor *c, const struct peer_space *full
 	return now < max_u64(q->since.v, c->room.reclaimed.v) + PEER_WAIT_NS &&
 	       (now < c->room.reclaimable_until.v ||
 		(full_peer != NULL && full_peer->reclaimable_bytes != 0));
+}
+
+static bool is_being_restored(const struct replica *r, const struct volume *v)
+{
+	struct holder holder;
+
+	return holder_get(replica_labels(r), &v->uuid, &holder) &&
+	       strcmp(holder.node, HOLDER_OF_RESTORE) == 0;
+}
+
+/* Clients have taken space that the restore was admitted with.  It claims all that it still needs. */
+static bool claim_for_restore(struct conductor *c, const struct replica *r, const struct volume *v)
+{
+	const char *label = replica_label(r, &v->uuid, LABEL_RESTORED);
+	struct restore_source source;
+	struct replica_usage usage;
+
+	if (label == NULL || !restore_source_parse(label, &source))
+		source.data_bytes = 0; /* an earlier release has started it */
+	replica_volume_usage(r, v->slot, v->bytes, false, &usage);
+	return room_claim_as(c, CLAIM_SPARING,
+			     max_u64(FULL_BYTES, sub_or_zero(source.data_bytes, usage.live_bytes)));
 }
 
 enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, bool split)
@@ -205,7 +241,10 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 		break;
 	}
 	g->c->o.ops->refresh_reclaimable(g->c);
-	(void)room_claim(g->c, min_u64(FULL_BYTES, g->c->room.reclaimable_bytes));
+	if (is_being_restored(r, s->v))
+		return claim_for_restore(g->c, r, s->v) && may_reclaim(g->c, NULL, &q) ? ROOM_WAIT
+										       : ROOM_FULL;
+	(void)room_claim_as(g->c, CLAIM_URGENT, min_u64(FULL_BYTES, g->c->room.reclaimable_bytes));
 	return may_reclaim(g->c, NULL, &q) ? ROOM_WAIT : ROOM_FULL;
 }
 

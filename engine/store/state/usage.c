@@ -167,11 +167,6 @@ void store_usage(const struct store *s, struct store_usage *ret)
 	ret->provision_limit_bytes = store_provision_limit(s);
 }
 
-uint64_t store_shared_bytes(const struct store *s)
-{
-	return sub_or_zero(space_data_bytes(s->space), replicas_usage(s).unshared_bytes);
-}
-
 uint64_t store_room_threshold(const struct store *s, enum store_room level)
 {
 	return super_disk_bytes(supers_content(s->supers)) /

@@ -82,6 +82,9 @@ static void print_text(const struct snapshot *s)
 		print_size(u->writable, false);
 		printf("%s%s\n", s->groups[i]->store[0] != '\0' ? "  " : "", s->groups[i]->store);
 	}
+	if (s->head->store->reclaimable != 0)
+		printf("\n%s more can be freed by purging kept data when the space is needed\n",
+		       SIZE_SHORT(s->head->store->reclaimable));
 }
 
 static void json_usage(struct json *j, const Adm__Usage *u, const char *limit_key)
@@ -114,6 +117,7 @@ static void json_site(struct json *j, const struct snapshot *s)
 {
 	json_text(j, "site", s->head->site);
 	json_store(j, s->head->store);
+	json_number(j, "reclaimable_bytes", s->head->store->reclaimable);
 	if (s->head->n_stores > 0)
 		json_stores(j, s->head);
 	json_array(j, "groups");

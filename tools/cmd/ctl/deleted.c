@@ -289,7 +289,7 @@ void deleted_show_space(const struct ctl *ctl, const char *group, struct json *j
 		json_number(j, "deleted_bytes", bytes);
 		print_json(j, &all, group);
 	} else if (counts[0] + counts[1] != 0) {
-		printf("\n%s in %zu deleted volume%s and %zu deleted group%s, purged when the space is needed; see 'twinshore deleted list'\n",
+		printf("\n%s in %zu deleted volume%s and %zu deleted group%s, including blocks that they share; see 'twinshore deleted list'\n",
 		       SIZE_SHORT(bytes), counts[0], plural(counts[0]), counts[1],
 		       plural(counts[1]));
 	}

@@ -5,6 +5,8 @@
  * We create the volume and write to it over NBD, so the data is replicated like any other.  While it
  * is incomplete, we are its holder, which keeps all clients out, and two labels record its source and
  * the last checkpoint.  All three follow the group through a restart or a failover.
+ *
+ * The daemon admits all of the data when the volume is created, and the rest of it when a restore resumes.
  */
 #include <openssl/pem.h>
 #include <unistd.h>
@@ -18,11 +20,14 @@
 #define SOURCE_LABEL BACKUP_RESTORE_SOURCE_LABEL
 #define PROGRESS_LABEL "twinshore.restore.progress"
 #define HOLDER HOLDER_OF_RESTORE
+#define DELETE_TRIES 50u
+#define DELETE_PAUSE_US 100000u
 
 struct destination {
 	struct ts_client *client;
 	char *group, *name;
 	char source[2 * UUID_TEXT_BYTES], progress[BACKUP_PROGRESS_BYTES], token[NAME_BYTES];
+	char restores[RESTORE_SOURCE_TEXT_BYTES];
 	bool exists,
 		has_new_group; /* the volume, before this run; a group that this run has created */
 	struct nbd_link link;
@@ -100,7 +105,8 @@ static int create_volume(struct destination *d, const struct backup_volume *volu
 
 	return ADMIN_CALL(d->client, error, VOLUME_ENSURE, volume_ensure, .group = d->group,
 			  .name = d->name, .bytes = volume->bytes,
-			  .block_bytes = volume->block_bytes, .labels = &labels, .n_labels = 1);
+			  .block_bytes = volume->block_bytes, .labels = &labels, .n_labels = 1,
+			  .restores = d->restores);
 }
 
 static int take_token(void *arg, const Adm__Response *response, struct ts_error *error)
@@ -152,6 +158,46 @@ static int volume_checkpoint(void *arg, const char *progress, struct ts_error *e
 	return nbd_link_flush(&d->link, error) < 0 ? -1 : change_labels(d, progress, error);
 }
 
+static void delete_new_group(const struct destination *d)
+{
+	struct ts_error ignored;
+
+	if (d->has_new_group)
+		(void)!ADMIN_CALL(d->client, &ignored, GROUP_DELETE, group_delete, .name = d->group,
+				  .purge = true);
+}
+
+/* The daemon may not have seen the end of our NBD connection yet. */
+static bool delete_volume(const struct destination *d)
+{
+	struct ts_error error;
+
+	for (uint32_t tries = 1; ADMIN_CALL(d->client, &error, VOLUME_DELETE, volume_delete,
+					    .group = d->group, .name = d->name,
+					    .holder = (char *)HOLDER, .purge = true) < 0;
+	     tries++) {
+		if (tries == DELETE_TRIES || !ts_error_is(&error, "in_use"))
+			return false;
+		usleep(DELETE_PAUSE_US);
+	}
+	delete_new_group(d);
+	return true;
+}
+
+static void describe_source(struct destination *d, const struct backup_point *point,
+			    const struct backup_volume *volume)
+{
+	struct restore_source source = {(uint64_t)point->time_s, volume->data_bytes,
+					.volume = volume->uuid};
+
+	FORMAT(d->source, "%s/%s", point->id, UUID_TEXT(&volume->uuid));
+	if (uuid_parse(point->group_id, &source.group) < 0)
+		source.group = (struct uuid){0};
+	COPY(source.group_name, point->group);
+	COPY(source.volume_name, volume->name);
+	restore_source_format(&source, d->restores);
+}
+
 static int prepare(struct destination *d, const struct context *site,
 		   const struct backup_volume *volume, struct ts_error *error)
 {
@@ -168,24 +214,19 @@ static int prepare(struct destination *d, const struct context *site,
 	if (context_list(site, list, inspect, d, error) < 0 &&
 	    (!ts_error_is(error, "not_found") || create_group(d, site, error) < 0))
 		return -1;
-	if (!d->exists && create_volume(d, volume, error) < 0)
-		return -1;
-	return change_holder(d, false, error);
+	if (create_volume(d, volume, error) == 0)
+		return change_holder(d, false, error);
+	delete_new_group(d);
+	return -1;
 }
 
 /* Deletes what this run has created, if it could not begin to copy. */
 static bool undo(const struct destination *d, const struct context *site, struct ts_error *error)
 {
 	char remedy[sizeof(error->hint)];
-	struct ts_error ignored;
 
-	if (d->exists ||
-	    ADMIN_CALL(d->client, &ignored, VOLUME_DELETE, volume_delete, .group = d->group,
-		       .name = d->name, .holder = (char *)HOLDER, .purge = true) < 0)
+	if (d->exists || !delete_volume(d))
 		return false;
-	if (d->has_new_group)
-		(void)!ADMIN_CALL(d->client, &ignored, GROUP_DELETE, group_delete, .name = d->group,
-				  .purge = true);
 	if (d->has_new_group && !site->is_local) {
 		COPY(remedy, error->hint);
 		FORMAT(error->hint,
@@ -204,8 +245,7 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 	char export[PATH_BYTES], remedy[sizeof(error->hint)];
 	int rc;
 
-	FORMAT(d.source, "%s/%s", backup_reader_contents(reader)->point.id,
-	       UUID_TEXT(&volume->uuid));
+	describe_source(&d, &backup_reader_contents(reader)->point, volume);
 	if (prepare(&d, site, volume, error) < 0)
 		return -1;
 	FORMAT(export, "%s/%s+%s", group, name, d.token);
@@ -220,6 +260,13 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 	ts_disconnect(d.client);
 	if (rc == 0 && change_holder(&d, true, error) == 0)
 		return change_labels(&d, NULL, error);
+	if (ts_error_is(error, "full") && delete_volume(&d))
+		return FAIL_HINT(
+			error, "full",
+			"See 'twinshore df' and 'twinshore deleted list'. 'twinshore volume undelete' "
+			"recovers a kept volume, and 'twinshore deleted purge' frees its space.",
+			"the space ran out, so the unfinished volume %s/%s was deleted", group,
+			name);
 	COPY(remedy, error->hint);
 	FORMAT(error->hint,
 	       "%s%sRepeat the command to resume, or release the holder of %s/%s and delete it.",

@@ -10,6 +10,7 @@
 #define TS_BACKUP_BACKUP_H
 
 #include "engine/base/uuid.h"
+#include "proto/restore_source.h"
 #include "tools/lib/backup/retention.h"
 #include "tools/lib/common/util.h"
 
@@ -98,7 +99,7 @@ MUST_CHECK int backup_change_key(const struct backup_target *target, const char 
 				 struct backup_key_change *ret, struct ts_error *error);
 
 /* The label of a volume whose restore has not finished. */
-#define BACKUP_RESTORE_SOURCE_LABEL "twinshore.restore.source"
+#define BACKUP_RESTORE_SOURCE_LABEL LABEL_RESTORING
 /* Takes a group and a backup. */
 #define BACKUP_UNFINISHED_FORMAT                                                                \
 	"backup %s@%s includes a volume whose own restore had not finished, so that volume is " \

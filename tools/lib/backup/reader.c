@@ -58,6 +58,7 @@ static int load_contents(const struct catalog *c, struct point *p, struct backup
 			continue;
 		*to = (struct backup_volume){"", from->uuid, from->bytes, from->block_bytes};
 		COPY(to->name, from->name);
+		to->data_bytes = from->used_bytes;
 		to->unfinished = content_has_unfinished_volume(content, &from->uuid);
 		ret->volume_count++;
 	}

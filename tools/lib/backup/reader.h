@@ -10,6 +10,7 @@ struct backup_volume {
 	struct uuid uuid;
 	uint64_t bytes;
 	uint32_t block_bytes;
+	uint64_t data_bytes;
 	bool unfinished; /* it was still being restored when the snapshot was taken */
 };
 
