@@ -7,6 +7,7 @@ live data always fits: without --keep-deleted, every operation succeeds, except 
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import random
 from typing import Any, Iterator
 
@@ -29,6 +30,13 @@ def mebibyte(tag: int, index: int) -> bytes:
     return NOISE[start:start + MIB]
 
 
+@dataclasses.dataclass
+class Litter:
+    group: str
+    sites: tuple[str, str]  # the primary first
+    percent: int
+
+
 class Bed(Side):
     """Three sites and a distant one, with one small store each. `keeps` turns on both kinds of --keep-deleted."""
 
@@ -36,6 +44,7 @@ class Bed(Side):
         super().__init__("b", **{"size": f"{STORE_MIB}MiB", "sites": (*NEAR, "south"), "distant": ("south",),
                                  "stores": 1, "tls": False, "memory": "64MiB", "timers": TIMERS, **options})
         self.keeps, self.patience_s, self.serial, self.capacity = keeps, patience_s, 0, 0
+        self.littered: dict[str, Litter] = {}
 
     def __enter__(self) -> Bed:
         super().__enter__()
@@ -111,12 +120,53 @@ class Bed(Side):
         return {e["from"] for site in self.procs if site in self.sites
                 for e in self.ctl(site, "events")["events"] if e["to"] == "purged"}
 
+    def surviving_litter(self) -> set[str]:
+        kept = set()
+        for site in {litter.sites[0] for litter in self.littered.values()}:
+            df = self.ctl(site, "df")
+            names = {e["name"] for e in df["deleted"]} | {s["group"] for s in df["last_copies"]}
+            kept |= {name for name, litter in self.littered.items()
+                     if litter.sites[0] == site and names & {name, litter.group}}
+        return kept
+
+    def room(self, site: str) -> str:
+        return self.ctl(site, "status")["store"]["room"]
+
+    def await_headroom(self) -> None:
+        self.until("no store is so full that it purges by itself",
+                   lambda: all(self.room(site) in ("ok", "low") for site in self.sites))
+
+    @contextlib.contextmanager
+    def nothing_purged(self) -> Iterator[None]:
+        purged, surviving = self.purged(), self.surviving_litter()
+        yield
+        gone = (self.purged() - purged) | (surviving - self.surviving_litter())
+        expect("nothing is purged", not gone, gone)
+
+    def await_failed_transfers(self, site: str, group: str, count: int) -> None:
+        """Wait for so many further attempts or measurements, between which the site would have purged."""
+        def failures() -> int:
+            return self.log(site).count(f"group {group}: replication from the primary failed (no space")
+        goal = failures() + count
+        self.until(f"{site} tries {group} again", lambda: failures() >= goal)
+
+    def back_up_and_change(self, site: str, group: str, mebibytes: int) -> None:
+        """The backup of GROUP/db has tag 5, and the volume then tag 6. No snapshot shares either."""
+        self.fill(site, f"{group}/db", mebibytes, tag=5)
+        self.add_target(site, str(self.repo))
+        self.ctl(site, "backup", "create", group, "--target", "t")
+        for base in self.snapshots(site, group):
+            self.retry(site, "snapshot", "delete", f"{group}@{base}")
+        self.overwrite(site, f"{group}/db", mebibytes, 6)
+        self.settle(site, group)
+
     def litter(self, site: str, replica: str, percent: int, kind: str = "volume") -> str:
         """Write and delete so much of a store's capacity, in a group of these two sites. Returns the entry's name."""
         group = self.new_group(site, "--async" if replica == "south" else "--sync", replica, prefix="old")
         volume = self.new_name("v")
         self.fill(site, f"{group}/{volume}", self.share(percent), tag=LITTER_TAG)
         self.settle(site, group)
+        self.littered[group if kind == "group" else volume] = Litter(group, (site, replica), percent)
         if kind == "group":
             self.ctl(site, "group", "delete", group, "--force")
             return group
@@ -224,18 +274,94 @@ class Bed(Side):
     def impossible(self, a: str, b: str, _spare: str) -> None:
         """Neither a request that cannot fit nor a query purges anything."""
         group = self.new_group(a, "--sync", b)
-        self.until("no store is so full that it purges by itself", lambda: all(
-            self.ctl(site, "status")["store"]["room"] in ("ok", "low") for site in self.sites))
-        before = self.purged()
-        self.refuses(a, "writable space", "volume", "create", f"{group}/db", "--size", "1GiB", "--reserve")
-        for query in ("df",), ("status", "--cluster"), ("site", "drain", b, "--dry-run"):
-            self.run(a, *query)
-        expect("nothing is purged", self.purged() == before, self.purged() - before)
+        self.await_headroom()
+        with self.nothing_purged():
+            self.refuses(a, "writable space", "volume", "create", f"{group}/db", "--size", "1GiB", "--reserve")
+            for query in ("df",), ("status", "--cluster"), ("site", "drain", b, "--dry-run"):
+                self.run(a, *query)
         self.discard(a, group)
 
+    def clones(self, a: str, b: str, _spare: str) -> None:
+        """Deleted clones free next to nothing, so a request that their apparent size would cover is refused."""
+        group, size = self.new_group(a, "--sync", b), self.share(25)
+        self.fill(a, f"{group}/db", size, tag=8)
+        self.snapshot(a, "image", group)
+        clones = [self.new_name("clone") for _ in range(3)]
+        for clone in clones:
+            self.retry(a, "clone", f"{group}@image", clone)
+            self.settle(a, clone)
+            self.ctl(a, "group", "set", clone, "--keep-deleted", "1d" if self.keeps else "off")
+        self.await_headroom()
+        with self.nothing_purged():
+            for clone in clones:
+                self.retry(a, "group", "delete", clone, "--force")
+            self.refuses(a, "writable space",
+                         "volume", "create", f"{group}/new", "--size", f"{self.share(105)}MiB", "--reserve")
+        for clone in clones if self.keeps else ():
+            self.ctl(a, "group", "undelete", clone)
+            self.verify(a, f"{clone}/db", size, 8)
+            self.discard(a, clone)
+        self.discard(a, group)
 
-# For each operation, the sites whose stores it needs and those that it leaves alone, as indexes of (primary, secondary,
-# spare, distant).
-OPERATIONS = {**dict.fromkeys(("thin", "thick", "thick_snapshot", "apply_standby", "impossible"), ((0, 1), (2, 3))),
-              "resync": ((1,), (2, 3)), "rebuild": ((2,), (3,)), "add_distant": ((3,), (1, 2)),
-              "restore": ((0,), (1, 2, 3))}
+    def restore_deleted(self, a: str, b: str, _spare: str, percent: int = 35) -> None:
+        """A restore takes the space of other entries, but not that of the volume which it replaces."""
+        group, size = self.new_group(a, "--sync", b), self.share(percent)
+        restore = ("backup", "restore", f"{group}/db", "--target", "t")
+        self.back_up_and_change(a, group, size)
+        self.await_headroom()
+        self.ctl(a, "volume", "delete", f"{group}/db")
+        if self.keeps and percent > 50:
+            with self.nothing_purged():
+                self.refuses(a, f"'twinshore volume undelete {group}/db', or free its space with "
+                                f"'twinshore deleted purge {group}/db'", *restore)
+            expect("the refused restore leaves nothing", not self.group(a, group)["volumes"])
+        else:
+            self.ctl(a, *restore, timeout=120)
+            self.verify(a, f"{group}/db", size, 5)
+        if self.keeps:
+            self.ctl(a, "volume", "undelete", f"{group}/db", "--as", "today")
+            self.verify(a, f"{group}/today", size, 6)
+        self.discard(a, group)
+
+    def restore_too_large(self, a: str, b: str, spare: str) -> None:
+        self.restore_deleted(a, b, spare, 55)
+
+    def overfull_distant(self, a: str, _b: str, _spare: str) -> None:
+        """One group has outgrown the distant store, and no purge can change that."""
+        ballast = self.new_group("south")
+        small, large = (self.new_group(a, "--async", "south") for _ in range(2))
+        self.fill(a, f"{small}/db", 1, tag=9)
+        self.settle(a, small)
+        self.ctl("south", "volume", "create", f"{ballast}/db", "--size", f"{self.share(70)}MiB", "--reserve")
+        self.fill(a, f"{large}/db", self.share(55), tag=10)
+        self.until("south cannot follow", lambda: f"group {large}: replication from the primary failed (no space"
+                   in self.log("south"))
+        self.until("the primary has headroom", lambda: self.room(a) in ("ok", "low"))
+        self.ctl(a, "group", "delete", small, "--force")
+        if self.keeps:
+            self.await_failed_transfers("south", large, 2)
+            self.ctl(a, "group", "undelete", small)
+            self.verify(a, f"{small}/db", 1, 9)
+            self.discard(a, small)
+        self.discard(a, large)
+        self.discard("south", ballast)
+
+
+@dataclasses.dataclass
+class Needs:
+    """Sites are indexes of (primary, secondary, spare, distant)."""
+    percent: tuple[int, int, int, int]  # of each store, at most
+    tight: tuple[int, ...] = (0, 1)  # where deleted data is put in the operation's way
+    idle: tuple[int, ...] = (2, 3)
+
+
+OPERATIONS = {**dict.fromkeys(("thin", "thick", "thick_snapshot", "apply_standby"), Needs((60, 60, 0, 0))),
+              "impossible": Needs((0, 0, 0, 0)),
+              "resync": Needs((30, 60, 0, 0), (1,)),
+              "rebuild": Needs((45, 45, 45, 0), (2,), (3,)),
+              "add_distant": Needs((60, 0, 0, 60), (3,), (1, 2)),
+              "restore": Needs((60, 0, 0, 0), (0,), (1, 2, 3)),
+              "clones": Needs((25, 25, 0, 0)),
+              "restore_deleted": Needs((70, 70, 0, 0)),
+              "restore_too_large": Needs((55, 55, 0, 0)),
+              "overfull_distant": Needs((57, 0, 0, 100), (3,), (1, 2))}

@@ -7,21 +7,28 @@ usage: kept_space_test.py BUILD [--seeds A..B] [--steps N] [--operations NAME,..
 Before each operation (kept_space.py), data is written and deleted at a site whose space the operation needs: as
 volumes, groups or last copies of a policy, whose primary is that site or another one. The seed chooses all of that.
 Both runs must have the same outcomes, and every entry that has not been purged must undelete with its data.
+
+In the other direction, no entry expires or reaches a limit here, so one may go only if a store with a copy of it had no
+room for both the kept data and the operation. Operations that no purge can help check that they purge nothing.
 """
 from __future__ import annotations
 
 import argparse
+import contextlib
 import dataclasses
 import os
 import random
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from typing import Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib"))
 from cluster import Failed, expect  # noqa: E402
 from kept_space import LITTER_TAG, NEAR, OPERATIONS, Bed  # noqa: E402
 from scenes import count, play  # noqa: E402
+
+ROOMY_PERCENT = 80  # the rest is for the headroom, and for the journals and maps of the groups
 
 
 @dataclasses.dataclass
@@ -33,7 +40,8 @@ class Step:
 
 def draw_step(rng: random.Random, operation: str) -> Step:
     sites = [*rng.sample(NEAR, 3), "south"]
-    needed, idle = ([sites[i] for i in indexes] for indexes in OPERATIONS[operation])
+    needs = OPERATIONS[operation]
+    needed, idle = ([sites[i] for i in indexes] for indexes in (needs.tight, needs.idle))
     tight, litter = rng.choice(needed), []
     for percent in rng.choice([[62], [20, 42], [42, 20], [31, 31]]):
         # At a site that the operation writes to, the writes may purge the entry before its space is needed otherwise.
@@ -44,7 +52,18 @@ def draw_step(rng: random.Random, operation: str) -> Step:
     return Step(operation, sites[:3], litter)
 
 
-def undelete_survivors(bed: Bed, made: dict[str, int]) -> None:
+@contextlib.contextmanager
+def purges_only_for(bed: Bed, percent: dict[str, int]) -> Iterator[None]:
+    before = {name: bed.littered[name] for name in bed.surviving_litter()}
+    yield
+    demand = {site: percent.get(site, 0) + sum(e.percent for e in before.values() if site in e.sites)
+              for site in bed.sites}
+    for name in before.keys() - bed.surviving_litter():
+        expect(f"{name} was purged for a store that lacked space",
+               any(demand[site] > ROOMY_PERCENT for site in before[name].sites), (before, demand))
+
+
+def undelete_survivors(bed: Bed) -> None:
     for site in NEAR:
         for entry in bed.ctl(site, "deleted", "list")["deleted"]:
             is_group = entry["name"].startswith("old")
@@ -53,22 +72,25 @@ def undelete_survivors(bed: Bed, made: dict[str, int]) -> None:
             if bed.run(site, kind, "undelete", name)[0] != 0:
                 continue  # another site is its primary
             for volume in bed.group(site, group)["volumes"]:
-                bed.verify(site, f"{group}/{volume['name']}", bed.share(made[entry["name"]]), LITTER_TAG)
+                bed.verify(site, f"{group}/{volume['name']}", bed.share(bed.littered[entry["name"]].percent),
+                           LITTER_TAG)
     for site in NEAR:
         bed.until("every entry is undeleted", lambda s=site: not bed.entries(s))
 
 
 def outcomes(args: argparse.Namespace, steps: list[Step], keeps: bool) -> list[str]:
     """One for each step, up to the first failure."""
-    found, made = [], {}
+    found = []
     try:
         with Bed(keeps, args.patience, build=args.build) as bed:
             for step in steps:
                 for litter in step.litter:
-                    made[bed.litter(*litter)] = litter[2]
-                getattr(bed, step.operation)(*step.sites)
+                    with purges_only_for(bed, dict.fromkeys(litter[:2], litter[2])):
+                        bed.litter(*litter)
+                with purges_only_for(bed, dict(zip([*step.sites, "south"], OPERATIONS[step.operation].percent))):
+                    getattr(bed, step.operation)(*step.sites)
                 found.append(f"{step.operation}: ok")
-            undelete_survivors(bed, made)
+            undelete_survivors(bed)
     except Failed as e:
         found.append(str(e))
     return found
