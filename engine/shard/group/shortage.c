@@ -193,7 +193,8 @@ static uint64_t claimed_bytes(const struct group *g)
 	uint64_t bytes = s->needed;
 	struct store_status st;
 
-	if (shortage_claim_kind(g) != CLAIM_SPARING || (certainly_missing(g) == 0 && !s->fell_short))
+	if (shortage_claim_kind(g) != CLAIM_SPARING || is_deleted_group_name(g->name, &g->uuid) ||
+	    (certainly_missing(g) == 0 && !s->fell_short))
 		return certainly_missing(g);
 	if (s->measured)
 		bytes = s->differing_bytes + sub_or_zero(s->needed, s->needed_when_measured);

@@ -768,6 +768,18 @@ void reclaim_ask_peer(struct conductor *c, const struct conductor_peer *p, uint6
 	cluster_message_send(c, &out, p->link);
 }
 
+void reclaim_claim_at_peer(struct group *g, uint32_t site)
+{
+	const struct conductor_peer *p = group_peer(g, site);
+	struct group_reclaim *s = &g->ops->reclaim;
+
+	if (p == NULL || p->space.reclaimable_bytes == 0 || now_ns(g->c) < s->peer_asked.v + ASK_NS)
+		return;
+	s->peer_asked.v = now_ns(g->c);
+	reclaim_ask_peer(g->c, p,
+			 min_u64(FULL_BYTES, p->space.writable_bytes + p->space.reclaimable_bytes));
+}
+
 void reclaim_receive(struct conductor *c, const struct link_msg *m, uint8_t type, struct cursor *in)
 {
 	struct uuid group, id;

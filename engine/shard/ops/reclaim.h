@@ -18,7 +18,7 @@ struct group_reclaim {
 	struct kept_size snapshots;
 	uint64_t digest; /* it changes with whatever the store's table takes from this group */
 	uint64_t labels_version, cfg, exclusions; /* from which these were taken */
-	struct mono_ns valid_until, noted;
+	struct mono_ns valid_until, noted, peer_asked;
 	uint64_t purge_cfg; /* of the view whose deletion was announced */
 };
 
@@ -40,6 +40,7 @@ uint64_t reclaim_group_bytes(const struct group *g);
 /* Ask another store to make so much space writable.  The caller repeats this while it waits.
  * With 0, that store only measures its entries. */
 void reclaim_ask_peer(struct conductor *c, const struct conductor_peer *p, uint64_t writable_bytes);
+void reclaim_claim_at_peer(struct group *g, uint32_t site); /* for a client's write */
 void reclaim_receive(struct conductor *c, const struct link_msg *m, uint8_t type,
 		     struct cursor *in);
 

@@ -160,6 +160,7 @@ const struct ops_upcalls *ops_upcalls(void)
 		.is_cloning = request_makes_clone,
 		.wake_requests = conductor_wake_requests,
 		.refresh_reclaimable = reclaim_refresh,
+		.claim_at_peer = reclaim_claim_at_peer,
 		.health = group_health,
 		.explain = group_why,
 	};

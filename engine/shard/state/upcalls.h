@@ -51,6 +51,7 @@ struct ops_upcalls {
 	/* For engine/shard/volume and above. */
 	void (*wake_requests)(struct conductor *c);
 	void (*refresh_reclaimable)(struct conductor *c); /* before anything is refused for space */
+	void (*claim_at_peer)(struct group *g, uint32_t site); /* a write waits for space there */
 	bool (*explain)(struct group *g, char ret[REQUEST_TEXT_BYTES]); /* false: no known fault */
 };
 

@@ -169,7 +169,6 @@ void room_end_claims(struct conductor *c)
 	c->room.claimed_until.v = 0;
 }
 
-/* A full peer makes room by itself. */
 static bool may_reclaim(const struct conductor *c, const struct peer_space *full_peer,
 			const struct admit_request *q)
 {
@@ -234,6 +233,8 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	case ADMIT_LIMIT:
 		if (behind || peer_may_admit(g, peer, &q))
 			return ROOM_WAIT;
+		if (!is_being_restored(r, s->v))
+			g->c->o.ops->claim_at_peer(g, peer->site);
 		return may_reclaim(g->c, peer, &q) ? ROOM_WAIT : ROOM_FULL;
 	case ADMIT_QUOTA:
 		return ROOM_FULL;

@@ -69,6 +69,18 @@ def test_a_store_purges_for_its_headroom_only_if_that_restores_it():
         assert bed.entries("east") == ["small"]
 
 
+def test_writes_take_an_entry_that_is_too_small_for_the_headroom_of_a_required_secondary():
+    with pair(sizes={"east": "256MiB"}) as bed:
+        old, group = bed.new_group("west"), bed.new_group("east", "--sync", "west", "--on-peer-loss", "stop")
+        writable = bed.ctl("west", "df")["writable"] // MIB
+        reserve(bed, "west", old, writable - 5)
+        bed.fill("west", f"{old}/small", 3)
+        bed.ctl("west", "volume", "delete", f"{old}/small")
+        outlast_a_purge(bed, "west", old)
+        bed.fill("east", f"{group}/db", 4)
+        assert not bed.entries("west")
+
+
 def test_a_deletion_does_not_hide_a_purge_in_the_same_group():
     """The new entry is a last copy, because its label gives it its whole size with one record."""
     with Bed() as bed, ThreadPoolExecutor() as pool:
