@@ -178,6 +178,28 @@ def test_a_restore_takes_a_newer_entry_instead_of_its_later_state():
         assert bed.entries("east") == ["db"]
 
 
+@full
+def test_a_restore_whose_space_is_taken_meanwhile_gives_back_what_it_has_written():
+    with pair() as bed, ThreadPoolExecutor() as pool:
+        group, other = (bed.new_group("east", "--sync", "west") for _ in range(2))
+        volume, size = f"{group}/db", bed.share(35)
+        bed.back_up_and_change("east", group, size)
+        backup, = bed.ctl("east", "backup", "list", group, "--target", "t")["backups"]
+        bed.ctl("east", "volume", "delete", volume)
+        entry, = bed.ctl("east", "deleted", "list")["deleted"]
+        # The restore's first step, with a limit that keeps it from finishing.
+        bed.ctl("east", "volume", "create", volume, "--size", f"{size}MiB", "--bandwidth", "2MiB/s",
+                "--label", f"twinshore.restore.source={backup['id']}/{entry['uuid']}")
+        restore = pool.submit(bed.refuses, "east", "the space ran out", "backup", "restore", volume, "--target", "t")
+        bed.until("its admission", lambda: "backup-restore" in str(bed.ctl("east", "holder", "list")))
+        reserve(bed, "east", other, bed.share(38))
+        bed.ctl("east", "volume", "set", volume, "--bandwidth", "off")
+        restore.result()
+        bed.fill("east", f"{other}/db", bed.share(10))
+        bed.ctl("east", "volume", "undelete", volume)
+        bed.verify("east", volume, size, 6)
+
+
 @pytest.mark.parametrize("subject, kind", [("/db", "volume"), pytest.param("", "group", marks=full)])
 def test_after_a_restore_its_later_state_yields_to_clients_but_not_to_headroom(subject, kind):
     with pair() as bed:
