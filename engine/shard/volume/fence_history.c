@@ -53,10 +53,11 @@ static bool has_access(const struct volume_client *client)
 	       completion_armed(&client->revoked);
 }
 
-static bool has_written(const struct volume_client *client)
+/* The counters cover only this connection. */
+static bool may_have_written(const struct volume_client *client)
 {
-	return client->done[VOLUME_WRITE].count != 0 || client->done[VOLUME_TRIM].count != 0 ||
-	       client->done[VOLUME_ZERO].count != 0;
+	return client->session.resumes || client->done[VOLUME_WRITE].count != 0 ||
+	       client->done[VOLUME_TRIM].count != 0 || client->done[VOLUME_ZERO].count != 0;
 }
 
 void fence_history_start(struct group *g)
@@ -84,7 +85,7 @@ void fence_history_enforced(struct group *g)
 			if (!has_access(c))
 				continue;
 			request_update(v);
-			if (has_written(c))
+			if (may_have_written(c))
 				v->fence_history.written = serial;
 		}
 	}

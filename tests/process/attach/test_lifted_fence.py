@@ -101,6 +101,17 @@ def test_a_write_of_a_client_that_took_over_before_the_fence_counts(c):
         expect_fenced(c, a)
 
 
+def test_that_write_also_counts_after_its_client_has_reconnected(c):
+    with helper(c) as a, contextlib.closing(Helper(c, "other")) as other:
+        with cut_off(c, a.start()):
+            write(other.start().client, NEW)
+            switch_over(c)
+            assert other.client.read(0, 1) == [NEW]
+            with denied(c, ADDRESS):
+                pass
+        expect_fenced(c, a)
+
+
 def test_a_mistaken_fence_is_a_pause(c):
     c.ctl("east", "volume", "create", "pg/other", "--size", "1MiB")
     with helper(c) as a:
