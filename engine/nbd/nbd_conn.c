@@ -461,6 +461,18 @@ static bool conn_list(struct nbd_conn *c, struct cursor *out)
 	return false;
 }
 
+static int conn_lookup(struct nbd_conn *c, struct volume **ret_volume, char *message)
+{
+	const struct nbd_handshake *h = &c->handshake;
+	const struct bdev *bdev = &c->world->bdev;
+	int rc = bdev->ops->find(bdev->context, h->name, h->name_bytes, ret_volume, message,
+				 MESSAGE_BYTES);
+
+	if (rc == -ERR_NOT_PRIMARY && nbd_handshake_resumes(h) && bdev->ops->redirected != NULL)
+		bdev->ops->redirected(bdev->context, h->name, h->name_bytes);
+	return rc;
+}
+
 /*
  * A name that is found may have to wait for room: found puts up to NBD_HANDSHAKE_OUT_BYTES, and
  * nothing was put by the step that asked, so there is room.
@@ -478,8 +490,7 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 		return NBD_HANDSHAKE_CLOSE; /* a client that has given up must not replace the writer */
 	if (counted && c->world->census->looks >= NBD_LOOKS_MAX)
 		return NBD_HANDSHAKE_WAIT; /* C6 */
-	rc = c->world->bdev.ops->find(c->world->bdev.context, c->handshake.name,
-				      c->handshake.name_bytes, &v, message, sizeof(message));
+	rc = conn_lookup(c, &v, message);
 	/* Clients that poll for the end of a failover must not hold each other up. */
 	if (counted && (c->handshake.options > NBD_OPTIONS_MAX ||
 			(rc != -ERR_NOT_PRIMARY && rc != -ERR_SUSPENDED && rc != -ERR_NO_QUORUM)))

@@ -181,6 +181,8 @@ struct bdev_ops {
 	/* `name` is not terminated.  On failure, `message` may hold a sentence for the client. */
 	int (*find)(void *context, const char *name, uint32_t name_bytes,
 		    struct volume **ret_volume, char *message, uint32_t message_bytes);
+	/* May be NULL.  `find` has just given -ERR_NOT_PRIMARY to a session that was admitted before. */
+	void (*redirected)(void *context, const char *name, uint32_t name_bytes);
 	void (*info)(const struct volume *v, struct volume_info *ret);
 	/* May be NULL.  Adjusts `info` to the client for which `find` has just accepted `name`. */
 	void (*client_info)(const struct volume *v, const char *name, uint32_t name_bytes,

@@ -249,7 +249,7 @@ struct group_io {
 	struct group_fence fence;
 	struct group_fence_history fence_history;
 	struct group_writers writers;
-	struct mono_ns redirected_at; /* when a client was last sent to another site's primary */
+	struct mono_ns redirected_at; /* when an attachment was last sent to another site's primary */
 	struct sched_queue queued; /* operations ready for the next record, io_state.entry */
 	struct list held; /* writes that wait for room in a full store (--on-full stop), likewise */
 	uint32_t queued_blocks;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The site's volumes as a back end of the NBD server.  The context is the conductor. */
+#include <string.h>
+
 #include "engine/shard/volume/group_io.h"
 #include "engine/shard/volume/silence.h"
 #include "engine/shard/volume/writer.h"
@@ -8,6 +10,17 @@ static int find(void *context, const char *name, uint32_t name_bytes, struct vol
 		char *message, uint32_t message_bytes)
 {
 	return volume_find(context, name, name_bytes, ret_volume, message, message_bytes);
+}
+
+static void redirected(void *context, const char *name, uint32_t name_bytes)
+{
+	const char *slash = memchr(name, '/', name_bytes);
+	struct group *g = slash != NULL
+				  ? conductor_group_named(context, name, (uint32_t)(slash - name))
+				  : NULL;
+
+	if (g != NULL)
+		g->io.redirected_at = clock_now(g->c->env->clock);
 }
 
 static bool list(void *context, uint32_t index, struct volume_info *ret)
@@ -37,6 +50,7 @@ struct bdev volume_bdev(struct conductor *c)
 {
 	static const struct bdev_ops ops = {
 		.find = find,
+		.redirected = redirected,
 		.info = volume_info,
 		.client_info = volume_client_info,
 		.list = list,

@@ -62,7 +62,6 @@ static int volume_refusal(struct group *g, char *message, uint32_t bytes)
 	char why[REQUEST_TEXT_BYTES];
 
 	if (g->view.cfg != 0 && g->view.primary != c->o.site) {
-		g->io.redirected_at = clock_now(c->env->clock);
 		snprintf(message, bytes,
 			 "group %s is primary at site %s, not at this site (%s); connect to the "
 			 "primary",

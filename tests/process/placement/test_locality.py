@@ -7,6 +7,7 @@ import pytest
 from attach.test_follow import Attachment, client_certs
 from attach.test_holders import PATIENT
 from attach.test_local_path import network_bytes
+from attach.test_waiting_client import rival
 from cluster import inside, wait_for
 from operations.client import REQUEST_BLOCKS_MAX, WRITE
 from releases import BEFORE_LOCAL_PATH
@@ -100,3 +101,14 @@ def test_a_client_at_the_secondary_gets_the_primary_and_the_local_path(cluster):
         assert reads <= 0.1 and writes <= 1.2
         c.ctl("west", "switchover", "pg", "--to", "east")
         wait_for("the operator's choice is recognized", 60, lambda: "the primary stays" in c.log("east"))
+
+
+@pytest.mark.full
+def test_a_client_that_waits_for_the_volume_does_not_undo_the_move(cluster):
+    c, options = separate_hosts(cluster)
+    c.ctl("east", "volume", "set", "pg/db", "--exclusive", "on")
+    with inside(c.ns("west")), contextlib.closing(Attachment(c, *options).start()) as a, rival(c) as admitted:
+        c.ctl("east", "group", "set", "pg", "--locality", "client")
+        wait_for("the path is local", 180, lambda: a.listed()["path"] == "local")
+        assert c.run("east", "wait", "pg", "--for", "primary", "--timeout", "10s")[0] != 0
+        assert not admitted and "has not followed" not in c.log("east")
