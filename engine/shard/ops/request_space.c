@@ -311,22 +311,38 @@ int room_check_volume(struct conductor_request *r, struct group *g)
 				     : "reserve the volume");
 }
 
+/*
+ * A small distant store must not prevent a recovery.  But one that streams also has the kept later state, and once the
+ * restore had filled it, the next write there would purge that entry at every site.
+ */
+static bool limits_restore(const struct group *g, uint32_t site, bool spares)
+{
+	return vg_is_sync(&g->view, site) ||
+	       (spares && g->view.site[vg_site_index(&g->view, site)].mode == VG_SITE_ASYNC);
+}
+
 /* Until a site answers, its last report stands in.  A site of 0.7.0 never does, and is not asked to purge. */
 static bool get_offer(struct conductor_request *r, const struct group *g, uint32_t site,
 		      uint64_t claimed_bytes, struct restore_offer *ret)
 {
 	const struct peer_space *peer = peer_space_of(g, site, true);
+	struct restore_offer own;
 
-	if (site != r->c->o.site && (peer == NULL || !vg_is_sync(&g->view, site)))
+	restore_space_offer(r->c, &volume_args(r)->restored, &own);
+	if (site != r->c->o.site && (peer == NULL || !limits_restore(g, site, own.spares)))
 		return false;
 	if (!restore_space_ask(g, site, &volume_args(r)->restored, claimed_bytes, ret) &&
-	    peer != NULL)
+	    peer != NULL) {
 		*ret = (struct restore_offer){
-			site, sub_or_zero(peer->writable_bytes, peer->admitted_bytes)};
-	return true;
+			site, sub_or_zero(peer->writable_bytes, peer->admitted_bytes),
+			.spares = own.spares};
+		if (own.spares)
+			memcpy(ret->advice, own.advice, sizeof(ret->advice));
+	}
+	return site == r->c->o.site || limits_restore(g, site, ret->spares);
 }
 
-/* Like a reservation, but for the synchronous copies only: a small distant store must not prevent a recovery. */
+/* Like a reservation, at the sites that limit a restore. */
 static int check_restore_space(struct conductor_request *r, const struct group *g, uint64_t bytes)
 {
 	struct restore_offer offer, named = {0};
@@ -362,7 +378,7 @@ int room_check_restore(struct conductor_request *r, struct group *g)
 	const struct volume *v = volume_named(g, r->name, (uint32_t)strlen(r->name));
 	const struct group *last = conductor_group(g->c, &g->c->last_claim);
 	struct replica_usage written = {0};
-	uint64_t bytes;
+	uint64_t bytes, promised;
 	int rc;
 
 	if (!volume_args(r)->is_restore ||
@@ -375,6 +391,9 @@ int room_check_restore(struct conductor_request *r, struct group *g)
 				     &written);
 	bytes = sub_or_zero(volume_args(r)->restored.data_bytes, written.quota_bytes);
 	rc = check_usage(r, g, &(struct replica_usage){.quota_bytes = bytes}, "fill the volume");
+	promised = restore_space_promised_to(g->c, &volume_args(r)->restored);
+	bytes = v == NULL ? add_or_max(bytes, promised)
+			  : bytes; /* to other copies of this backup */
 	if (rc == 0 && bytes != 0)
 		rc = check_restore_space(r, g, add_or_max(bytes, RESTORE_MARGIN_BYTES));
 	if (rc == 0)

@@ -8,7 +8,8 @@
  *
  * A store learns a source in two ways.  While a restore awaits admission, it asks each store for an offer, and names
  * its source in the question.  Afterward, the restored volume or group has the source as a label, which replicates
- * with it and ends with it.
+ * with it.  The label still counts while that object is kept after a deletion, because its name has to be freed before
+ * the later state can be undeleted.
  */
 #include "engine/shard/ops/restore_space.h"
 
@@ -33,9 +34,15 @@ struct restore_admission {
 	} peers[SITES_MAX];
 };
 
+struct restored {
+	struct restore_source source;
+	struct uuid deleted; /* the restored volume or group, if it has been deleted itself */
+	uint64_t unwritten_bytes;
+};
+
 struct restore_space {
 	struct restore_admission admissions[ADMISSIONS_MAX];
-	struct restore_source *sources;
+	struct restored *sources;
 	size_t source_count;
 	struct replica_volume volumes[VOLUMES_MAX]; /* scratch */
 };
@@ -63,26 +70,21 @@ static uint64_t source_digest(const struct restore_source *source)
 
 /* --- the sources of a store --- */
 
-struct restored {
-	struct restore_source source;
-	uint64_t unwritten_bytes;
-};
-
-/* Iterate from *cursor = 0 over the restored objects of a group that have not been deleted. */
+/* Iterate from *cursor = 0 over the restored objects of a group. */
 static bool next_restored(const struct group *g, uint32_t *cursor, struct restored *ret)
 {
 	struct replica_volume *volumes = g->c->restore_space->volumes;
 	const struct replica *replica = group_replica(g);
 
-	while (replica != NULL && !group_is_deleted(g) &&
-	       *cursor < replica_labels(replica)->count) {
+	while (replica != NULL && *cursor < replica_labels(replica)->count) {
 		const struct label *l = replica_labels(replica)->items[(*cursor)++];
 
 		if (strcmp(l->key, LABEL_RESTORED) != 0 ||
 		    !restore_source_parse(l->value, &ret->source))
 			continue;
 		ret->unwritten_bytes = 0;
-		if (l->kind == OBJECT_GROUP)
+		ret->deleted = group_is_deleted(g) ? g->uuid : (struct uuid){0};
+		if (l->kind == OBJECT_GROUP || group_is_deleted(g))
 			return true;
 		for (uint32_t i = replica_volumes(replica, volumes, VOLUMES_MAX); i-- > 0;) {
 			if (volumes[i].deleted || !uuid_equal(&volumes[i].uuid, &l->owner))
@@ -93,6 +95,8 @@ static bool next_restored(const struct group *g, uint32_t *cursor, struct restor
 					sub_or_zero(ret->source.data_bytes, volumes[i].used_bytes);
 			return true;
 		}
+		ret->deleted = l->owner;
+		return true;
 	}
 	return false;
 }
@@ -103,7 +107,7 @@ uint64_t restore_space_group_digest(const struct group *g)
 	uint64_t digest = 0;
 
 	for (uint32_t cursor = 0; next_restored(g, &cursor, &restored);)
-		digest += source_digest(&restored.source);
+		digest += source_digest(&restored.source) + !uuid_is_nil(&restored.deleted);
 	return digest;
 }
 
@@ -122,9 +126,9 @@ uint64_t restore_space_offers_digest(const struct conductor *c)
 	return digest;
 }
 
-static bool add_source(struct restore_space *x, const struct restore_source *source)
+static bool add_source(struct restore_space *x, const struct restored *source)
 {
-	struct restore_source *all = realloc(x->sources, (x->source_count + 1) * sizeof(*all));
+	struct restored *all = realloc(x->sources, (x->source_count + 1) * sizeof(*all));
 
 	if (all == NULL)
 		return false;
@@ -140,29 +144,54 @@ bool restore_space_collect(struct conductor *c)
 
 	x->source_count = 0;
 	for (uint32_t i = 0; i < ADMISSIONS_MAX; i++)
-		if (is_remembered(c, &x->admissions[i]) && !add_source(x, &x->admissions[i].source))
+		if (is_remembered(c, &x->admissions[i]) &&
+		    !add_source(x, &(struct restored){x->admissions[i].source}))
 			return false;
 	LIST_FOR_EACH(link, &c->groups) {
 		const struct group *g = container_of(link, struct group, link);
 
 		for (uint32_t cursor = 0;
 		     g->ops->reclaim.has_restored && next_restored(g, &cursor, &restored);)
-			if (!add_source(x, &restored.source))
+			if (!add_source(x, &restored))
 				return false;
 	}
 	return true;
 }
 
+/* A volume that was renamed after an undelete, a rollback or a restore still names its predecessor in a label. */
+static bool descends_from(const struct replica *r, const struct uuid *volume,
+			  const struct restore_source *s)
+{
+	const char *undeleted = replica_label(r, volume, LABEL_UNDELETED_FROM);
+	const char *restored = replica_label(r, volume, LABEL_RESTORED);
+	const char *origin = replica_label(r, volume, LABEL_ORIGIN);
+	char snapshots[2 * NAME_BYTES_MAX + 3];
+	struct restore_source earlier;
+
+	if (undeleted != NULL && strlen(undeleted) >= UUID_TEXT_BYTES &&
+	    (strstr(undeleted, UUID_TEXT(&s->volume)) != NULL ||
+	     strcmp(undeleted + UUID_TEXT_BYTES, s->volume_name) == 0))
+		return true;
+	if (restored != NULL && restore_source_parse(restored, &earlier) &&
+	    strcmp(earlier.volume_name, s->volume_name) == 0)
+		return true;
+	snprintf(snapshots, sizeof(snapshots), "%s/%s@", s->group_name, s->volume_name);
+	return origin != NULL && strncmp(origin, snapshots, strlen(snapshots)) == 0;
+}
+
 /* Names count as well as UUIDs, because an undelete, a rollback or an earlier restore changes those. */
 static bool is_later_state(const struct group *g, const struct kept *k,
-			   const struct restore_source *s)
+			   const struct restored *restored)
 {
+	const struct restore_source *s = &restored->source;
 	struct replica_volume *volumes = g->c->restore_space->volumes;
 	struct wall_ns time = k->kind == KEPT_LAST_COPY ? k->snapshot.time : k->order.time;
 	bool is_later = time.v / SEC_NS >= s->time_s || time.v == 0;
 	char deleted_name[NAME_BYTES_MAX + 1];
 	uint32_t count;
 
+	if (uuid_equal(&g->uuid, &restored->deleted))
+		return false;
 	if (!uuid_equal(&g->uuid, &s->group) && strcmp(g->name, s->group_name) != 0) {
 		if (!group_is_deleted(g))
 			return false;
@@ -175,11 +204,15 @@ static bool is_later_state(const struct group *g, const struct kept *k,
 	if (uuid_is_nil(&s->volume))
 		return is_later;
 	count = replica_snapshot_volumes(group_replica(g), &k->id, volumes, VOLUMES_MAX);
-	for (const struct replica_volume *v = volumes; v < volumes + count; v++)
+	for (const struct replica_volume *v = volumes; v < volumes + count; v++) {
+		if (uuid_equal(&v->uuid, &restored->deleted))
+			continue;
 		if (uuid_equal(&v->uuid, &s->volume)
 			    ? is_later || k->kind == KEPT_VOLUME
-			    : is_later && strcmp(v->name, s->volume_name) == 0)
+			    : is_later && (strcmp(v->name, s->volume_name) == 0 ||
+					   descends_from(group_replica(g), &v->uuid, s)))
 			return true;
+	}
 	return false;
 }
 
@@ -227,6 +260,11 @@ static uint64_t promised_bytes(const struct conductor *c, uint64_t except_digest
 				bytes = add_or_max(bytes, restored.unwritten_bytes);
 	}
 	return bytes;
+}
+
+uint64_t restore_space_promised_to(const struct conductor *c, const struct restore_source *source)
+{
+	return sub_or_zero(promised_bytes(c, 0), promised_bytes(c, source_digest(source)));
 }
 
 void restore_space_offer(struct conductor *c, const struct restore_source *source,

@@ -27,6 +27,8 @@ struct restore_offer {
 /* From this call on, and for some seconds, this store spares the later states of `source`. */
 void restore_space_offer(struct conductor *c, const struct restore_source *source,
 			 struct restore_offer *ret);
+/* What the unfinished restores of this very source have yet to write here.  An offer does not deduct it. */
+uint64_t restore_space_promised_to(const struct conductor *c, const struct restore_source *source);
 /* As room_claim(), after such an offer. */
 bool restore_space_claim(struct conductor *c, uint64_t missing_bytes);
 /*

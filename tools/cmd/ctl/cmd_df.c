@@ -83,7 +83,7 @@ static void print_text(const struct snapshot *s)
 		printf("%s%s\n", s->groups[i]->store[0] != '\0' ? "  " : "", s->groups[i]->store);
 	}
 	if (s->head->store->reclaimable != 0)
-		printf("\n%s more can be freed by purging kept data when the space is needed\n",
+		printf("\nup to %s more can be freed by purging kept data when the space is needed\n",
 		       SIZE_SHORT(s->head->store->reclaimable));
 }
 
