@@ -13,12 +13,13 @@ JOBS = int(os.environ.get("TS_JOBS") or min(3 * CORES, 12))  # process tests wai
 SUITES = ("tidy", "unit", "fault", "corpus", "sim", "clients")
 PARALLEL = ("lint", "model", "mutants", "install", "process", "power-cut", "clients", "upgrade")
 SEEDED = ("seeds", "authority", "operations", "fuzz")
-SERIAL = ("package", "vm", "pgbench", "applications", "kubernetes", "pool", "recovery", "restore", "space", "distro")
+SERIAL = ("controllers", "package", "vm", "pgbench", "applications", "kubernetes", "pool", "recovery", "restore",
+          "space", "distro")
 MARKERS = (*PARALLEL, *SEEDED, *SERIAL, "timing")
 
 DEFAULT = (*SUITES, "process")  # without the suite `ci`, and only the Python tests of default_tests.txt
-CI = tuple(dict.fromkeys((*SUITES, *PARALLEL, "disk", "sanitizers")))
-FULL = (*CI, *SEEDED, "timing", *SERIAL)
+CI = tuple(dict.fromkeys((*SUITES, *PARALLEL, "disk", "sanitizers", "controllers")))
+FULL = tuple(dict.fromkeys((*CI, *SEEDED, "timing", *SERIAL)))
 
 ONLY_FULL, REUSED = "left to a longer run", "passed in an earlier run"  # reasons for which pytest skips a test
 
@@ -63,7 +64,7 @@ READS = {
     "clients": Reads(PROGRAMS, TEST_DATA, ("tests/clients",)),
     **dict.fromkeys(("process", "power-cut", "upgrade", "operations", "timing", "vm", "pgbench", "restore", "space"),
                     Reads(PROGRAMS, TEST_DATA)),
-    **dict.fromkeys(("applications", "kubernetes", "pool", "recovery"),
+    **dict.fromkeys(("applications", "controllers", "kubernetes", "pool", "recovery"),
                     Reads(PROGRAMS, (*TEST_DATA, "tests/kubernetes"))),
     **dict.fromkeys(("install", "package", "distro"),
                     Reads(PROGRAMS, (*TEST_DATA, "tests/distro", "tests/kubernetes"), PRODUCT)),

@@ -15,6 +15,7 @@ import shutil
 import sys
 import tarfile
 import tempfile
+import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -32,6 +33,10 @@ MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "crc32c_generic", "ext4", "
 BUSYBOX = "localhost/busybox:test"
 
 
+class Missing(Skipped, unittest.SkipTest):
+    """Skips a test program, and a test of pytest too."""
+
+
 def tool(name):
     return f"{CACHE}/env/bin/{name}"
 
@@ -43,7 +48,7 @@ def install(packages):
         fcntl.flock(lock, fcntl.LOCK_EX)
         missing = [package for name, package in packages.items() if not os.path.exists(tool(name))]
         if missing and not shutil.which("micromamba"):
-            raise Skipped("missing: micromamba")
+            raise Missing("missing: micromamba")
         if missing:
             verb = "install" if os.path.exists(f"{CACHE}/env/conda-meta") else "create"
             sh(["micromamba", verb, "-y", "-r", f"{CACHE}/mamba", "-p", f"{CACHE}/env", "-c", "conda-forge", *missing],

@@ -18,10 +18,10 @@ CLASSES = {"twinshore-sync": {"replication": "sync"}, "single": {"replication": 
 
 
 class PairedBed(Bed):
-    target = "dr"
+    target, size = "dr", "1GiB"
 
     def make_pools(self):
-        return {name: self.make_pool("main", sites=("east", "west", "north"), size="1GiB") for name in self.names}
+        return {name: self.make_pool("main", sites=("east", "west", "north"), size=self.size) for name in self.names}
 
     def start(self):
         """The bucket must outlive the pools, which keep writing to it."""

@@ -122,6 +122,7 @@ def test_pods_that_share_a_failed_volume_restart_together(bed: Bed) -> None:
     assert all(bed.token(name) == tokens[name] for name in ("intact", "own"))
 
 
+@pytest.mark.controllers
 def test_a_pod_stays_until_the_storage_confirms_the_fence(bed: Bed) -> None:
     bed.add_node("unfenced", {"waiting": ["kept"]})
     bed.set_ready("unfenced", "Unknown")

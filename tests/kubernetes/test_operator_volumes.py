@@ -69,7 +69,7 @@ def claim_in_a_new_pool():
         yield Claim(bed)
 
 
-@pytest.mark.pool
+@pytest.mark.controllers
 def test_a_claim_that_was_created_again_gets_its_last_volume(data):
     other = data.create("other")  # it keeps the group alive
     for byte in 1, 2, 3:

@@ -34,6 +34,7 @@ def recipe(words):
 
 class RecipeBed(PairedBed):
     names, target, values = ("production", "recovery"), "offsite", {"recovery": {"enabled": True}}
+    size = "256MiB"
 
     def deploy(self, side):
         super().deploy(side)
@@ -65,6 +66,8 @@ class RecipeBed(PairedBed):
         with frozen(self.a.agent_process), frozen(self.a.controller):
             for site in pool.sites:
                 pool.kill(site)
+            for lease in pathlib.Path(self.bucket).glob("leases/**/prune-*"):
+                lease.unlink(missing_ok=True)  # the next backup would wait ten minutes for it to expire
             yield
             for site in pool.sites:
                 pool.start(site)
@@ -123,7 +126,7 @@ def drill(bed, byte):
     assert not bed.b.read("default", "namespace/shop-drill")
 
 
-@pytest.mark.applications
+@pytest.mark.controllers
 def test_the_failover_with_kubectl_returns_with_the_data(bed):
     bed.paste("**Protect**")
     bed.paste("**Plan**")
