@@ -99,7 +99,8 @@ static int attach(int verdict, char reason[DEVICE_REASON_BYTES])
 {
 	memset(&kernel, 0, sizeof(kernel));
 	kernel.verdict = verdict;
-	return device_connect("/dev/nbd999", "/nowhere", "backend", 4096, reason);
+	return device_connect("/dev/nbd999", device_socket_create(), "/nowhere", "backend", 4096,
+			      reason);
 }
 
 START_TEST(what_the_driver_refuses_is_told)

@@ -513,6 +513,12 @@ static bool needs_device(const struct start *s)
 	return s->a.device[0] != '\0' && !s->a.direct;
 }
 
+/* Before the fork, so that the helper has the driver's end too.  device_connect reports a failure. */
+static void create_device_socket(struct start *s)
+{
+	s->opts.device_fd = needs_device(s) ? device_socket_create() : -1;
+}
+
 /* Give it to the kernel.  Never in the helper: it has to answer meanwhile. */
 static int use_device(struct start *s)
 {
@@ -526,7 +532,8 @@ static int use_device(struct start *s)
 	if (rc < 0)
 		return rc;
 	attachment_backend(&a, backend);
-	rc = device_connect(a.device, a.socket, backend, a.export.block_bytes, reason);
+	rc = device_connect(a.device, s->opts.device_fd, a.socket, backend, a.export.block_bytes,
+			    reason);
 	snprintf(s->a.reason, sizeof(s->a.reason), "%s", reason);
 	return rc;
 }
@@ -605,6 +612,7 @@ static int helper_background(struct start *s)
 
 	if (pipe(ends) < 0)
 		return -ERR_IO;
+	create_device_socket(s);
 	fflush(stdout);
 	pid = fork();
 	if (pid < 0) {
@@ -646,8 +654,10 @@ static int helper_background(struct start *s)
 static int helper_foreground(struct start *s)
 {
 	bool first = s->a.starts == 0;
-	int rc = helper(s), status = 0, exit_code = CTL_DONE;
+	int rc, status = 0, exit_code = CTL_DONE;
 
+	create_device_socket(s);
+	rc = helper(s);
 	if (rc < 0)
 		exit_code = explain(s->ctl, &s->a, rc);
 	else if (s->worker > 0 && waitpid(s->worker, &status, 0) == s->worker && WIFEXITED(status))

@@ -3,8 +3,8 @@
  * tools/lib/attach/device.c
  * Purpose.     Speak to the nbd driver of the kernel.
  * Invariants.  D1  The driver gets a socket that is in transmission already: the handshake is ours.
- *              D2  It has no timeout of its own: the helper keeps every request, and its socket breaks only when the helper
- *                  ends.  Then the device waits DEAD_SECONDS for the next one.  That holds for one connection only: of several,
+ *              D2  It has no timeout of its own: the helper keeps every request, and replaces a socket that breaks (reconnect.c).
+ *                  Without a helper the device waits DEAD_SECONDS for the next.  That holds for one connection only: of several,
  *                  the driver ends each on which a request has waited for 30 s, whatever timeout it was given (Linux 6.1).
  *              D3  A device never gets smaller: who has heard of an older size changes nothing.
  *              D4  It is told a new size only while it is connected: newer kernels let no request wait meanwhile (6.12).
@@ -36,8 +36,9 @@
 #include "tools/lib/attach/genl.h"
 
 #define DEAD_SECONDS 3600u
-#define SETTLE_MS \
-	500 /* the driver has noticed by then that its last socket is dead: else it ignores the new one */
+#define OFFER_MS 100
+#define OFFERS_MAX 300u
+#define DEFAULT_TIMEOUT_SECONDS 30u /* how often the driver looks at a request anyway */
 #define WAIT_SECONDS 10
 #define GROW_ATTEMPTS 10u
 #define GROW_STACK_BYTES (128u << 10) /* all of it is locked memory */
@@ -104,6 +105,25 @@ void device_socket(struct genl_message *m, int fd)
 	mnl_attr_nest_end(&m->head, sockets);
 }
 
+int device_offer_socket(int driver, struct genl_message *m, int fd)
+{
+	struct timeval patience = {0};
+	socklen_t bytes = sizeof(patience);
+	int rc;
+
+	device_socket(m, fd);
+	rc = genl_exchange(driver, m);
+	if (rc < 0)
+		return rc;
+	if (getsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, &bytes) < 0)
+		return -errno;
+	if (patience.tv_sec == 0)
+		return -EBUSY;
+	patience.tv_sec = 0;
+	(void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));
+	return 0;
+}
+
 /* --- the handshake: the only export, as the driver will use it --- */
 
 static int read_all(int fd, void *data, size_t bytes)
@@ -130,23 +150,25 @@ static int greet(int fd, uint64_t *ret_bytes, uint16_t *ret_flags)
 	return 0;
 }
 
-static int helper_connect(const char *path, uint64_t *ret_bytes, uint16_t *ret_flags)
+int device_socket_create(void)
+{
+	return socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+}
+
+static int helper_connect(int fd, const char *path, uint64_t *ret_bytes, uint16_t *ret_flags,
+			  char reason[DEVICE_REASON_BYTES])
 {
 	const struct timeval wait = {.tv_sec = WAIT_SECONDS}, forever = {0};
 	struct sockaddr_un to = {.sun_family = AF_UNIX};
-	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-	if (fd < 0)
-		return -ERR_IO;
 	socket_enlarge_buffer(fd);
 	(void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof(wait));
 	snprintf(to.sun_path, sizeof(to.sun_path), "%s", path);
 	if (connect(fd, (const struct sockaddr *)(const void *)&to, sizeof(to)) == 0 &&
 	    greet(fd, ret_bytes, ret_flags) == 0 &&
 	    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &forever, sizeof(forever)) == 0) /* D2 */
-		return fd;
-	close(fd);
-	return -ERR_IO;
+		return 0;
+	return fail(-ERR_IO, reason, "the helper is not responding at %s", path);
 }
 
 /* --- the device --- */
@@ -224,47 +246,75 @@ static int device_size(const char *device, const char *backend, uint64_t bytes,
 	return rc < 0 ? device_refused(rc, device, reason) : 0;
 }
 
-int device_connect(const char *device, const char *path, const char *backend, uint32_t block_bytes,
-		   char reason[DEVICE_REASON_BYTES])
+/* The driver may not have noticed yet that its last socket is dead.  A negative errno. */
+static int replace_socket(int driver, int family, int index, const char *backend, int fd)
 {
-	const struct timespec settle = {0, SETTLE_MS * 1000000L};
-	int index = device_index(device), family = 0, driver, fd, rc;
+	const struct timespec pause = {0, OFFER_MS * 1000000L};
+	struct genl_message m;
+	int rc = -EBUSY, reset;
+
+	for (uint32_t i = 0; i < OFFERS_MAX && rc == -EBUSY; i++) {
+		if (i > 0)
+			(void)nanosleep(&pause, NULL);
+		device_begin(&m, family, NBD_CMD_RECONFIGURE, index, backend);
+		mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, DEFAULT_TIMEOUT_SECONDS);
+		mnl_attr_put_u64(&m.head, NBD_ATTR_DEAD_CONN_TIMEOUT, DEAD_SECONDS);
+		rc = device_offer_socket(driver, &m, fd);
+	}
+	device_begin(&m, family, NBD_CMD_RECONFIGURE, index, backend);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, 0); /* D2 */
+	reset = genl_exchange(driver, &m);
+	return rc < 0 ? rc : reset;
+}
+
+int device_reconnect(const char *device, int fd, const char *path, const char *backend,
+		     char reason[DEVICE_REASON_BYTES])
+{
+	int family = 0, driver = device_driver(&family, reason), rc;
+	uint64_t bytes = 0;
+	uint16_t flags = 0;
+
+	if (driver < 0)
+		return driver;
+	rc = helper_connect(fd, path, &bytes, &flags, reason);
+	if (rc == 0 && (rc = replace_socket(driver, family, device_index(device), backend, fd)) < 0)
+		rc = device_refused(rc, device, reason);
+	close(driver);
+	return rc < 0 ? rc : device_size(device, backend, bytes, reason); /* only now: D4 */
+}
+
+int device_connect(const char *device, int fd, const char *path, const char *backend,
+		   uint32_t block_bytes, char reason[DEVICE_REASON_BYTES])
+{
+	int index = device_index(device), family = 0, driver, rc;
 	uint64_t bytes = 0;
 	uint16_t flags = 0;
 	struct genl_message m;
 	char present[DEVICE_BACKEND_BYTES];
-	bool again;
 
+	if (device_backend(index, present))
+		return strcmp(present, backend) == 0
+			       ? device_reconnect(device, fd, path, backend, reason)
+			       : fail(-ERR_IN_USE, reason,
+				      "%s is already connected to another export", device);
 	driver = device_driver(&family, reason);
 	if (driver < 0)
 		return driver;
-	again = device_backend(index, present);
-	if (again && strcmp(present, backend) != 0) {
+	rc = helper_connect(fd, path, &bytes, &flags, reason);
+	if (rc < 0) {
 		close(driver);
-		return fail(-ERR_IN_USE, reason, "%s is already connected to another export",
-			    device);
+		return rc;
 	}
-	fd = helper_connect(path, &bytes, &flags);
-	if (fd < 0) {
-		close(driver);
-		return fail(fd, reason, "the helper is not responding at %s", path);
-	}
-	if (again)
-		(void)nanosleep(&settle, NULL);
-	device_begin(&m, family, again ? NBD_CMD_RECONFIGURE : NBD_CMD_CONNECT, index, backend);
-	if (!again) /* else when its requests have somewhere to go: D4 */
-		mnl_attr_put_u64(&m.head, NBD_ATTR_SIZE_BYTES, bytes);
+	device_begin(&m, family, NBD_CMD_CONNECT, index, backend);
+	mnl_attr_put_u64(&m.head, NBD_ATTR_SIZE_BYTES, bytes);
 	mnl_attr_put_u64(&m.head, NBD_ATTR_BLOCK_SIZE_BYTES, block_bytes);
 	mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, 0); /* D2 */
 	mnl_attr_put_u64(&m.head, NBD_ATTR_DEAD_CONN_TIMEOUT, DEAD_SECONDS);
 	mnl_attr_put_u64(&m.head, NBD_ATTR_SERVER_FLAGS, flags);
 	device_socket(&m, fd);
 	rc = genl_exchange(driver, &m);
-	close(fd); /* the driver has its own hold of it */
 	close(driver);
-	if (rc < 0)
-		return device_refused(rc, device, reason);
-	return again ? device_size(device, backend, bytes, reason) : 0;
+	return rc < 0 ? device_refused(rc, device, reason) : 0;
 }
 
 /* --- growth --- */

@@ -26,13 +26,20 @@ MUST_CHECK int device_index(const char *device);
 /* Replaces DEVICE_AUTO with the name of the device that has this backend, if there is one. */
 void device_resolve(char device[DEVICE_NAME_BYTES], const char *backend);
 
+/* A socket for device_connect, or -1.  Whoever inherits it can see when the driver shuts it down. */
+MUST_CHECK int device_socket_create(void);
+
 /*
  * Let the kernel use the helper's socket for the device.  backend names what is on it (attachment_backend): a device that
  * has it already gets the new socket and goes on, its requests with it.  -ERR_IN_USE: it has something else;
  * -ERR_UNSUPPORTED: the kernel has no nbd; -ERR_PERMISSION; -ERR_IO; a sentence is in reason.
  */
-MUST_CHECK int device_connect(const char *device, const char *socket, const char *backend,
+MUST_CHECK int device_connect(const char *device, int fd, const char *socket, const char *backend,
 			      uint32_t block_bytes, char reason[DEVICE_REASON_BYTES]);
+
+/* The same, but it never creates a device.  -ERR_CLOSED: the device was disconnected. */
+MUST_CHECK int device_reconnect(const char *device, int fd, const char *socket, const char *backend,
+				char reason[DEVICE_REASON_BYTES]);
 
 /* The volume has grown: the kernel is told in a thread of its own, which says in the log how that went.  backend is what
  * it was connected with. */
@@ -50,6 +57,12 @@ MUST_CHECK int device_driver(int *ret_family, char reason[DEVICE_REASON_BYTES]);
 void device_begin(struct genl_message *m, int family, uint8_t command, int index,
 		  const char *backend);
 void device_socket(struct genl_message *m, int fd);
+
+/*
+ * Sends a RECONFIGURE with the device's next socket.  `m` must set a timeout other than 0, which the caller then
+ * resets.  A negative errno; -EBUSY: the driver has not given up its last socket.  See DR2 of driver.c.
+ */
+MUST_CHECK int device_offer_socket(int driver, struct genl_message *m, int fd);
 
 /* Our code and a sentence for what the driver has answered. */
 MUST_CHECK int device_refused(int rc, const char *device, char reason[DEVICE_REASON_BYTES]);

@@ -12,6 +12,9 @@
  *                  removed, because a site may let a sender wait.
  *              DR3 The device waits for a connection for ever (WAIT_SECONDS): only DISCONNECT ends that.
  *              DR4 The connection stays open here as well: so it can be broken, and looked at.
+ *              DR5 A new size, and on some kernels a write to sysfs, waits until all requests are answered, which may need
+ *                  this loop.  So neither happens in it.  A new size also blocks every netlink call meanwhile, and is
+ *                  therefore set only while the connection stands.
  * Failure.     What the driver says, as a sentence.
  */
 #include "tools/lib/attach/driver.h"
@@ -22,8 +25,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/time.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "engine/base/assert.h"
@@ -50,6 +52,9 @@ struct driver {
 	int netlink, family;
 	struct net_conn *conn; /* the driver's: DR4 */
 	bool connected;	       /* the device was there: it is not made again */
+	pid_t look_writer;     /* the process that sets LOOK_MS, or 0 */
+	bool look_is_due;
+	uint64_t served_bytes, grown_bytes;
 };
 
 static int driver_take(struct direct_driver *port, struct net_conn **conn, const struct talk *terms,
@@ -133,6 +138,11 @@ struct direct_driver *driver_port(struct driver *driver)
 	return &driver->port;
 }
 
+void driver_set_size(struct driver *driver, uint64_t bytes)
+{
+	driver->served_bytes = bytes;
+}
+
 bool driver_has_device(const struct driver *driver)
 {
 	return driver->connected;
@@ -158,20 +168,55 @@ static void set_timeout(const struct driver *d, uint64_t seconds)
 	(void)say(d, &m);
 }
 
-/* DR1.  Setting its timeout to 0 has made it 30 s. */
-static void set_look(const struct driver *d)
+/* Returns an errno. */
+static int write_look(int index)
 {
 	char path[64];
-	int fd;
+	int fd, cause;
 
-	snprintf(path, sizeof(path), "/sys/block/nbd%d/queue/io_timeout", d->index);
+	snprintf(path, sizeof(path), "/sys/block/nbd%d/queue/io_timeout", index);
 	fd = open(path, O_WRONLY | O_CLOEXEC);
-	if (fd < 0 || write(fd, LOOK_MS, sizeof(LOOK_MS) - 1) < 0)
+	if (fd < 0)
+		return errno;
+	cause = write(fd, LOOK_MS, sizeof(LOOK_MS) - 1) < 0 ? errno : 0;
+	close(fd);
+	return cause;
+}
+
+/*
+ * DR1: setting its timeout to 0 has made it 30 s.  DR5: the writer is a process, because a thread that waits in the
+ * kernel would keep the lock and the sockets of a killed helper from the next one.
+ */
+static void set_look(struct driver *d)
+{
+	int status = 0;
+	pid_t pid;
+
+	if (d->look_writer != 0 && waitpid(d->look_writer, &status, WNOHANG) == 0)
+		return;
+	d->look_writer = 0;
+	if (WEXITSTATUS(status) != 0)
 		log_warn(d->log, "attach",
-			 "%s: %s: requests may wait up to 30 s after a failover: %s", d->device,
-			 path, strerror(errno));
-	if (fd >= 0)
-		close(fd);
+			 "%s: queue/io_timeout: requests may wait up to 30 s after a failover: %s",
+			 d->device, strerror(WEXITSTATUS(status)));
+	if (!d->look_is_due || (pid = fork()) < 0)
+		return;
+	if (pid == 0) {
+		closefrom(0);
+		_exit(write_look(d->index));
+	}
+	d->look_writer = pid;
+	d->look_is_due = false;
+}
+
+/* DR5 */
+static void grow(struct driver *d)
+{
+	if (d->served_bytes <= d->grown_bytes)
+		return;
+	d->grown_bytes = d->served_bytes;
+	if (d->served_bytes > device_bytes(d->index))
+		device_grow(d->device, d->backend, d->served_bytes, d->log);
 }
 
 /* A new device. */
@@ -197,26 +242,16 @@ static int driver_create(struct driver *d, int fd, const struct talk *t)
 /* The next connection of a device: -EBUSY: it still has the last one.  DR2. */
 static int driver_replace(const struct driver *d, int fd)
 {
-	struct timeval patience = {0};
-	socklen_t bytes = sizeof(patience);
 	struct genl_message m;
 	int rc;
 
 	device_begin(&m, d->family, NBD_CMD_RECONFIGURE, d->index, d->backend);
 	mnl_attr_put_u64(&m.head, NBD_ATTR_TIMEOUT, LOST_SECONDS);
 	mnl_attr_put_u64(&m.head, NBD_ATTR_DEAD_CONN_TIMEOUT, WAIT_SECONDS);
-	device_socket(&m, fd);
-	rc = genl_exchange(d->netlink, &m);
-	if (rc < 0)
-		return rc;
-	if (getsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, &bytes) < 0)
-		return -errno;
-	if (patience.tv_sec == 0)
-		return -EBUSY;
-	patience.tv_sec = 0;
-	(void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));
-	set_timeout(d, 0);
-	return 0;
+	rc = device_offer_socket(d->netlink, &m, fd);
+	if (rc == 0)
+		set_timeout(d, 0);
+	return rc;
 }
 
 /* --- the port --- */
@@ -249,20 +284,23 @@ static int driver_take(struct direct_driver *port, struct net_conn **conn, const
 		rc = device_refused(rc, d->device, reason);
 		return there && rc != -ERR_PERMISSION && rc != -ERR_CLOSED ? -ERR_BUSY : rc;
 	}
+	d->look_is_due = true;
 	set_look(d);
 	d->conn = *conn;
 	*conn = NULL;
-	if (there && terms->export.bytes > device_bytes(d->index))
-		device_grow(d->device, d->backend, terms->export.bytes, d->log);
 	return 0;
 }
 
 /* The driver shuts down what it gives up, which is seen here, too. */
 static bool driver_stands(struct direct_driver *port)
 {
-	const struct driver *d = container_of(port, struct driver, port);
+	struct driver *d = container_of(port, struct driver, port);
 
-	return d->conn != NULL && !net_peer_closed(d->conn);
+	if (d->conn == NULL || net_peer_closed(d->conn))
+		return false;
+	set_look(d);
+	grow(d);
+	return true;
 }
 
 static void driver_cut(struct direct_driver *port)

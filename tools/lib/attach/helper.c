@@ -34,6 +34,7 @@
 #include "tools/lib/attach/export.h"
 #include "tools/lib/attach/handoff.h"
 #include "tools/lib/attach/pass.h"
+#include "tools/lib/attach/reconnect.h"
 
 #define CLIENTS_MAX 16u
 #define REQUESTS_MAX 128u /* per client: what the kernel has on a connection */
@@ -63,6 +64,8 @@ struct helper {
 	struct endpoint_list told; /* to opts->learned */
 	struct driver *driver;
 	struct direct *direct;
+	struct reconnect reconnect; /* of a device that is not direct */
+	bool must_grow;		    /* that device */
 	struct uring_signals *signals;
 	struct timer timer;
 	uint64_t find_ns; /* SEEK: left for it */
@@ -85,14 +88,21 @@ static void timer_set(struct helper *h, uint64_t ns)
 	clock_timer_arm(h->env->clock, &h->timer);
 }
 
-/* Clients that connect from now on are told the new size; the kernel's device is one that stays. */
-static void grow(const struct helper *h)
+/* A device that is not direct.  It grows only while its requests are answered: D4 of device.c. */
+static void watch_device(struct helper *h)
 {
 	const struct attachment *a = h->a;
 	char backend[DEVICE_BACKEND_BYTES];
 
-	if (a->device[0] == '\0')
+	if (a->device[0] == '\0' || a->direct || (h->op.waits & WAIT_TIMER) != 0)
 		return;
+	timer_set(h, LOOK_NS);
+	if (!reconnect_is_connected(&h->reconnect) && attachment_is_ending(h->opts->folder, a))
+		return; /* a detach has shut the socket down */
+	reconnect_tick(&h->reconnect, a, h->door, h->env->log);
+	if (!h->must_grow || a->state != REMOTE_SERVED || !reconnect_is_connected(&h->reconnect))
+		return;
+	h->must_grow = false;
 	attachment_backend(a, backend);
 	device_grow(a->device, backend, a->export.bytes, h->env->log);
 }
@@ -103,6 +113,7 @@ static void view_take(const struct helper *h, struct remote_view *view)
 	struct direct_view direct;
 
 	remote_view(h->remote, view);
+	reconnect_amend_view(&h->reconnect, view);
 	if (h->handoffs != NULL && handoffs_are_possible(h->handoffs))
 		view->path = NBD_PATH_DIRECT;
 	if (h->direct == NULL || view->state == REMOTE_FAILED)
@@ -339,6 +350,7 @@ static void step_serve(struct helper *h)
 		direct_look(h->direct);
 	if (h->handoffs != NULL)
 		handoffs_look(h->handoffs, h->door);
+	watch_device(h);
 	view_take(h, &view);
 	grown = view.export.bytes > h->a->export.bytes;
 	if (memcmp(view.learned, &h->a->learned, sizeof(h->a->learned)) != 0 ||
@@ -348,14 +360,16 @@ static void step_serve(struct helper *h)
 	    view.denied != h->denied || strcmp(view.path, h->a->path) != 0 ||
 	    (view.state == REMOTE_FAILED) != (h->a->state == REMOTE_FAILED))
 		save(h, &view);
-	if (grown)
-		grow(h);
+	h->must_grow |= grown;
+	if (h->driver != NULL)
+		driver_set_size(h->driver, view.state == REMOTE_SERVED ? view.export.bytes : 0);
 }
 
 /* What waits is answered, for as long as that may take; then the rest is let go, unanswered. */
 static void step_close(struct helper *h)
 {
 	if (h->door != NULL) {
+		reconnect_stop(&h->reconnect);
 		completion_arm(&h->door_closed, &h->op, WAIT_DOOR);
 		nbd_server_close(&h->door, &h->door_closed);
 		if ((h->op.waits & WAIT_TIMER) != 0)
@@ -494,7 +508,7 @@ int helper_run(const struct helper_opts *opts, struct attachment *a)
 		.bufs = {.count = {[BUF_4K] = MEMORY_BUFS_4K,
 				   [BUF_64K] = MEMORY_BUFS_64K,
 				   [BUF_1M] = MEMORY_BUFS_1M}}};
-	struct helper h = {.opts = opts, .a = a};
+	struct helper h = {.opts = opts, .a = a, .reconnect.fd = opts->device_fd};
 	struct uring_loop *loop;
 	int rc = uring_loop_open(&uo, &loop);
 

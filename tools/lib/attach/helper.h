@@ -15,6 +15,7 @@ struct helper_opts {
 	uint64_t find_ns;	  /* how long the first search for a primary may take */
 	uint64_t held_ns;	  /* and how much longer, if the volume is reserved by then */
 	bool no_busy_poll;	  /* always sleep while waiting for I/O */
+	int device_fd;		  /* for a device that is not direct: the socket for device_connect */
 	struct log *log;	  /* borrowed */
 	void (*attached)(void *); /* called once, when clients can connect */
 	/* May be NULL.  Called when the socket exists.  An error ends the helper; it sets a->reason. */
