@@ -15,11 +15,14 @@ PROTECTION = "tests/process/backup/protection_model_test.py BUILD"
 RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
 KEPT_SPACE = "tests/process/stores/kept_space_test.py BUILD"
 SERVICE = "tests/process/services/service_model_test.py BUILD"
+KERNEL = "tests/vm/kernel_test.py BUILD"
 PROGRAMS = [
     ("lint", "lint", "tools/dev/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
     ("machine-short", "install root", "tests/install/machine_short_test.py BUILD"),
     ("csi-node", "", "tests/csi/node_test.py BUILD"),
+    ("kernel-6.1", "", f"{KERNEL} 6.1"),
+    ("kernel-6.12-freezing", "may_skip", f"{KERNEL} 6.12-freezing"),  # only Debian 12's backports have it
     ("failover", "root", f"{FAILOVER} --rounds 12"),
     ("many-100", "", "tests/process/failover/many_test.py BUILD --groups 100"),
     ("operations", "", f"{OPERATIONS} --seeds 1 --steps 30"),
@@ -66,6 +69,7 @@ PROGRAMS = [
       for scene in ("tutorials", "upgrade")),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
+    *((f"kernel-{name}", "vm", f"{KERNEL} {name}") for name in ("oldest", "6.12-early", "newest")),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
     ("vm-service", "vm", "tests/vm/service_test.py BUILD"),

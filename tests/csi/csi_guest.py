@@ -28,7 +28,7 @@ class Guest(Client):
         self.addons = Client(f"127.0.0.1:{self.port + 1}", *ADDONS)
 
     def __enter__(self):
-        packages, root = machine.kernel(self.pool.build), self.pool.path("guest", "root")
+        packages, root = machine.kernel(), self.pool.path("guest", "root")
         os.makedirs(f"{root}/bin")
         for name in (program(self.pool.build), *PROGRAMS, *(["cryptsetup"] if self.encrypts else [])):
             if not shutil.which(name):

@@ -126,7 +126,7 @@ def root_disk(folder, packages, work):
 def run(build, folder=None, packages=None):
     folder = folder or trixie.prepare(build)
     packages = [p for p in packages or trixie.build_packages(folder) if re.match(r"twinshore(-client)?_", p.name)]
-    linux = kernel(build)
+    linux = kernel()
     with tempfile.TemporaryDirectory(prefix="ts-distro-") as directory:
         work = Path(directory)
         root_disk(folder, packages, work)

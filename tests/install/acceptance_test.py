@@ -76,7 +76,7 @@ class Acceptance:
         sh(["apt-get", "download", "libraft0"], cwd=work)  # from the backports, as for the build
         libraft, = work.glob("libraft0_*.deb")
         self.old.append(libraft)
-        kernel(self.build)
+        kernel()
         for_old = [libraft] if args.suite == "bookworm" else []
         self.system = offline_system(self.build, work, [*self.apt.glob("*.deb"), *for_old], args.suite)
 

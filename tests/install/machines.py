@@ -107,7 +107,7 @@ def remove_cgroup(name):
 class Machines(contextlib.ExitStack):
     def __init__(self, build, system, work, client, verbose):
         super().__init__()
-        self.linux, self.work, self.verbose = kernel(build), work, verbose
+        self.linux, self.work, self.verbose = kernel(), work, verbose
         self.client, self.addresses = client, {client: CLIENT_ADDRESS, **SERVERS}
         work.mkdir()
         self.callback(shutil.rmtree, work)

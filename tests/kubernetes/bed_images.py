@@ -100,10 +100,9 @@ def image(path, name, programs=(), files=None):
 
 def build_initramfs(root):
     """It only switches to the disk, because runc cannot pivot_root out of an initramfs."""
-    packages = kernel(CACHE)
+    packages = kernel()
     busybox_root(root)
     version = os.listdir(f"{packages}/lib/modules")[0]
-    sh(["depmod", "-b", packages, version])
     needed = sh(["modprobe", "-d", packages, "-S", version, "--show-depends", "-a", *MODULES])
     init = "#!/bin/sh\nmount -t devtmpfs dev /dev\n"
     for module in dict.fromkeys(re.findall(r"insmod (\S+)", needed)):

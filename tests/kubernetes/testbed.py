@@ -190,7 +190,7 @@ class Node:
         self.plane, self.qemu, self.disk = plane, None, f"{seed}.qcow2"
         self.command = (
             ["qemu-system-x86_64", "-accel", "tcg,thread=single,tb-size=256", "-cpu", "qemu64", "-m", "1536",
-             "-nographic", "-no-reboot", "-nodefaults", "-serial", "stdio", "-kernel", f"{kernel(CACHE)}/boot/vmlinux",
+             "-nographic", "-no-reboot", "-nodefaults", "-serial", "stdio", "-kernel", f"{kernel()}/boot/vmlinux",
              "-initrd", f"{CACHE}/initramfs",
              "-append", "console=ttyS0 quiet loglevel=1 panic=-1 mitigations=off no_timer_check apparmor=0",
              "-drive", f"file={self.disk},format=qcow2,if=virtio,cache=unsafe",

@@ -13,6 +13,7 @@ if get_option('tests')
   executable('library_follower', 'lib/library_user.c', 'lib/library_follow.c', admin_pb[1], c_args: admin_c_args,
              link_with: client_shared, link_args: '-Wl,--wrap=ts_open',
              include_directories: [root_inc, '../../tools/lib/client'], dependencies: [dep_protobuf, dep_threads])
+  executable('nbd_timeout', 'lib/nbd_timeout.c', dependencies: attach_helper_dep)
   shared_module('clock_step', 'lib/clock_step.c', override_options: ['b_sanitize=none'])
   shared_module('refusing_curl', 'lib/refusing_curl.c', dependencies: dep_curl, override_options: ['b_sanitize=none'])
   shared_module('fake_nbd_driver', 'lib/fake_nbd_driver.c', override_options: ['b_sanitize=none'])

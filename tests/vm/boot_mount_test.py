@@ -87,7 +87,7 @@ class Lab(contextlib.ExitStack):
 
     def __init__(self, build, work):
         super().__init__()
-        self.build, self.work, self.linux, self.servers, self.guest = build, work, kernel(build), {}, None
+        self.build, self.work, self.linux, self.servers, self.guest = build, work, kernel(), {}, None
         self.callback(self.end)
 
     def end(self):
@@ -277,7 +277,7 @@ SCENES = (the_tutorial_mounts_a_filesystem, it_stays_mounted_through_a_failover_
 
 
 def run(build):
-    kernel(build)
+    kernel()
     base_system()
     if "--inside" not in sys.argv:
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv, "--inside"])

@@ -78,7 +78,7 @@ class Direct(Scenes):
 
 
 def run(a):
-    packages = kernel(a.build)
+    packages = kernel()
     with Cluster(a.build, nbd_tcp=True, stores=1, tls=False) as c:
         root = os.path.join(c.dir, "root")
         os.makedirs(root + "/bin")

@@ -96,7 +96,7 @@ def play_commands(machine, scenes):
 
 
 def run(build):
-    packages = kernel(build)
+    packages = kernel()
     with Cluster(build, nbd_tcp=True, south="pair", stores=1, tls=False) as c:
         for group in ("pg", LONG.split("/")[0]):
             c.ctl("east", "group", "create", group)

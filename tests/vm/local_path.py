@@ -119,7 +119,7 @@ class Scenes:
 
 
 def run(a: argparse.Namespace) -> int:
-    packages = kernel(a.build)
+    packages = kernel()
     # The guest gets the same paths, and it mounts over /dev/shm.
     with Cluster(a.build, "96MiB", stores=1, memory="64MiB", timers=TIMERS, base="/tmp",
                  config={"auto_switchover": False, "busy_poll": False}) as c:

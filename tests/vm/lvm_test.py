@@ -57,7 +57,7 @@ def follow(c, m, site, commands):
 
 
 def run(args):
-    packages = kernel(args.build)
+    packages = kernel()
     with Cluster(args.build, sites=("east",), nbd_tcp=True, stores=1, tls=False) as c:
         root, site = os.path.join(c.dir, "root"), f"--site 10.0.2.2:{c.nbd_port('east')}"
         install(root)

@@ -12,6 +12,8 @@ import sys
 import time
 from pathlib import Path
 
+from kernels import package_of
+
 sys.path[:0] = [os.path.abspath(os.path.join(__file__, "../../process", name)) for name in ("", "lib")]
 import crash_log  # noqa: E402
 from cluster import Cluster, Failed, die_with_parent  # noqa: E402
@@ -20,6 +22,9 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "twinshore/vm")
 COMMANDS = ("qemu-system-x86_64", "busybox", "cpio", "depmod", "modprobe", "mkfs.ext4", "e2fsck", "resize2fs", "dpkg", "apt-get")
 MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "nbd", "crc32c_generic", "ext4")
+# Most of a package, which depmod would have to read.
+UNUSED_DRIVERS = ("sound", *(f"drivers/{name}" for name in (
+    "gpu", "media", "net/wireless", "net/ethernet", "infiniband", "staging", "iio", "usb", "comedi", "hid", "input")))
 
 
 class Skipped(Exception):
@@ -70,16 +75,21 @@ def fetch_kernel(package, folder):
     archive, = folder.glob("*.deb")
     sh(["dpkg", "-x", str(archive), str(folder)])
     archive.unlink()
+    if not (folder / "lib").exists():
+        (folder / "lib").symlink_to("usr/lib")
+    for unused in UNUSED_DRIVERS:
+        for path in folder.glob(f"lib/modules/*/kernel/{unused}"):
+            shutil.rmtree(path)
     unpack(f"{folder}/boot")
     sh(["depmod", "-b", str(folder), os.listdir(folder / "lib/modules")[0]])
 
 
-def kernel(build):
-    """A folder with the files of the distribution's kernel package."""
-    try:
-        package = re.findall(r"Depends: (linux-image-\S+)", sh(["apt-cache", "depends", "linux-image-amd64"]))[0]
-    except (Failed, IndexError) as e:
-        raise Skipped(f"no package linux-image-amd64 to be had: {e}") from e
+def kernel(name=None):
+    """A folder with the files of a kernel in kernels.py: that one, the one in $TS_VM_KERNEL, or the default."""
+    name = name or os.environ.get("TS_VM_KERNEL")
+    package = package_of(name)
+    if package is None:
+        raise Skipped(f"apt offers no package for the kernel {name or 'linux-image-amd64'}")
     return str(cached(package, lambda draft: fetch_kernel(package, draft)))
 
 
@@ -88,8 +98,12 @@ def unpack(boot):
     with open(glob.glob(boot + "/vmlinuz-*")[0], "rb") as f:
         packed = f.read()
     at = packed.find(b"\xfd7zXZ\0")
-    with open(boot + "/vmlinux", "wb") as f:
-        f.write(lzma.LZMADecompressor().decompress(packed[at:]) if at >= 0 else packed)
+    zstd_at = packed.find(b"\x28\xb5\x2f\xfd", 0, at if at >= 0 else None)
+    if zstd_at >= 0 and shutil.which("zstd"):  # it fails at the bytes that follow the kernel
+        packed = subprocess.run(["zstd", "-d"], input=packed[zstd_at:], capture_output=True).stdout or packed
+    elif zstd_at < 0 <= at:
+        packed = lzma.LZMADecompressor().decompress(packed[at:])
+    Path(boot, "vmlinux").write_bytes(packed)
 
 
 def put(root, path, name=None):
@@ -122,8 +136,9 @@ def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE
         shown = sh(["modprobe", "-d", packages, "-S", version, "--show-depends", module])
         order += [m for m in re.findall(r"insmod (\S+)", shown) if m not in order]
     for i, path in enumerate(order):
-        order[i] = f"/{os.path.basename(path)}"
-        shutil.copy(path, root + order[i])
+        order[i] = f"/{os.path.basename(path).removesuffix('.xz')}"
+        module = Path(path).read_bytes()
+        Path(root + order[i]).write_bytes(lzma.decompress(module) if path.endswith(".xz") else module)
     with open(os.path.join(root, "modules"), "w", encoding="ascii") as f:
         f.write("\n".join(order) + "\n")
     shutil.copy(init, os.path.join(root, "init"))

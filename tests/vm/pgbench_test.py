@@ -160,7 +160,7 @@ def run(args):
     if server is None:
         raise Skipped("PostgreSQL is not installed")
     with Cluster(args.build, size="2GiB", nbd_tcp=True, stores=1, tls=False) as c:
-        db = Database(c, server.parent, kernel(args.build))
+        db = Database(c, server.parent, kernel())
         db.create()
         with db.running(args.verbose):
             committed = run_load(c, db, args.kills)

@@ -60,7 +60,7 @@ class Cuts:
         with open(os.path.join(root, "etc/site"), "w", encoding="utf-8") as f:
             f.write(CONFIG)
         put(root, find_bin(self.build, "twinshored"))
-        self.packages = kernel(self.build)
+        self.packages = kernel()
         self.initrd = initramfs(self.packages, root, find_bin(self.build, "twinshore"))
         self.boot()
         for command in ("group create pg", "volume create pg/db --size 48MiB"):

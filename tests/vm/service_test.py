@@ -54,7 +54,7 @@ def server_system(build):
 class Lab(contextlib.ExitStack):
     def __init__(self, build, work):
         super().__init__()
-        self.build, self.work, self.linux, self.guests = build, work, kernel(build), {}
+        self.build, self.work, self.linux, self.guests = build, work, kernel(), {}
         self.environment = {key: value for key, value in os.environ.items() if key != "TWINSHORE_CLIENT_CONFIG"}
         self.environment.update(HOME=str(work), PATH=f"{work}/bin:{os.environ['PATH']}", PGCONNECT_TIMEOUT="5")
         self.callback(lambda: [guest.end() for guest in self.guests.values()])
@@ -308,7 +308,7 @@ SCENES = (the_first_tutorial_sets_up_the_pair, the_tutorial_runs_postgresql_and_
 def run(build):
     if not all(map(shutil.which, ("ssh", "psql"))) or not os.path.exists("/dev/net/tun"):
         raise Skipped("needs ssh, psql and /dev/net/tun")
-    kernel(build)
+    kernel()
     server_system(build)
     if "--inside" not in sys.argv:
         os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv, "--inside"])

@@ -238,7 +238,7 @@ SCENES = (bind_mount, container, nested_mounts_with_users, lazy_unmount, mapping
 
 def run(build):
     scenes = [globals()[name] for name in sys.argv[2:] if not name.startswith("--")] or SCENES
-    kernel(build)
+    kernel()
     base_system()
     if "--inside" not in sys.argv:
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv, "--inside"])
