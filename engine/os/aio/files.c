@@ -230,7 +230,8 @@ static void events_take(struct files *f, struct list *done)
 			assert(f->in_kernel > 0);
 			f->in_kernel--;
 			q->res = (int)(long)events[i].res;
-			if (q->res == -EAGAIN)
+			/* Linux 6.1 tells only now that a device, such as dm-crypt, lacks RWF_NOWAIT. */
+			if (q->res == -EAGAIN || q->res == -EOPNOTSUPP)
 				work_add(f, q); /* A2 */
 			else
 				list_push_back(done, &q->link); /* A3 */
