@@ -14,7 +14,7 @@ def life_cycle(pool, csi, make_call):
 
     expect("the name", call("GetPluginInfo").name == "csi.twinshore")
     expect("ready", call("Probe").ready.value)
-    for method, count in (("GetPluginCapabilities", 3), ("ControllerGetCapabilities", 14),
+    for method, count in (("GetPluginCapabilities", 3), ("ControllerGetCapabilities", 13),
                           ("GroupControllerGetCapabilities", 1)):
         expect(method, len(call(method).capabilities) == count)
     expect("capacity", call("GetCapacity").available_capacity > 16 * MIB)

@@ -54,7 +54,7 @@ static int get_capabilities(struct call *call, const void *in, void *out)
 		RPC(PUBLISH_UNPUBLISH_VOLUME),
 		RPC(PUBLISH_READONLY),
 		RPC(LIST_VOLUMES),
-		RPC(LIST_VOLUMES_PUBLISHED_NODES),
+		/* With LIST_VOLUMES_PUBLISHED_NODES, the attacher would renew revoked holds. */
 		RPC(GET_VOLUME),
 		RPC(VOLUME_CONDITION),
 		RPC(GET_CAPACITY),
