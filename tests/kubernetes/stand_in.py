@@ -2,13 +2,17 @@
 """A stand-in for the upstream provisioner, attacher, resizer and snapshotter, and for the snapshot controller.
 
 No distribution packages those programs. This polls the API and makes the calls that they would make, using the
-chart's service account for all but the snapshot controller's part. It is for tests only.
+chart's service account for all but the snapshot controller's part. It is for tests only, and gives way to the
+programs of upstream_sidecars.py.
 """
+import contextlib
 import http.client
 import threading
+import time
 
 from cluster import Failed
 from csi_client import NAMESPACE, capability, volume_request
+from upstream_sidecars import UpstreamSidecars
 
 DRIVER = "csi.twinshore"
 ZONE = f"{DRIVER}/zone"
@@ -18,6 +22,8 @@ ATTACHMENTS = f"{STORAGE}/volumeattachments"
 SNAPSHOT_GROUP = "snapshot.storage.k8s.io"
 SNAPSHOTS = f"/apis/{SNAPSHOT_GROUP}/v1"
 CONTENTS = f"{SNAPSHOTS}/volumesnapshotcontents"
+NODE_ID = "csi.alpha.kubernetes.io/node-id"
+RECONCILE_S = 60
 
 
 def snapshot_definitions():
@@ -46,6 +52,7 @@ def claim_path(namespace, name):
 class StandIn:
     def __init__(self, admin, api, csi):
         self.admin, self.api, self.csi, self.measured = admin, api, csi, set()
+        self.upstream = UpstreamSidecars(admin, csi.target)
         self.stopping, self.thread = threading.Event(), threading.Thread(target=self.loop, daemon=True)
 
     def __enter__(self):
@@ -55,6 +62,7 @@ class StandIn:
     def __exit__(self, *_):
         self.stopping.set()
         self.thread.join(60)
+        self.upstream.stop()
 
     def listed(self, path):
         try:
@@ -64,7 +72,13 @@ class StandIn:
 
     def loop(self):
         reported = {}
+        reconcile_at = 0
         while not self.stopping.wait(1):
+            self.upstream.keep_running(self.api.token)
+            if "attacher" not in self.upstream.commands and time.monotonic() >= reconcile_at:
+                reconcile_at = time.monotonic() + RECONCILE_S
+                with contextlib.suppress(Failed, OSError, http.client.HTTPException):
+                    self.reconcile()
             for path, handle in (("/api/v1/persistentvolumeclaims", self.claim), (VOLUMES, self.volume),
                                  (ATTACHMENTS, self.attachment), (f"{SNAPSHOTS}/volumesnapshots", self.snapshot),
                                  (CONTENTS, self.content), (f"{STORAGE}/csinodes", self.capacity)):
@@ -99,6 +113,8 @@ class StandIn:
                 self.resize(meta, spec, volume["csi"]["volumeHandle"], wanted)
 
     def provision(self, meta, spec, size):
+        if "provisioner" in self.upstream.commands:
+            return
         name = f"pvc-{meta['uid']}"
         storage_class = self.api.get(f"{STORAGE}/storageclasses/{spec['storageClassName']}")
         parameters = {**storage_class.get("parameters", {}), NAMESPACE: meta["namespace"],
@@ -145,25 +161,49 @@ class StandIn:
         self.api.patch(f"{VOLUMES}/{spec['volumeName']}", spec={"capacity": capacity})
 
     def volume(self, meta, spec, status):
+        if "provisioner" in self.upstream.commands:
+            return
         if status.get("phase") == "Released" and spec["persistentVolumeReclaimPolicy"] == "Delete" and not any(
                 a["spec"]["source"]["persistentVolumeName"] == meta["name"] for a in self.api.items(ATTACHMENTS)):
             self.csi.DeleteVolume(volume_id=spec["csi"]["volumeHandle"])
             self.api.request("DELETE", f"{VOLUMES}/{meta['name']}")
 
-    def attachment(self, meta, spec, status):
-        if status.get("attached") and "deletionTimestamp" not in meta:
+    def reconcile(self):
+        """If the driver offers to list the nodes of its volumes, an attachment that it lacks is published again."""
+        if not any(c.rpc.type == c.rpc.LIST_VOLUMES_PUBLISHED_NODES
+                   for c in self.csi.ControllerGetCapabilities().capabilities):
             return
-        path = f"{ATTACHMENTS}/{meta['name']}"
-        volume = self.api.get(f"{VOLUMES}/{spec['source']['persistentVolumeName']}")["spec"]["csi"]
-        drivers = self.api.get(f"{STORAGE}/csinodes/{spec['nodeName']}")["spec"]["drivers"]
-        if not drivers:
-            raise Failed(f"the driver is not registered on {spec['nodeName']}")
-        ids = dict(volume_id=volume["volumeHandle"], node_id=drivers[0]["nodeID"])
+        nodes = {entry.volume.volume_id: entry.status.published_node_ids for entry in self.csi.ListVolumes().entries}
+        for item in self.api.items(ATTACHMENTS):
+            meta, spec = item["metadata"], item["spec"]
+            if self.node_id(meta, spec) not in nodes.get(self.attached_volume(spec)["volumeHandle"], ()):
+                self.sync_attachment(meta, spec)
+
+    def attached_volume(self, spec):
+        return self.api.get(f"{VOLUMES}/{spec['source']['persistentVolumeName']}")["spec"]["csi"]
+
+    def node_id(self, meta, spec):
+        """The annotation lets a volume be detached from a node that has been deleted."""
+        for node in self.api.items(f"{STORAGE}/csinodes"):
+            if node["metadata"]["name"] == spec["nodeName"] and node["spec"]["drivers"]:
+                return node["spec"]["drivers"][0]["nodeID"]
+        if "deletionTimestamp" in meta and NODE_ID in meta.get("annotations", {}):
+            return meta["annotations"][NODE_ID]
+        raise Failed(f"the driver is not registered on {spec['nodeName']}")
+
+    def attachment(self, meta, spec, status):
+        if "attacher" not in self.upstream.commands and (not status.get("attached") or "deletionTimestamp" in meta):
+            self.sync_attachment(meta, spec)
+
+    def sync_attachment(self, meta, spec):
+        path, volume = f"{ATTACHMENTS}/{meta['name']}", self.attached_volume(spec)
+        ids = dict(volume_id=volume["volumeHandle"], node_id=self.node_id(meta, spec))
         if "deletionTimestamp" in meta:
             self.csi.ControllerUnpublishVolume(**ids)
             self.api.patch(path, metadata={"finalizers": None})
             return
-        self.api.patch(path, metadata={"finalizers": ["stand-in/attacher"]})
+        self.api.patch(path, metadata={"finalizers": ["external-attacher/csi-twinshore"],
+                                       "annotations": {NODE_ID: ids["node_id"]}})
         made = self.csi.ControllerPublishVolume(
             volume_capability=capability(volume.get("fsType", "block"), "SINGLE_NODE_MULTI_WRITER"), **ids)
         self.api.patch(f"{path}/status", status={"attached": True, "attachmentMetadata": dict(made.publish_context)})

@@ -24,8 +24,8 @@ PATIENCE_S = 90  # less than Kubernetes waits before it evicts a pod or detaches
 
 
 class Bed:
-    def __init__(self, pool: Pool, plane: ControlPlane) -> None:
-        self.pool, self.plane, (self.port,) = pool, plane, free_ports(1)
+    def __init__(self, pool: Pool, plane: ControlPlane, sidecars: StandIn) -> None:
+        self.pool, self.plane, self.sidecars, (self.port,) = pool, plane, sidecars, free_ports(1)
 
     def loop(self, entry: dict | None = None) -> Controller:
         return host_controller(self.pool, self.plane, "test", entry,
@@ -103,8 +103,8 @@ def make_bed() -> Iterator[Bed]:
                   "pools": [{"name": pool.name, "adminSecret": "csi-admin", "sites": pool.entry()["sites"]}]}
         plane.run_tool("helm", "install", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM, "--create-namespace",
                        "-f", write(f"{plane.dir}/values.json", values))
-        with StandIn(plane, plane.as_account(SYSTEM, f"{SYSTEM}-controller"), csi):
-            yield Bed(pool, plane)
+        with StandIn(plane, plane.as_account(SYSTEM, f"{SYSTEM}-controller"), csi) as sidecars:
+            yield Bed(pool, plane, sidecars)
 
 
 def test_pods_that_share_a_failed_volume_restart_together(bed: Bed) -> None:
@@ -120,6 +120,16 @@ def test_pods_that_share_a_failed_volume_restart_together(bed: Bed) -> None:
     assert "deletionTimestamp" not in bed.pod("bystander")
     assert bed.volume("shared")["metadata"]["annotations"]["twinshore/restarts"].startswith("1 ")
     assert all(bed.token(name) == tokens[name] for name in ("intact", "own"))
+
+
+def test_the_attacher_does_not_renew_a_revoked_hold(bed: Bed) -> None:
+    bed.add_node("reconciled", {"revoked": ["dead"]})
+    token, handle = bed.token("dead"), bed.handle("dead")
+    bed.pool.ctl(bed.pool.groups()[handle.split("/")[0]]["primary"], "holder", "release", handle, "reconciled@test")
+    bed.sidecars.reconcile()
+    assert bed.token("dead") == token
+    with bed.loop():
+        bed.wait_event("revoked", "AttachmentFailed", "was revoked")
 
 
 @pytest.mark.controllers
