@@ -52,7 +52,7 @@ class RecipeBed(PairedBed):
     def paste(self, words):
         p = self.shell(recipe(words))
         assert p.returncode == 0, "\n".join([words, p.stdout, p.stderr, *(
-            side.kubectl("get", "twinshore", "-owide") for side in (self.a, self.b))])
+            side.kubectl("get", "protections,recoveries", "-owide") for side in (self.a, self.b))])
 
     def waits_in_vain(self, words):
         """Without a controller, nothing that an object has had before may end the wait."""
