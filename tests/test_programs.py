@@ -20,6 +20,7 @@ PROGRAMS = [
     ("lint", "lint", "tools/dev/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
     ("machine-short", "install root", "tests/install/machine_short_test.py BUILD"),
+    ("service-systemd", "install root", "tests/vm/stop_test.py BUILD bind_mount"),
     ("csi-node", "", "tests/csi/node_test.py BUILD"),
     ("kernel-6.1", "", f"{KERNEL} 6.1"),
     ("kernel-6.12-freezing", "may_skip", f"{KERNEL} 6.12-freezing"),  # only Debian 12's backports have it
