@@ -20,6 +20,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/saturate.h"
 #include "engine/store/admission.h"
+#include "engine/store/journal/journal.h"
 #include "engine/store/map/map_cache.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/space/space_blocks.h"
@@ -259,7 +260,6 @@ static void add_item(struct release_size *m, int32_t item)
 	struct release_item *it = &m->items[item];
 	const struct replica *r = replica_find(m->s, &it->group);
 	const struct snapshot *snap;
-	struct replica_status status;
 	struct replica_usage usage;
 
 	if (r == NULL)
@@ -276,10 +276,9 @@ static void add_item(struct release_size *m, int32_t item)
 		if (r->volumes[i].map != NULL)
 			add_map(m, r->volumes[i].map, (struct owners){item});
 	replica_usage(r, &usage);
-	replica_status(r, &status);
 	it->bytes +=
 		usage.reserved_bytes + usage_less_metadata(space_replica_cost_bytes(m->s->space));
-	m->result.may_grow |= status.fold.v < status.tail.v;
+	m->result.may_grow |= r->fold.v < journal_tail(r->journal).v;
 }
 
 static void add_thick_volumes(struct release_size *m, const struct replica *r)
