@@ -267,8 +267,8 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	if (!p->hello_sent[k]) {
 		repl_hello(p, (enum frame_conn)k, p->session, &hello);
 		p->hello_sent[k] = true;
-		if (p->reached.v == 0) /* only once, because the kernel also accepts for a frozen site */
-			p->reached = clock_now(p->env->clock);
+		if (p->first_accepted.v == 0)
+			p->first_accepted = clock_now(p->env->clock);
 		if (peer_is_reached(p))
 			peer_limit_handshake(p, HANDSHAKE_NS);
 		if (conn_send(p->conns[k], &h, head, frame_hello_encode(head, &hello)) < 0)

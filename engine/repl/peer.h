@@ -77,7 +77,7 @@ struct repl_peer {
 	struct mono_ns retry_at, connect_deadline;
 	uint32_t retry_ms;
 	bool is_slow; /* a handshake has timed out since the last session, on a path that was not cut */
-	struct mono_ns reached; /* when a handshake last advanced; 0: never */
+	struct mono_ns first_accepted, reached; /* as in struct repl_peer_status */
 	struct duplicate_guard duplicates;
 	char duplicate_from[64]; /* address of the last one */
 	bool calls_us_duplicate; /* in its last answer to our HELLO */

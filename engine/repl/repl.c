@@ -181,6 +181,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.session = p->session,
 		.last_heard = p->last_heard,
 		.reached = p->reached,
+		.first_accepted = p->first_accepted,
 		.features = p->features,
 		.store = p->store,
 		.incarnation = p->incarnation,

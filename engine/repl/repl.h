@@ -101,7 +101,8 @@ struct repl_peer_status {
 	bool up;		   /* all three connections are handshaken */
 	uint64_t session;	   /* grows with each time it came up; the current one when up */
 	struct mono_ns last_heard; /* any valid frame */
-	struct mono_ns reached;	   /* when a handshake last advanced; 0: never */
+	struct mono_ns reached;	   /* its last part in a handshake; 0: never */
+	struct mono_ns first_accepted; /* a connection, which a proxy or a frozen site does too; 0: never */
 	struct uuid store;	   /* as told in the last handshake */
 	uint64_t incarnation;
 	uint64_t lineage;   /* watermark_lineage of its store; 0: it is an earlier version */

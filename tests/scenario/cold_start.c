@@ -76,7 +76,7 @@ void cold_start_without_the_distant_site(struct sim *s)
 {
 	uint32_t primary;
 
-	sim_site_crash(&s->sites[SIM_THIRD], WORLD_CRASH_POWER, FOREVER);
+	world_pause(s->sites[SIM_THIRD].node, false); /* its kernel still accepts connections */
 	stop_quorum(s);
 	start_quorum(s);
 	expect(s, 9 * SEC_NS, pair_is_open, "the pair stops waiting for c");
@@ -85,5 +85,5 @@ void cold_start_without_the_distant_site(struct sim *s)
 	sim_site_crash(&s->sites[primary], WORLD_CRASH_KILL, FOREVER);
 	sim_site_boot(&s->sites[primary]);
 	expect(s, 3 * SEC_NS, pair_is_open, "the restart of one site does not wait for c");
-	sim_site_boot(&s->sites[SIM_THIRD]);
+	world_resume(s->sites[SIM_THIRD].node);
 }

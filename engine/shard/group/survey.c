@@ -18,6 +18,7 @@
 #include "engine/shard/group/features.h"
 
 #define PATIENCE_NS (3 * SEC_NS)
+#define GREETING_NS (5 * SEC_NS)      /* from the first connection that was accepted */
 #define ANSWER_NS (10 * SEC_NS)	      /* long enough to repeat a handshake that has lost packets */
 #define PATIENCE_MAX_NS (30 * SEC_NS) /* for a site that keeps connecting without an answer */
 #define ASK_NS (100 * MS_NS)
@@ -34,7 +35,10 @@ bool survey_site_is_arriving(const struct group *g, uint32_t site, struct mono_n
 		return false;
 	for (const struct conductor_peer *p = s->links; p < s->links + s->link_count; p++)
 		if (!p->gone && repl_peer_status(g->c->repl, p->link, &link) == 0 &&
-		    link.reached.v != 0 && !link.rejected && now < link.reached.v + ANSWER_NS)
+		    !link.rejected &&
+		    (link.reached.v != 0 ? now < link.reached.v + ANSWER_NS
+					 : link.first_accepted.v != 0 &&
+						   now < link.first_accepted.v + GREETING_NS))
 			return true;
 	return false;
 }
