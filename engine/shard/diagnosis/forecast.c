@@ -48,6 +48,16 @@ static void forecast_takeover(const struct group_context *x, char *ret)
 		predict(ret, "this site is taking over and will serve I/O within a second");
 }
 
+/* An asynchronous replica describes the pair too, and never takes over itself. */
+static const char *successor_of(const struct group_context *x)
+{
+	for (uint32_t i = 0; x->g->in_sync.count == 2 && i < 2; i++)
+		if (x->g->in_sync.ids[i] != x->g->primary)
+			return x->facts->site_name(x->facts->sites, x->g->in_sync.ids[i]);
+	return x->g->in_sync.count > 2 && x->g->role != GROUP_ROLE_PRIMARY ? "another in-sync site"
+									   : secondary_of(x);
+}
+
 static void forecast_in_sync(const struct group_context *x, char *ret)
 {
 	if (x->g->role == GROUP_ROLE_SECONDARY && x->o->primary_silent)
@@ -59,7 +69,7 @@ static void forecast_in_sync(const struct group_context *x, char *ret)
 			x->subject.primary, x->q->foreign ? "etcd" : x->voters);
 	else
 		predict(ret, "no change; if %s fails, %s will take over automatically after %.1f s",
-			x->subject.primary, secondary_of(x), seconds(x->o->grace_ms));
+			x->subject.primary, successor_of(x), seconds(x->o->grace_ms));
 }
 
 static void forecast_rejoin(const struct group_context *x, char *ret)

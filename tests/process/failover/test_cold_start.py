@@ -91,6 +91,7 @@ def test_a_cold_start_serves_when_the_distant_site_stays_silent():
     with LongLink(south="distant", timers=PATIENT) as c:
         c.cleanup.callback(c.connect_south(0).end)
         c.replicate()
+        wait_for("south names the successor", 30, lambda: "west will take over" in str(c.ctl("south", "explain", "pg")))
         c.freeze("south")
         for member in MEMBERS:
             c.reboot(member)
