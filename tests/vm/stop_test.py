@@ -66,7 +66,7 @@ class Volume:
 
 class StopLab(Lab):
     PROGRAMS = ("fuser", "dmsetup", "ip")
-    MODULES = ("loop", "dm_crypt", "ecb")
+    MODULES = ("loop", "dm_crypt", "ecb", "overlay")
     # The rest only saves the time of an emulated CPU.
     CUSTOMIZE = """export HOME=/root; sh /root/admin/install.sh; sh /root/client/install.sh
         rm -r /etc/systemd/system/*-online.target.wants /etc/systemd/system/timers.target.wants
@@ -138,6 +138,22 @@ def nested_mounts_with_users(v):
     v.start_user(f'cd "$B/a b"; {LAST_WORDS}')
     v.start_user(f'trap "" TERM; exec 3> $B/open; echo kept >&3; {IDLE}')
     v.stop("dir/file", "dir/last", "dir/open")
+
+
+def overlay(v):
+    v.serve()
+    v.run("mkdir $M/upper $M/work /run/lower",
+          "mount -t overlay overlay -o lowerdir=/run/lower,upperdir=$M/upper,workdir=$M/work $B; echo kept > $B/file")
+    v.start_user(f"cd $B; {LAST_WORDS}")
+    v.stop("upper/file", "upper/last")
+
+
+def unit_that_restarts(v):
+    v.serve()
+    v.run(BIND, "systemd-run --unit $N -p Restart=always -p RestartSec=3 sh -c \"exec sleep infinity > $B/open\"",
+          until("test -e $B/open"))
+    v.stop("dir/file")
+    v.run("test $(systemctl show -P ActiveState $N) = inactive")
 
 
 def lazy_unmount(v):
@@ -233,7 +249,7 @@ def shutdown(v):
 
 SCENES = (bind_mount, container, nested_mounts_with_users, lazy_unmount, mapping, loop_device, forced_stop,
           fenced_machine, detach_of_an_open_device, forced_detach, stop_of_the_attachment_unit, flush_that_hangs,
-          shutdown)
+          overlay, unit_that_restarts, shutdown)
 
 
 def run(build):

@@ -25,9 +25,11 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "engine/os/posix/file.h"
 #include "tools/lib/attach/flush.h"
 #include "tools/lib/attach/stack.h"
 #include "tools/lib/common/util.h"
+#include "tools/lib/service/task.h"
 
 #define ROUND_NS (100 * MS_NS)
 #define GRACE_NS (10 * SEC_NS) /* from SIGTERM to SIGKILL, as for a container */
@@ -45,6 +47,7 @@ struct mount_table {
 
 struct eviction {
 	const struct attachment *attachment;
+	const char *mount_point;
 	bool is_disconnected;
 	struct device_stack stack;
 	struct mount_table mounts;
@@ -76,9 +79,25 @@ static char *next_field(char **line)
 	return field;
 }
 
-/* Btrfs and FUSE have device numbers of their own, so only the source tells where they are. */
-static void parse_mount(char *line, const struct device_stack *stack, struct mount_entry *ret)
+/* An overlay keeps its directories' filesystem busy, also after their paths have ceased to lead there. */
+static bool has_layer_on(char *options, const struct eviction *e)
 {
+	size_t length = strlen(e->mount_point);
+	struct statx file;
+
+	for (const char *path; (path = strsep(&options, ",=:\n")) != NULL;)
+		if (path[0] == '/' && ((length != 0 && starts_with(path, e->mount_point) &&
+					(path[length] == '/' || path[length] == '\0')) ||
+				       (stat_cached(AT_FDCWD, path, &file) &&
+					device_stack_has_file(&file, &e->stack))))
+			return true;
+	return false;
+}
+
+/* Btrfs and FUSE have device numbers of their own, so only the source tells where they are. */
+static void parse_mount(char *line, const struct eviction *e, struct mount_entry *ret)
+{
+	const struct device_stack *stack = &e->stack;
 	unsigned major_number, minor_number;
 	struct statx file;
 	char *text;
@@ -91,7 +110,11 @@ static void parse_mount(char *line, const struct device_stack *stack, struct mou
 	COPY(ret->path, next_field(&line));
 	while (*line != '\0' && strcmp(next_field(&line), "-") != 0)
 		continue;
-	(void)next_field(&line); /* the type */
+	if (strcmp(next_field(&line), "overlay") == 0) {
+		(void)next_field(&line); /* the source */
+		ret->is_affected = has_layer_on(next_field(&line), e);
+		return;
+	}
 	text = next_field(&line);
 	ret->is_affected = major_number != 0
 				   ? device_stack_has(stack, makedev(major_number, minor_number))
@@ -109,7 +132,7 @@ static bool is_affected(const struct mount_table *table, uint64_t id)
 }
 
 /* The caller frees the items. */
-static struct mount_table read_mounts(pid_t pid, const struct device_stack *stack)
+static struct mount_table read_mounts(pid_t pid, const struct eviction *e)
 {
 	struct mount_table table = {0};
 	char path[64], *line = NULL;
@@ -123,7 +146,7 @@ static struct mount_table read_mounts(pid_t pid, const struct device_stack *stac
 	while (getline(&line, &bytes, file) > 0) {
 		struct mount_entry *m = APPEND(table.items, table.count);
 
-		parse_mount(line, stack, m);
+		parse_mount(line, e, m);
 		table.affected += m->is_affected;
 	}
 	free(line);
@@ -206,12 +229,45 @@ static bool has_private_mount(const struct eviction *e, pid_t pid)
 	struct mount_table theirs = {0}, ours = {0};
 
 	if (mount_namespace(pid) != mount_namespace(getpid()))
-		theirs = read_mounts(pid, &e->stack);
+		theirs = read_mounts(pid, e);
 	if (theirs.affected != 0)
-		ours = read_mounts(getpid(), &e->stack);
+		ours = read_mounts(getpid(), e);
 	free(theirs.items);
 	free(ours.items);
 	return theirs.affected != 0 && ours.affected == 0;
+}
+
+static void run_briefly(struct service_task *t, const char *const *argv)
+{
+	service_task_start(t, argv);
+	while (service_task_is_running(t) && monotonic_ns() - t->began_ns < GRACE_NS)
+		sleep_ns(ROUND_NS / 10);
+	if (service_task_is_running(t))
+		service_task_abandon(t);
+}
+
+/* systemd would start the main process of a unit again, which would then write to the directory under the mount. */
+static void stop_unit_of(const struct eviction *e, pid_t pid)
+{
+	char path[64], groups[4096] = "", *unit;
+	struct service_task task = {0};
+
+	FORMAT(path, "/proc/%d/cgroup", pid);
+	if (file_read(path, groups, sizeof(groups) - 1) < 0 ||
+	    (unit = strstr(groups, ".service\n")) == NULL)
+		return;
+	unit[strlen(".service")] = '\0';
+	unit = strrchr(groups, '/');
+	if (unit++ == NULL)
+		return;
+	run_briefly(&task, (const char *[]){"systemctl", "show", "--value", "--property=MainPID",
+					    "--", unit, NULL});
+	if (strtol(task.output, NULL, 10) != pid)
+		return;
+	dprintf(STDERR_FILENO,
+		"%s: stopping %s, which uses the volume but is not named with --start\n",
+		e->attachment->volume, unit);
+	run_briefly(&task, (const char *[]){"systemctl", "stop", "--no-block", "--", unit, NULL});
 }
 
 static void end_process(struct eviction *e, const struct stack_process *p)
@@ -226,6 +282,8 @@ static void end_process(struct eviction *e, const struct stack_process *p)
 	*APPEND(e->signalled, e->signalled_count) = (struct signalled){p->pid, monotonic_ns()};
 	dprintf(STDERR_FILENO, "%s: ending process %d (%s), which uses the volume\n",
 		e->attachment->volume, p->pid, p->name);
+	if (has_file(e, p->pid))
+		stop_unit_of(e, p->pid);
 	(void)kill(p->pid, e->is_disconnected ? SIGKILL : SIGTERM);
 	(void)kill(p->pid, SIGCONT);
 }
@@ -288,7 +346,7 @@ static enum round_result run_round(struct eviction *e)
 
 	device_stack_read(e->attachment->device, &e->stack);
 	free(e->mounts.items);
-	e->mounts = read_mounts(getpid(), &e->stack);
+	e->mounts = read_mounts(getpid(), e);
 	add_nested_mounts(&e->mounts);
 	/* If the root filesystem extends onto the volume, every process is a user. */
 	if (e->stack.count == 0 || e->mounts.count == 0 || !stat_cached(AT_FDCWD, "/", &root) ||
@@ -305,9 +363,10 @@ static enum round_result run_round(struct eviction *e)
 }
 
 /* While we have the device open, it cannot pass to another attachment. */
-void service_evict(const struct attachment *a, bool is_disconnected)
+void service_evict(const struct attachment *a, const char *mount_point, bool is_disconnected)
 {
-	struct eviction e = {.attachment = a, .is_disconnected = is_disconnected};
+	struct eviction e = {
+		.attachment = a, .mount_point = mount_point, .is_disconnected = is_disconnected};
 	uint64_t end_ns = monotonic_ns() + EVICT_NS;
 	int fd = open(a->device, O_RDONLY | O_CLOEXEC);
 	uint32_t futile = 0;

@@ -8,7 +8,8 @@
 /*
  * Does what it can, and logs that to stderr.  It blocks for as long as the device does.  `is_disconnected`:
  * nothing can be written any more, so the users are killed at once, and busy mounts are removed lazily.
+ * `mount_point` is that of the service, or empty.
  */
-void service_evict(const struct attachment *a, bool is_disconnected);
+void service_evict(const struct attachment *a, const char *mount_point, bool is_disconnected);
 
 #endif

@@ -380,7 +380,7 @@ static bool start_evict(struct resources *r, enum step_kind kind, uint32_t index
 		return false;
 	if (!service_task_fork(&r->task))
 		return true;
-	service_evict(&r->attachments[index], !is_connected);
+	service_evict(&r->attachments[index], r->definition->mounts.items[index], !is_connected);
 	_exit(0);
 }
 
