@@ -21,7 +21,7 @@ from machines import (ROOT, SERVERS, UNITS, Machines, argument_parser, inside, o
 from boot_mount_test import SECONDS, printed, until
 from cluster import wait_for
 from machine import Skipped, outcome, sh
-from releases import RELEASES, release_packages
+from releases import LOWER_VERSION, release_packages
 from scenes import expect
 
 PAIR = {"desk": "10.0.9.9", **SERVERS, "db1": "10.0.4.1"}
@@ -103,7 +103,8 @@ class Scenes:
         self.release = args.directory or args.build / "release"
         expect("release_test.py has made a release", (self.release / "apt").exists(), self.release)
         try:
-            self.old = [p for p in release_packages(RELEASES[-1]) if p.name.startswith(("twinshore_", "twinshore-cl"))]
+            self.old = [p for p in release_packages(LOWER_VERSION)
+                        if p.name.startswith(("twinshore_", "twinshore-cl"))]
         except unittest.SkipTest as e:
             raise Skipped(e) from e
         sh(["apt-get", "download", "libraft0", "qemu-utils", "sudo"], cwd=work)
@@ -172,7 +173,7 @@ class Scenes:
                 inside(m.work / name, "apt-get -qy install /old/*.deb")
             (m.work / "db1/root/writer").write_text(WRITER)
             m.start(*PAIR)
-            page = sh(["git", "-C", str(ROOT), "show", f"{RELEASES[-1]}:docs/start/metro-pair.md"])
+            page = sh(["git", "-C", str(ROOT), "show", f"{LOWER_VERSION}:docs/start/metro-pair.md"])
             init, install, _, create = blocks(page, "Set up the cluster")
             m.desk(init, install, create, *printed("Check the setup"), "scp -r cluster/client root@db1:")
             m.run("sh client/install.sh", "twinshore attach pg/db --socket /run/db.sock",

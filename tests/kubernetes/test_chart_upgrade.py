@@ -8,7 +8,7 @@ import pytest
 from node_changes import empty_cluster, values
 from deployment import IMAGE, SYSTEM
 from pool_test import OURS
-from releases import RELEASES, release_build
+from releases import LOWER_VERSION, release_build
 from scenes import play
 from testbed import is_ready, wait
 
@@ -28,7 +28,7 @@ def versions(s):
 
 
 def install(s):
-    build = release_build(RELEASES[-1], "twinshore-csi", "twinshore-operator")
+    build = release_build(LOWER_VERSION, "twinshore-csi", "twinshore-operator")
     s.kubelets.add_image("{repository}:{tag}".format(**OLD_IMAGE), build)
     s.add_nodes(3)
     s.helm_install({**values(rollingUpdate=True), "image": OLD_IMAGE}, Path(build).parent)
