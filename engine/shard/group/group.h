@@ -262,6 +262,8 @@ bool survey_is_complete(const struct group *g); /* every connected peer answered
 /* This site has restarted as a primary that no quorum can depose, and must not serve yet. */
 bool survey_delays_start(const struct group *g);
 bool peer_journals_delay_claim(const struct group *g); /* the same under a quorum */
+/* After a restart: whether that site of the group still has time to connect and to answer. */
+bool peer_journals_awaits(const struct group *g, uint32_t site);
 /* The replica that has writes which this primary lacks, as after a restore from backup; or 0. */
 uint32_t survey_site_ahead(const struct group *g);
 /* A peer is connected to another process of this site, so this one must not serve the group. */

@@ -62,8 +62,7 @@ static bool is_cold_start(const struct group *g)
 	       !SEEDED_BUG(g->c->o.mutant, MEMBERSHIP_MUTANT_NO_CONNECT_WAIT);
 }
 
-/* Whether the site still has time to connect and to answer. */
-static bool has_time(const struct group *g, uint32_t site)
+bool peer_journals_awaits(const struct group *g, uint32_t site)
 {
 	const struct mono_ns since = {
 		max_u64(g->c->boot.v, g->features->journals.unconfirmed_at.v)};
@@ -85,7 +84,8 @@ static bool is_always_asked(const struct group *g, uint32_t site)
 
 static bool may_still_connect(const struct group *g, uint32_t site)
 {
-	return is_always_asked(g, site) && link_to(g, site) == NULL && has_time(g, site);
+	return is_always_asked(g, site) && link_to(g, site) == NULL &&
+	       peer_journals_awaits(g, site);
 }
 
 static bool is_due(const struct group *g, uint32_t site)
@@ -94,8 +94,8 @@ static bool is_due(const struct group *g, uint32_t site)
 	uint64_t now = clock_now(g->c->env->clock).v;
 
 	return j == NULL ||
-	       (!j->answered &&
-		(now < j->asked_at.v + g->c->o.timers.drop_ms * MS_NS || has_time(g, site)));
+	       (!j->answered && (now < j->asked_at.v + g->c->o.timers.drop_ms * MS_NS ||
+				 peer_journals_awaits(g, site)));
 }
 
 static struct peer_journal *take_entry(struct group *g, uint32_t site)

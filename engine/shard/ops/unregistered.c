@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 
+#include "engine/base/saturate.h"
 #include "engine/quorum/rules/registration.h"
 #include "engine/shard/controller/copy_search.h"
 #include "engine/shard/controller/group_recovery.h"
@@ -35,16 +36,33 @@ static uint32_t silent_site(const struct group *g, const struct copy_reports *re
 	return 0;
 }
 
+/* J17: a registration opens the group without a claim, so it has to give a distant replica the same time. */
+static bool awaits_distant_site(const struct group *g, const struct copy_reports *reports)
+{
+	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++)
+		if (!g->claim.whole && conductor_site_is_distant(g->c, s->id) &&
+		    copy_report_of(reports, s->id) == NULL && peer_journals_awaits(g, s->id))
+			return true;
+	return false;
+}
+
+/* A distant site receives only committed records, and a crash can lose its note of their commit. */
+static uint64_t committed_end(const struct group *g, const struct copy_report *r)
+{
+	return conductor_site_is_distant(g->c, r->site) ? max_u64(r->commit.v, r->recovery.tail)
+							: r->commit.v;
+}
+
 static void take_reports(struct group *g, const struct vg_view *own,
 			 const struct copy_reports *reports, struct registration_facts *f)
 {
 	const struct replica_status local = group_local_status(g);
 	struct copy_rank newest = {local.epoch.number, local.tail.v};
 
-	f->asked = true;
+	f->asked = !awaits_distant_site(g, reports);
 	f->silent = silent_site(g, reports);
 	for (const struct copy_report *r = reports->of; r < reports->of + reports->count; r++) {
-		const struct copy_rank committed = {r->epoch, r->commit.v, .site = r->site};
+		const struct copy_rank committed = {r->epoch, committed_end(g, r), .site = r->site};
 
 		if (r->epoch != 0 && copy_compare(committed, newest) == COPY_AHEAD)
 			newest = committed;

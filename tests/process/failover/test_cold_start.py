@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A pair that returns after its distant site has taken over acknowledges nothing on its old data."""
 import contextlib
+import shutil
 import threading
 
 import pytest
@@ -20,6 +21,10 @@ class LongLink(Cluster):
     def connect_south(self, round_trip_ms):
         place = f"{self.advertised_address('south')}={self.address('south', 0)}"
         return Line(self.bin("wan_relay"), f"--delay-us {round_trip_ms * 500}", [place], None)
+
+    def lose_quorum_state(self, member):
+        self.reboot(member)
+        shutil.rmtree(self.path(member, "quorum"))
 
     def replicate(self):
         if "west" in self.sites:
@@ -56,7 +61,7 @@ def impatient_writers(c, sites):
 
 
 @pytest.mark.parametrize("shape, failure, round_trip_ms", [
-    ("distant", "kill", 400), ("pair", "reboot", 600),
+    ("distant", "kill", 400), ("pair", "reboot", 600), ("distant", "lose_quorum_state", 900),
     *(pytest.param("distant", failure, ms, marks=pytest.mark.full)
       for failure in ("kill", "reboot") for ms in (150, 250, 600))])
 def test_a_cold_start_hears_the_distant_site_before_it_serves(shape, failure, round_trip_ms):
