@@ -27,6 +27,7 @@
 
 #include "engine/base/err.h"
 #include "engine/os/posix/file.h"
+#include "engine/os/posix/system_clock.h"
 #include "tools/lib/attach/stack.h"
 
 #define POLL_MS 20U
@@ -127,14 +128,13 @@ int attachment_flush(const char *folder, const struct attachment *a, struct flus
 		     char reason[DEVICE_REASON_BYTES])
 {
 	struct attachment now = *a, loaded;
-	uint32_t progress_ms = 0;
-	uint64_t writes = 0;
+	uint64_t start_ns = system_clock_ns(CLOCK_MONOTONIC), progress_ms = 0, writes = 0;
 	int status = 0;
 	pid_t pid = 0;
 
-	for (uint32_t ms = 0; now.state != REMOTE_FAILED; ms += POLL_MS) {
+	while (now.state != REMOTE_FAILED) {
 		bool served = is_served(&now);
-		uint64_t before = writes;
+		uint64_t before = writes, ms;
 
 		if (pid == 0 && served && (pid = start_flusher(a->device, options.is_unused)) < 0)
 			return explain(&now, errno, reason);
@@ -146,6 +146,7 @@ int attachment_flush(const char *folder, const struct attachment *a, struct flus
 
 			return cause == 0 ? 0 : explain(&now, cause, reason);
 		}
+		ms = (system_clock_ns(CLOCK_MONOTONIC) - start_ns) / MS_NS;
 		writes = completed_writes(a->device);
 		if (writes != before && ms < PROGRESS_MS_MAX)
 			progress_ms = ms;
