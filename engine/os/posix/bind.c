@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
@@ -36,6 +37,19 @@ static int bind_error(void)
 	return errno == ENOENT ? -ERR_NOT_FOUND : err_from_errno(errno);
 }
 
+/* kill() still finds a zombie, whose parent may be slow to reap it. */
+static bool process_has_ended(pid_t pid)
+{
+	struct pollfd process = {.fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN};
+	bool ended;
+
+	if (process.fd < 0)
+		return kill(pid, 0) < 0 && errno == ESRCH;
+	ended = poll(&process, 1, 0) > 0;
+	close(process.fd);
+	return ended;
+}
+
 /* Whether the process that created the listener at the other end of `fd` has ended. */
 static bool listener_has_ended(int fd)
 {
@@ -43,7 +57,7 @@ static bool listener_has_ended(int fd)
 	socklen_t bytes = sizeof(peer);
 
 	return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &bytes) == 0 && peer.pid > 0 &&
-	       kill(peer.pid, 0) < 0 && errno == ESRCH;
+	       process_has_ended(peer.pid);
 }
 
 /* -ERR_AGAIN if the socket may be about to close. */
