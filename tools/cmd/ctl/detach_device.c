@@ -7,13 +7,16 @@
  */
 #include "tools/cmd/ctl/detach_device.h"
 
+#include <poll.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/os/posix/system_clock.h"
 #include "tools/lib/attach/disconnect.h"
 #include "tools/lib/attach/flush.h"
 
 #define FAILOVER_MS 5000U /* how long a forced detach waits for a site */
+#define POLL_MS 20
 
 static int disconnect(const struct ctl *ctl, const char *folder, const struct attachment *a)
 {
@@ -65,9 +68,29 @@ static int disconnect_unused(const struct ctl *ctl, const char *folder, const st
 	return rc;
 }
 
+/* The first open of a device reads its partition table, which cannot be interrupted either. */
+static bool wait_for_site(const char *folder, const struct attachment *a, uint32_t timeout_ms)
+{
+	uint64_t end_ns = system_clock_ns(CLOCK_MONOTONIC) + timeout_ms * MS_NS;
+	struct attachment now = *a;
+
+	while (now.state == REMOTE_SEEKING) {
+		(void)poll(NULL, 0, POLL_MS);
+		if (system_clock_ns(CLOCK_MONOTONIC) >= end_ns ||
+		    attachment_load(folder, a->key, &now) < 0)
+			return false;
+	}
+	return true;
+}
+
 int detach_device(const struct ctl *ctl, const char *folder, const struct attachment *a, bool force,
 		  bool no_flush)
 {
+	if (!force && a->running && !attachment_bypasses_helper(a) &&
+	    !wait_for_site(folder, a, ctl->timeout_ms))
+		return ctl_fail(ctl, CTL_TIMEOUT, "timeout",
+				"Use --force to detach it without flushing.",
+				"cannot flush %s: no site serves %s", a->device, a->volume);
 	if (!force)
 		return disconnect_unused(ctl, folder, a);
 	return no_flush ? disconnect(ctl, folder, a) : disconnect_by_force(ctl, folder, a);
