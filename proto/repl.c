@@ -124,15 +124,29 @@ int frame_header_decode(const uint8_t in[FRAME_HEADER_BYTES], struct frame_heade
 	if (get_u32(&c) != crc32c(in, CRC_OFF))
 		return -ERR_CORRUPT;
 	rule = kind_rule(kind);
-	if (rule == NULL || h.flags != 0)
+	if (rule == NULL)
 		return -ERR_PROTOCOL;
 	h.kind = rule->kind;
 	if (h.head_bytes < rule->head_min || h.head_bytes > rule->head_max ||
-	    h.payload_bytes > rule->payload_max ||
-	    (h.payload_bytes % BLOCK_BYTES != 0 && h.kind != FRAME_PACK))
+	    frame_data_bytes(&h) > rule->payload_max ||
+	    (frame_data_bytes(&h) % BLOCK_BYTES != 0 && h.kind != FRAME_PACK))
+		return -ERR_PROTOCOL;
+	if (h.flags != 0 && (h.payload_bytes == 0 || h.payload_bytes >= frame_data_bytes(&h)))
 		return -ERR_PROTOCOL;
 	*ret = h;
 	return 0;
+}
+
+uint16_t frame_compressed_flags(uint32_t window, bool history, uint32_t data_bytes)
+{
+	return (uint16_t)(window | (history ? FRAME_FLAG_HISTORY : 0) |
+			  data_bytes / BLOCK_BYTES << FRAME_FLAG_BLOCKS_SHIFT);
+}
+
+uint32_t frame_data_bytes(const struct frame_header *h)
+{
+	return h->flags != 0 ? ((uint32_t)h->flags >> FRAME_FLAG_BLOCKS_SHIFT) * BLOCK_BYTES
+			     : h->payload_bytes;
 }
 
 int frame_head_check(const struct frame_header *h, const void *head)

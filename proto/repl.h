@@ -72,7 +72,7 @@ enum frame_kind {
 
 struct frame_header {
 	enum frame_kind kind;
-	uint16_t flags; /* none are defined: zero */
+	uint16_t flags; /* 0 unless the payload is compressed */
 	uint32_t head_bytes;
 	uint32_t payload_bytes;
 	uint64_t session; /* of the pair; 0 in REFUSE before there is one */
@@ -82,6 +82,13 @@ struct frame_header {
 	struct lsn lsn;		/* by kind */
 	uint32_t head_crc;
 };
+
+/* The flags of a compressed frame: its window, whether it refers to that, and its number of blocks. */
+#define FRAME_WINDOWS 8u
+#define FRAME_FLAG_HISTORY 8u
+#define FRAME_FLAG_BLOCKS_SHIFT 4u
+uint16_t frame_compressed_flags(uint32_t window, bool history, uint32_t data_bytes);
+uint32_t frame_data_bytes(const struct frame_header *h); /* of the payload, once it is expanded */
 
 /* Fill out with the header for `head` (head_bytes of it; computes both checksums). */
 void frame_header_encode(uint8_t out[FRAME_HEADER_BYTES], const struct frame_header *h,
@@ -120,6 +127,8 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_RECALL (1ull << 26)  /* TAIL_TOLD has the stored view; honors recalled marks */
 #define REPL_FEATURE_RENAME (1ull << 29) /* honors LABEL_NAME, and stores the new name of a group */
 #define REPL_FEATURE_RELAY (1ull << 30)	 /* link message RELAY */
+#define REPL_FEATURE_COMPRESS (1ull << 31)  /* accepts compressed payloads */
+#define REPL_FEATURE_QUIET (1ull << 32)	    /* sends little on an idle link to a distant site */
 #define REPL_FEATURE_CLUSTER (1ull << 36)   /* link message CLUSTER; reads views of placed groups */
 #define REPL_FEATURE_SETTINGS (1ull << 61)  /* link message SETTINGS */
 #define REPL_FEATURE_ENDPOINTS (1ull << 45) /* link message ENDPOINTS */

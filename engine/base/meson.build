@@ -15,6 +15,7 @@ base_sources = files(
   'memory.c',
   'op.c',
   'pack.c',
+  'pack_stream.c',
   'placeholder.c',
   'quantity.c',
   'size.c',

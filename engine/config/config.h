@@ -155,7 +155,7 @@ struct config {
 	bool memory_is_set; /* no key: otherwise the daemon may lower the default */
 	uint32_t threads; /* 0: auto */
 	uint64_t scrub_bytes_s;
-	bool discard, busy_poll, xxh3;
+	bool discard, busy_poll, xxh3, compress;
 	struct config_timers timers;
 	char protect_state[CONFIG_PATH_BYTES], hooks_directory[CONFIG_PATH_BYTES];
 	uint32_t hook_timeout_ms;

@@ -210,6 +210,7 @@ static void base_send(struct base_copy *b, struct base_slot *slot)
 	b->reading_bytes -= bytes;
 	b->sent_bytes += bytes;
 	source_copy_sent(s, bytes);
+	source_compress_last(s, FRAME_CONN_BULK, bytes);
 	counter_add(b->env->counters, CTR_REPL_BASE_BYTES, bytes);
 }
 

@@ -76,7 +76,7 @@ struct compare {
 	bool stopped;
 	bool folding;
 	bool blind;	   /* A2: could not be folded */
-	struct pack *pack; /* of a snapshot that is shipped: blocks go packed */
+	struct pack *pack; /* for a snapshot, if the peer is too old for compress.c */
 	struct completion folded;
 	uint32_t reading;
 	uint64_t sent_bytes; /* of blocks */
@@ -109,7 +109,8 @@ int compare_open(struct repl_source *s, struct compare **ret_compare)
 
 	if (c == NULL)
 		return -ERR_NOMEM;
-	if (s->to != NULL && pack_open(&c->pack) < 0) {
+	if (s->to != NULL && !s->member.peer->opts.uncompressed && !source_compresses(s) &&
+	    pack_open(&c->pack) < 0) {
 		free(c);
 		return -ERR_NOMEM;
 	}
@@ -500,7 +501,7 @@ static bool slot_send(struct compare *c, struct compare_slot *slot)
 
 	if (s->member.peer == NULL)
 		return false;
-	if (c->pack != NULL)
+	if (s->to != NULL)
 		return slot_send_packed(c, slot);
 	memcpy(m.crcs, slot->crcs, sizeof(m.crcs[0]) * m.count);
 	member_header(&s->member, FRAME_BASE, s->epoch.number, s->base_lsn, &h);
@@ -514,6 +515,7 @@ static bool slot_send(struct compare *c, struct compare_slot *slot)
 	slot->phase = SLOT_NEXT;
 	c->sent_bytes += bytes;
 	source_copy_sent(s, bytes);
+	source_compress_last(s, FRAME_CONN_BULK, bytes);
 	counter_add(c->env->counters, CTR_REPL_BASE_BYTES, bytes);
 	return true;
 }

@@ -16,6 +16,8 @@
  * Failure.     Whatever fails, also a frame that cannot be decoded, ends in BROKEN.
  *              C6  What has no payload finds room beyond CONN_OUT_MAX: a thousand groups that attach, or end, in one
  *                  turn say so with a frame each, and an end that cannot be told breaks the connection of all.
+ *              C7  Frames leave in order, except that ACKs and the records of synchronous groups pass
+ *                  frames that wait for the compressor.  The owner never sees a compressed payload.
  * Limits.      CONN_OUT_MAX frames, CONN_HEADS_MAX with those that have no payload, CONN_OUT_BYTES_MAX of payload, one
  *              frame of a stage.
  */
@@ -27,6 +29,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
+#include "engine/repl/compress.h"
 
 #define STAGE_BYTES 131072u
 #define OUT_INLINE_BYTES 1280u
@@ -36,7 +39,7 @@
 _Static_assert(FRAME_HEADER_BYTES + FRAME_HEAD_BYTES_MAX <= STAGE_BYTES / 2, "a head fits");
 _Static_assert(FRAME_HEADER_BYTES + FRAME_BASE_BYTES_MAX <= OUT_INLINE_BYTES, "BASE is inline");
 
-enum { BIT_RX = 1, BIT_TX = 2, BIT_CONNECT = 4, BIT_BUF = 8 };
+enum { BIT_RX = 1, BIT_TX = 2, BIT_CONNECT = 4, BIT_BUF = 8, BIT_COMPRESS = 16 /* and up */ };
 
 struct conn_out {
 	struct list_link link;
@@ -45,6 +48,10 @@ struct conn_out {
 	uint32_t payload_bytes;
 	struct record *rec;
 	struct buf *buf;
+	struct iovec buf_iov;
+	struct frame_header header;
+	bool may_compress, compressing;
+	struct compress_job job; /* bytes 0: none */
 	uint8_t inside[OUT_INLINE_BYTES];
 };
 
@@ -88,6 +95,11 @@ struct conn {
 	struct iovec *tx_iov; /* SEND_IOV_MAX, behind `outs` in one allocation */
 	bool tx_flying;
 	struct mono_ns last_sent;
+
+	struct compressor *compressor; /* both are opened on first use */
+	struct expander *expander;
+	conn_size_report *report;
+	void *report_arg;
 };
 
 static struct conn *conn_new(struct env *env, struct op *owner);
@@ -100,6 +112,9 @@ static uint32_t conn_gather(struct conn *c, struct conn_out *o, uint32_t at);
 static void conn_receive(struct conn *c);
 static bool conn_begin_frame(struct conn *c);
 static bool conn_payload_buf(struct conn *c);
+static bool conn_expand(struct conn *c);
+static uint8_t *conn_payload_target(struct conn *c);
+static void conn_take_compressed(struct conn *c);
 static void conn_drop_frame(struct conn *c);
 static void conn_finish(struct conn *c);
 static void conn_release(struct conn *c);
@@ -268,6 +283,8 @@ static void conn_step(struct op *op)
 		c->buf_waiting = false;
 		op_wake(c->owner);
 	}
+	if (c->state == CONN_OPEN && c->compressor != NULL)
+		conn_take_compressed(c);
 	if (c->state == CONN_OPEN)
 		conn_flush(c);
 	if (c->state == CONN_BROKEN && op->waits == 0)
@@ -302,9 +319,29 @@ struct conn_frame *conn_frame(struct conn *c)
 	if (!c->frame_begun && !conn_begin_frame(c))
 		return NULL;
 	if (c->payload_have == c->frame.h.payload_bytes)
-		return &c->frame; /* C3, C4 */
+		return conn_expand(c) ? &c->frame : NULL; /* C3, C4 */
 	conn_receive(c);
 	return NULL;
+}
+
+static bool conn_expand(struct conn *c)
+{
+	int rc;
+
+	if (c->frame.h.flags == 0)
+		return true;
+	rc = expander_run(c->expander, &c->frame.h, c->frame.payload->data);
+	c->payload_have = c->frame.h.payload_bytes;
+	if (rc < 0) {
+		counter_add(c->env->counters, CTR_CHECKSUM_WIRE, rc == -ERR_CORRUPT);
+		conn_break(c, rc, "cannot expand a compressed frame");
+	}
+	return rc == 0;
+}
+
+static uint8_t *conn_payload_target(struct conn *c)
+{
+	return c->frame.h.flags != 0 ? expander_input(c->expander) : c->frame.payload->data;
 }
 
 void conn_consume(struct conn *c)
@@ -370,7 +407,14 @@ static bool conn_payload_buf(struct conn *c)
 	uint32_t head_end = c->stage_begin + FRAME_HEADER_BYTES + c->frame.h.head_bytes;
 	uint32_t have = c->stage_end - head_end;
 
-	c->frame.payload = buf_take(c->env->bufs, c->frame.h.payload_bytes);
+	if (c->frame.h.flags != 0 && c->expander == NULL) {
+		c->expander = expander_open();
+		if (c->expander == NULL) {
+			conn_break(c, -ERR_NOMEM, "cannot expand a compressed frame");
+			return false;
+		}
+	}
+	c->frame.payload = buf_take(c->env->bufs, frame_data_bytes(&c->frame.h));
 	if (c->frame.payload == NULL) {
 		counter_add(c->env->counters, CTR_QUEUE_FULL_BUF, 1);
 		completion_arm(&c->buf_waiter.done, &c->op, BIT_BUF);
@@ -380,7 +424,7 @@ static bool conn_payload_buf(struct conn *c)
 	}
 	if (have > c->frame.h.payload_bytes)
 		have = c->frame.h.payload_bytes;
-	memcpy(c->frame.payload->data, c->stage + head_end, have);
+	memcpy(conn_payload_target(c), c->stage + head_end, have);
 	c->payload_have = have;
 	if (head_end + have == c->stage_end) {
 		c->stage_end = head_end;
@@ -408,7 +452,7 @@ static void conn_receive(struct conn *c)
 	if (c->frame_begun) {
 		assert(c->payload_have < c->frame.h.payload_bytes);
 		c->rx_payload = c->frame.h.payload_bytes - c->payload_have;
-		c->rx_iov[n].iov_base = c->frame.payload->data + c->payload_have;
+		c->rx_iov[n].iov_base = conn_payload_target(c) + c->payload_have;
 		c->rx_iov[n++].iov_len = c->rx_payload;
 	}
 	if (c->stage_end < STAGE_BYTES) {
@@ -522,11 +566,51 @@ int conn_send_payload(struct conn *c, struct frame_header *h, const void *head, 
 	if (rc < 0)
 		return rc;
 	o->buf = buf_ref(b);
+	o->buf_iov = (struct iovec){b->data, bytes};
 	o->payload_bytes = bytes;
 	c->out_bytes += bytes;
 	list_push_back(&c->out_queue, &o->link);
 	op_wake(&c->op);
 	return 0;
+}
+
+void conn_compress_last(struct conn *c, conn_size_report *report, void *arg)
+{
+	struct conn_out *o = container_of(list_last(&c->out_queue), struct conn_out, link);
+
+	c->report = report;
+	c->report_arg = arg;
+	o->may_compress = true;
+	if (o->payload_bytes > 0 && c->compressor == NULL)
+		c->compressor = compressor_open(c->env, &c->op, BIT_COMPRESS);
+	if (o->payload_bytes > 0 && c->compressor != NULL) {
+		o->job = (struct compress_job){
+			.group = o->header.group,
+			.iov = o->rec != NULL ? o->rec->iov + 1 : &o->buf_iov,
+			.iov_count = o->rec != NULL ? o->rec->iov_count - 1 : 1,
+			.bytes = o->payload_bytes};
+		o->compressing = compressor_submit(c->compressor, &o->job);
+	}
+	if (!o->compressing)
+		report(arg, &o->header, o->payload_bytes);
+}
+
+static void conn_take_compressed(struct conn *c)
+{
+	for (struct compress_job *job; (job = compressor_take(c->compressor)) != NULL;) {
+		struct conn_out *o = container_of(job, struct conn_out, job);
+		struct frame_header h = o->header;
+
+		o->compressing = false;
+		if (job->packed.iov_len > 0) {
+			h.flags = job->flags;
+			h.payload_bytes = (uint32_t)job->packed.iov_len;
+			frame_header_encode(o->bytes, &h,
+					    o->rec != NULL ? o->rec->head->data
+							   : o->bytes + FRAME_HEADER_BYTES);
+		}
+		c->report(c->report_arg, &o->header, h.payload_bytes);
+	}
 }
 
 /*
@@ -568,6 +652,9 @@ static int conn_out_take(struct conn *c, struct frame_header *h, const void *hea
 	o->payload_bytes = 0;
 	o->rec = NULL;
 	o->buf = NULL;
+	o->header = *h;
+	o->may_compress = o->compressing = false;
+	o->job = (struct compress_job){0};
 	c->out_count++;
 	*ret_out = o;
 	return 0;
@@ -599,6 +686,8 @@ static void conn_out_give(struct conn *c, struct conn_out *o)
 	if (o->bytes != o->inside)
 		free(o->bytes);
 	o->bytes = NULL;
+	if (o->job.bytes > 0)
+		compressor_release(c->compressor, &o->job);
 	if (o->rec != NULL)
 		record_unref(&o->rec);
 	buf_unref(&o->buf);
@@ -617,6 +706,7 @@ static void conn_flush(struct conn *c)
 {
 	uint64_t bytes = 0;
 	uint32_t n = 0;
+	bool passing = false;
 
 	if (c->tx_flying)
 		return; /* C1 */
@@ -624,6 +714,11 @@ static void conn_flush(struct conn *c)
 		struct conn_out *o = container_of(link, struct conn_out, link);
 		uint32_t need = 2 + (o->rec != NULL ? o->rec->iov_count : 0);
 
+		passing = passing || o->compressing; /* C7 */
+		if (passing && o->may_compress)
+			continue;
+		if (passing && o->header.kind != FRAME_ACK && o->header.kind != FRAME_RECORD)
+			break;
 		if (n + need > SEND_IOV_MAX || bytes > SEND_BYTES_MAX)
 			break;
 		n = conn_gather(c, o, n);
@@ -647,13 +742,14 @@ static uint32_t conn_gather(struct conn *c, struct conn_out *o, uint32_t at)
 	if (o->rec != NULL) {
 		c->tx_iov[at].iov_base = o->rec->head->data;
 		c->tx_iov[at++].iov_len = o->rec->view.logical_bytes;
+	}
+	if (o->job.packed.iov_len > 0)
+		c->tx_iov[at++] = o->job.packed;
+	else if (o->buf != NULL)
+		c->tx_iov[at++] = o->buf_iov;
+	else if (o->rec != NULL)
 		for (uint32_t i = 1; i < o->rec->iov_count; i++)
 			c->tx_iov[at++] = o->rec->iov[i];
-	}
-	if (o->buf != NULL) {
-		c->tx_iov[at].iov_base = o->buf->data;
-		c->tx_iov[at++].iov_len = o->payload_bytes;
-	}
 	assert(at <= SEND_IOV_MAX);
 	return at;
 }
@@ -701,6 +797,8 @@ static void conn_finish(struct conn *c)
 	assert(!c->rx_flying && !c->tx_flying && !c->connecting);
 	net_close(&c->net);
 	conn_release(c);
+	compressor_close(&c->compressor);
+	expander_close(&c->expander);
 	c->state = CONN_CLOSED;
 	op_wake(c->owner);
 }
@@ -752,6 +850,8 @@ void conn_abandon(struct conn **c)
 	*c = NULL;
 	if (x == NULL)
 		return;
+	compressor_close(&x->compressor);
+	expander_close(&x->expander);
 	conn_abandon_more(x, &x->out_flying);
 	conn_abandon_more(x, &x->out_queue);
 	for (uint32_t i = 0; i < x->outs_used; i++)

@@ -70,6 +70,12 @@ MUST_CHECK int conn_send_record(struct conn *c, struct frame_header *h, struct r
 /* head is copied; `bytes` of b, of which an own reference is taken. */
 MUST_CHECK int conn_send_payload(struct conn *c, struct frame_header *h, const void *head,
 				 uint32_t head_bytes, struct buf *b, uint32_t bytes);
+/*
+ * Compress the frame that has just been queued, if that pays.  `report` is then told the size of its
+ * payload on the link, unless the connection has broken.  Use it for all records of a session or for none.
+ */
+typedef void conn_size_report(void *arg, const struct frame_header *h, uint32_t link_bytes);
+void conn_compress_last(struct conn *c, conn_size_report *report, void *arg);
 
 struct mono_ns conn_last_heard(const struct conn *c); /* any byte */
 uint64_t conn_silent_ns(const struct conn *c);	      /* while this side was listening */

@@ -3,6 +3,7 @@ repl_sources = files(
   'base.c',
   'branch.c',
   'compare.c',
+  'compress.c', 'compress_source.c',
   'conn.c',
   'dormant.c',
   'follower.c',

@@ -32,3 +32,11 @@ void source_sent(struct repl_source *s, uint64_t bytes)
 	s->sent_bytes += bytes;
 	bucket_take(&s->limit, clock_now(s->env->clock), bytes);
 }
+
+void source_shrunk(struct repl_source *s, uint64_t bytes, uint64_t link_bytes)
+{
+	s->sent_bytes += link_bytes;
+	if (link_bytes < bytes && !source_may_send(s))
+		op_wake(&s->op);
+	bucket_correct(&s->limit, bytes, link_bytes);
+}

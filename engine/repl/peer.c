@@ -54,7 +54,6 @@ static int peer_dispatch(struct repl_peer *p, const struct conn_frame *f);
 static int peer_attach(struct repl_peer *p, const struct conn_frame *f);
 static void peer_detach(struct repl_peer *p, const struct conn_frame *f);
 static void peer_room(struct repl_peer *p);
-static struct repl_member *find_member(struct list *buckets, const struct frame_header *h);
 
 void peer_init(struct repl_peer *p, struct repl *r, const struct repl_peer_opts *opts)
 {
@@ -564,7 +563,7 @@ static int peer_dispatch(struct repl_peer *p, const struct conn_frame *f)
 	case FRAME_BASE_ACK:
 	case FRAME_COMPARE:
 	case FRAME_COMPARE_ASK:
-		m = find_member(p->source_buckets, &f->h);
+		m = member_find(p->source_buckets, &f->h);
 		return m != NULL ? source_frame(m, f) : 0; /* P4 */
 	case FRAME_ATTACH_REFUSE:
 	case FRAME_START:
@@ -580,7 +579,7 @@ static int peer_dispatch(struct repl_peer *p, const struct conn_frame *f)
 	case FRAME_LABELS:
 	case FRAME_RESERVE:
 	case FRAME_PACK:
-		m = find_member(p->follower_buckets, &f->h);
+		m = member_find(p->follower_buckets, &f->h);
 		return m != NULL ? follower_frame(m, f) : 0; /* P4 */
 	case FRAME_REPAIR_ASK:
 		return repair_asked(p, f);
@@ -674,7 +673,7 @@ static int peer_attach(struct repl_peer *p, const struct conn_frame *f)
 
 static void peer_detach(struct repl_peer *p, const struct conn_frame *f)
 {
-	struct repl_member *m = find_member(p->source_buckets, &f->h);
+	struct repl_member *m = member_find(p->source_buckets, &f->h);
 
 	if (m != NULL)
 		(void)source_frame(m, f);
@@ -691,7 +690,7 @@ static void peer_detach(struct repl_peer *p, const struct conn_frame *f)
 
 /* --- members --- */
 
-static struct repl_member *find_member(struct list *buckets, const struct frame_header *h)
+struct repl_member *member_find(struct list *buckets, const struct frame_header *h)
 {
 	LIST_FOR_EACH(link, &buckets[h->group_session % PEER_BUCKETS]) {
 		struct repl_member *m = container_of(link, struct repl_member, bucket);

@@ -194,6 +194,7 @@ void member_header(const struct repl_member *m, enum frame_kind kind, uint64_t e
 struct attach_pending *peer_find_attach(struct repl_peer *p, const struct repl_attach *attach);
 void peer_remove_attach(struct repl_peer *p, struct attach_pending *a); /* the caller frees it */
 void peer_free_attaches(struct repl_peer *p);
+struct repl_member *member_find(struct list *buckets, const struct frame_header *h); /* or NULL */
 void member_wait_for_room(struct repl_member *m);
 /* Small frames of a member on one of its peer's connections: 0, -ERR_BUSY (it waits for room),
  * -ERR_CLOSED. */

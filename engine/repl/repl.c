@@ -283,7 +283,7 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 	ret->features |=
 		REPL_FEATURE_ROUTES | (r->opts.shard_count != NULL ? REPL_FEATURE_SHARDED : 0);
 	ret->features |= REPL_FEATURE_HOLDERS | REPL_FEATURE_COPIES | REPL_FEATURE_WRITER;
-	ret->features |= REPL_FEATURE_FENCE_HISTORY;
+	ret->features |= REPL_FEATURE_FENCE_HISTORY | REPL_FEATURE_COMPRESS;
 	ret->features |= REPL_FEATURE_INHERIT | REPL_FEATURE_UNIQUE | REPL_FEATURE_LINKS;
 	ret->features |= REPL_FEATURE_RENAME | REPL_FEATURE_RESERVE | REPL_FEATURE_RECALL;
 	ret->features |= REPL_FEATURE_CLUSTER | REPL_FEATURE_DORMANT | REPL_FEATURE_SUMMARY;

@@ -45,6 +45,7 @@ struct repl_peer_opts {
 	char name[SITE_NAME_BYTES_MAX + 1];
 	char address[128];
 	uint32_t timeout_ms; /* of a distant site: the silence that ends a session, if above drop_ms */
+	bool uncompressed;   /* send it nothing compressed */
 };
 
 struct repl_opts {
@@ -92,6 +93,9 @@ void repl_adopt(struct repl *r, struct net_conn **net, const struct frame_hello 
 uint64_t repl_link_changes(const struct repl *r);
 /* dormant.c: a link that neither side uses notices silence late, unless it is woken. */
 bool repl_link_is_dormant(const struct repl *r, uint32_t link);
+/* A link to a distant site on which both ends send as little as possible while idle. */
+bool repl_link_is_quiet(const struct repl *r, uint32_t link);
+#define REPL_QUIET_NS (2 * SEC_NS) /* between its signs of life */
 void repl_link_wake(struct repl *r, uint32_t link);
 
 /* Keep calls_us_duplicate and contests_us current also for peers that connect to this site. */
@@ -362,6 +366,7 @@ struct repl_source_spec {
 	struct store *store;
 	struct op *wake;
 	bool at_commit;	 /* STREAM: records go out only when committed (J11: an async site) */
+	bool joins_pair; /* with at_commit: it becomes synchronous once it has caught up */
 	uint32_t mutant; /* enum repl_mutant; 0 in products */
 };
 

@@ -228,7 +228,7 @@ int ship_open(struct repl_source *s, struct ship **ret_ship)
 	if (h == NULL)
 		return -ERR_NOMEM;
 	h->memory = aligned_alloc(BLOCK_BYTES, (SHIP_SLOTS + 1) * SLOT_BYTES);
-	if (h->memory == NULL || pack_open(&h->pack) < 0) {
+	if (h->memory == NULL || (!s->member.peer->opts.uncompressed && pack_open(&h->pack) < 0)) {
 		free(h->memory);
 		free(h);
 		return -ERR_NOMEM;
@@ -336,8 +336,9 @@ static int slot_compress(struct offload_req *req)
 	struct ship_slot *slot = container_of(req, struct ship_slot, packing);
 	uint8_t *scratch = slot->ship->memory + SHIP_SLOTS * SLOT_BYTES;
 	uint32_t bytes = slot->pack.data_blocks * BLOCK_BYTES;
+	struct pack *pack = slot->ship->pack;
 	uint32_t packed =
-		bytes != 0 ? pack_compress(slot->ship->pack, slot->data, bytes, scratch) : 0;
+		bytes != 0 && pack != NULL ? pack_compress(pack, slot->data, bytes, scratch) : 0;
 
 	memcpy(slot->data, scratch, packed);
 	return (int)(packed != 0 ? packed : bytes);
@@ -544,7 +545,11 @@ static int send_pack(struct repl_source *s, struct pack *pack, const struct fram
 	if (rc < 0)
 		return -ERR_BUSY;
 	source_copy_sent(s, bytes);
-	counter_add(s->env->counters, CTR_REPL_SHIP_BYTES, FRAME_HEADER_BYTES + head_bytes + bytes);
+	counter_add(s->env->counters, CTR_REPL_SHIP_BYTES, FRAME_HEADER_BYTES + head_bytes);
+	if (s->compare != NULL && source_compresses(s))
+		source_compress_last(s, FRAME_CONN_BULK, bytes); /* which counts the payload */
+	else
+		counter_add(s->env->counters, CTR_REPL_SHIP_BYTES, bytes);
 	counter_add(s->env->counters, CTR_REPL_SHIP_DATA_BYTES,
 		    (uint64_t)m->data_blocks * BLOCK_BYTES);
 	return (int)bytes;

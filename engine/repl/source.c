@@ -87,6 +87,7 @@ int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 	if (s->purpose == REPL_FETCH)
 		s->epoch.number = a->attach.epoch_number;
 	s->at_commit = spec->at_commit && s->purpose == REPL_STREAM;
+	s->joins_pair = spec->joins_pair;
 	s->replica = spec->replica;
 	s->mutant = spec->mutant;
 	s->attach = a;

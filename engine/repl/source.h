@@ -52,6 +52,7 @@ struct repl_source {
 	struct epoch epoch;
 	enum repl_purpose purpose;
 	bool at_commit; /* T6 */
+	bool joins_pair;
 	struct replica *replica;
 	uint64_t incarnation, pair_session;
 	enum repl_rung rung;
@@ -136,7 +137,13 @@ uint64_t record_bytes_all(const struct record *rec);
 uint32_t source_copy_blocks(const struct repl_source *s,
 			    uint32_t count);		 /* of one piece, at most count */
 void source_sent(struct repl_source *s, uint64_t bytes); /* counted; records and copies */
+void source_shrunk(struct repl_source *s, uint64_t bytes, uint64_t link_bytes); /* after that */
 bool source_may_send(const struct repl_source *s);
+
+/* compress_source.c */
+bool source_compresses(const struct repl_source *s);
+/* Call it for each frame of data, once that is queued and counted by source_sent. */
+void source_compress_last(struct repl_source *s, enum frame_conn conn, uint32_t payload_bytes);
 
 /* base.c */
 MUST_CHECK int base_open(struct repl_source *s, struct base_copy **ret_base);

@@ -189,6 +189,7 @@ static int tail_send(struct repl_source *s, struct record *rec)
 	s->commit_told = s->commit;
 	s->tell_at.v = 0;
 	source_sent(s, bytes);
+	source_compress_last(s, FRAME_CONN_DATA, h.payload_bytes);
 	source_replay_sent(s, rec);
 	counter_add(s->env->counters, CTR_REPL_RECORD_BYTES, bytes);
 	return 0;

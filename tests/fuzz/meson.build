@@ -46,6 +46,8 @@ executable('store_fuzz', 'store_fuzz.c', files('../../proto/store.c', '../../eng
 executable('pack_fuzz', 'pack_fuzz.c', link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
+executable('expand_fuzz', 'expand_fuzz.c', files('../../engine/repl/compress.c', '../../proto/repl.c'), link_with: fuzz_base,
+           dependencies: repl_dep, c_args: fuzz_args, link_args: fuzz_args, build_by_default: true)
 executable('tls_fuzz', 'tls_fuzz.c', '../unit/tls/bench.c', tls_sources, link_with: fuzz_base,
            include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd, dep_ssl], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)

@@ -296,6 +296,16 @@ static bool is_far(const struct config *c, uint32_t index)
 	       (c->sites[index].async && config_site_id(c, index) >= ROSTER_FIRST_ID);
 }
 
+static void describe_peer(const struct config *c, uint32_t index, struct repl_peer_opts *peer)
+{
+	peer->site = config_site_id(c, index);
+	peer->uncompressed = !c->compress;
+	if (is_far(c, index) || is_far(c, c->site_self))
+		peer->timeout_ms = c->timers.async_timeout_ms;
+	snprintf(peer->name, sizeof(peer->name), "%s", c->sites[index].name);
+	snprintf(peer->address, sizeof(peer->address), "%s", c->sites[index].address);
+}
+
 void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts *o)
 {
 	c = daemon_with_sites(d, c);
@@ -315,12 +325,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 		snprintf(o->sites[o->site_count++].name, sizeof(o->name), "%s", c->sites[i].name);
 		if (i == c->site_self)
 			continue;
-		o->peers[o->peer_count].site = id;
-		if (is_far(c, i) || is_far(c, c->site_self))
-			o->peers[o->peer_count].timeout_ms = c->timers.async_timeout_ms;
-		snprintf(o->peers[o->peer_count].name, sizeof(o->name), "%s", c->sites[i].name);
-		snprintf(o->peers[o->peer_count++].address, sizeof(o->peers[0].address), "%s",
-			 c->sites[i].address);
+		describe_peer(c, i, &o->peers[o->peer_count++]);
 	}
 	if (c->site_count == 0) {
 		o->sites[0].id = 1;

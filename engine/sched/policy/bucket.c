@@ -9,6 +9,7 @@
 #include "engine/sched/policy/bucket.h"
 
 #include "engine/base/assert.h"
+#include "engine/base/saturate.h"
 
 #define OWED_NS_MAX (60 * SEC_NS) /* BK2 */
 
@@ -59,6 +60,15 @@ void bucket_take(struct bucket *b, struct mono_ns now, uint64_t bytes)
 	if (owed(b, now) > OWED_NS_MAX)
 		b->free_ns = now.v + OWED_NS_MAX;
 	assert(bucket_wait_ns(b, now) <= OWED_NS_MAX); /* BK2 */
+}
+
+void bucket_correct(struct bucket *b, uint64_t bytes, uint64_t actual_bytes)
+{
+	assert(actual_bytes <= bytes);
+	b->taken = sub_or_zero(b->taken, bytes - actual_bytes);
+	if (b->bytes_s != 0)
+		b->free_ns = sub_or_zero(b->free_ns + time_of(actual_bytes, b->bytes_s),
+					 time_of(bytes, b->bytes_s));
 }
 
 uint64_t bucket_taken(const struct bucket *b)

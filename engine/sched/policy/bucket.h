@@ -32,6 +32,8 @@ void bucket_limit(struct bucket *b, struct mono_ns now, uint64_t bytes_s);
 /* 0: take as much as one piece is; else: ask again in so long. */
 uint64_t bucket_wait_ns(const struct bucket *b, struct mono_ns now);
 void bucket_take(struct bucket *b, struct mono_ns now, uint64_t bytes);
+/* What was taken as `bytes` has turned out to be only `actual_bytes`. */
+void bucket_correct(struct bucket *b, uint64_t bytes, uint64_t actual_bytes);
 uint64_t bucket_taken(const struct bucket *b);
 static inline bool bucket_limits(const struct bucket *b)
 {

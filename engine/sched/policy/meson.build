@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 policy_sources = files(
-  'bucket.c', 'catchup.c', 'commit_delay.c', 'disk_health.c', 'health.c', 'hours.c', 'ship.c', 'slow.c',
+  'bucket.c', 'bypass.c', 'catchup.c', 'commit_delay.c', 'disk_health.c', 'health.c', 'hours.c', 'ship.c', 'slow.c',
   'starvation.c',
 )
 if policy_sources.length() > 0

@@ -65,7 +65,7 @@ static void end_step(struct op *op)
 static int open_repl(struct move_end *end, struct conductor *c, enum move_side side)
 {
 	static const char *const names[] = {"the old store", "the new store"};
-	struct repl_peer_opts peer = {.site = 2 - side, .address = "pipe"};
+	struct repl_peer_opts peer = {.site = 2 - side, .address = "pipe", .uncompressed = true};
 	struct repl_opts o = {.site = 1 + side,
 			      .store = c->store_uuid,
 			      .incarnation = c->incarnation,

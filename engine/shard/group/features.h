@@ -151,7 +151,8 @@ void pings_hurry(struct conductor *c); /* a group waits for answers */
 
 /* ping_list.c */
 uint64_t ping_list_sites(const struct conductor *c); /* as a site_filter */
-void ping_list_add(struct group *g);		     /* after each step */
+bool ping_list_idle_entry(struct group *g, const struct conductor_peer *p, struct link_group *ret);
+void ping_list_add(struct group *g); /* after each step */
 /* The group's entry in a ping on this link; false if it has none. */
 bool ping_list_entry(struct group *g, const struct conductor_peer *p, struct link_group *ret);
 void ping_list_sent(struct conductor *c); /* on all links */

@@ -219,6 +219,8 @@ struct group_ping_list {
 	struct quiet_peer {
 		uint32_t site;
 		uint64_t session; /* in which it agreed to omissions */
+		uint64_t entry_digest; /* of the last entry for it */
+		struct mono_ns changed_at;
 	} quiet[GROUP_PEERS_MAX];
 	bool offered; /* a peer may be relying on omissions */
 };

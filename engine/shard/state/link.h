@@ -34,7 +34,9 @@ struct conductor_peer {
 	uint64_t lineage;	    /* the same */
 	uint64_t endpoints_session; /* endpoints.c: in which it got the current addresses */
 	bool wants_views;	    /* views.c: it asked, in this session */
-	struct mono_ns ask_at;
+	struct mono_ns ask_at, ask_all_at;
+	uint64_t ask_session;
+	uint32_t asks; /* in that session */
 	bool up, gone;
 	struct mono_ns lost_at;
 	struct link_health health;
@@ -81,6 +83,7 @@ int link_reply(struct conductor *c, const struct link_msg *to, const struct link
 bool peer_is_sharded(const struct peer_site *s);
 bool peer_is_connected(const struct peer_site *s); /* any of its links is up */
 
+bool link_is_quiet(const struct conductor *c, const struct conductor_peer *p);
 bool link_is_dormant(const struct conductor *c, const struct conductor_peer *p);
 
 /* A filter for loops over links: sites share its bits, so it can only rule a site out. */

@@ -49,8 +49,9 @@ struct shard_heard {
 /* Lease pings, and doubts about the clock (ping.c). */
 struct shard_pings {
 	struct timer ping;
-	struct list groups; /* those that the next ping lists (ping_list.c) */
-	uint64_t ping_mark; /* ping.c PG1: of the last one */
+	struct list groups;	  /* those that the next ping lists (ping_list.c) */
+	struct mono_ns next_idle; /* when idle groups are next listed on quiet links */
+	uint64_t ping_mark;	  /* ping.c PG1: of the last one */
 	struct mono_ns ticked, ticked_raw, doubted, doubt_told; /* ping.c */
 };
 

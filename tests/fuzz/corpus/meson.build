@@ -11,6 +11,7 @@ replays = {
   'local_fuzz': [files('../../unit/tls/bench.c'), [attach_dep]],
   'nbd_handshake_fuzz': [files('../../unit/nbd/fake_volume.c'), [nbd_alone_dep]],
   'nbd_server_fuzz': [files('../../unit/nbd/fake_volume.c'), [nbd_alone_dep]],
+  'expand_fuzz': [[], [repl_dep]],
   'pack_fuzz': [[], [base_dep]],
   'protect_fuzz': [scheduler_sources, [repository_dep]],
   'quorum_fuzz': [[], [quorum_dep]],

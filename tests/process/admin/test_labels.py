@@ -6,6 +6,7 @@ from cases import MIB, Sites
 from cluster import BACK_SOON, wait_for
 from operations.client import READ, Client, Disconnected
 from scenes import expect
+from volume_data import volume_data, write_blocks
 
 
 def objects(c, site, *args):
@@ -211,6 +212,7 @@ def test_replicas_without_the_origin_copy_a_clone():
     with Sites(south="distant", timers=BACK_SOON, stores=1) as c:
         c.create("8MiB")
         c.outrun_journal("east")
+        write_blocks(c, "east", 1024, volume_data(4 << 20))
         c.ctl("east", "group", "create", "local")
         c.ctl("east", "volume", "create", "local/v", "--size", "1MiB")
         c.do_io("east", "write -P 5 0 64k", volume="local/v")

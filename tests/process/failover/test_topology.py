@@ -21,6 +21,7 @@ from machine_image import restore_image, take_image
 from marks import full
 from operations.client import PATIENCE_S, WRITE, Client, Disconnected, read_export
 from scenes import expect, play
+from volume_data import volume_data, write_blocks
 
 RUNBOOKS = pathlib.Path(__file__).resolve().parents[3] / "docs/recover/runbooks.md"
 BLOCKS, RUN_BLOCKS = 1024, 32
@@ -325,7 +326,8 @@ class Life:
 
     def failed_move_is_reverted(self):
         self.ctl("east", "group", "set", "pg", "--bandwidth", "64KiB")
-        for _ in range(8):
+        write_blocks(self.c, "east", 0, volume_data(1 << 20))  # tags would shrink to nothing
+        for _ in range(BLOCKS // RUN_BLOCKS):
             self.write("east", self.image)
         self.ctl("east", "switchover", "pg", "--to", "south", "--timeout", "3s", want=1)
         self.serves("east")

@@ -18,6 +18,7 @@ from gray_faults import FreezableCluster
 from monitoring.test_monitoring import Monitored
 from pool import Pool
 from reloading import reload
+from volume_data import volume_data, write_blocks
 
 TABLE = pathlib.Path(__file__).parents[3] / "docs/reference/problems.md"
 
@@ -151,7 +152,7 @@ def test_the_advice_for_settings_helps():
         assert not c.try_io("east", "write -P 3 0 16M")
         cure(c, "east", "quota-reached")
         c.ctl("east", "group", "set", "pg", "--bandwidth", "16KiB/s", "--rpo", "3s")
-        c.do_io("east", "write -P 3 0 16M")
+        write_blocks(c, "east", 0, volume_data(16 << 20))
         cure(c, "east", "bandwidth-limited")
         c.ctl("east", "group", "set", "pg", "--remove", "south")
         cure(c, "south", "removed")

@@ -30,6 +30,7 @@ void site_step(struct op *op)
 			.number = at.epoch_number, .incarnation = 7 + s->restarts, .site = 1};
 		spec.replica = replica_find(s->store, &at.group);
 		repl_source_close(&s->source);
+		spec.at_commit = s->asynchronous;
 		spec.ship = s->ship;
 		if (repl_source_open(s->repl, &spec, &s->source) == 0)
 			s->ship = (struct repl_ship){0};

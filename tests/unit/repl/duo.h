@@ -27,6 +27,7 @@ struct site {
 	struct repl_source *source;
 	struct repl_follower *follower;
 	struct repl_ship ship; /* for the next attach; to NULL: it gets the stream */
+	bool asynchronous;     /* its next source sends only what is committed */
 	uint32_t id;
 	uint32_t restarts; /* raise its incarnation */
 };

@@ -10,7 +10,7 @@ foreach name : ['frame', 'raw', 'repl', 'async']
                   dependencies: [base_dep, proto_dep, policy_dep, sched_dep, testlib_dep, dep_check]),
        suite: 'unit', timeout: 120)
 endforeach
-foreach name : ['store', 'compare', 'branch', 'ship', 'distance']
+foreach name : ['store', 'compare', 'branch', 'ship', 'distance', 'compress']
   test('repl-' + name,
        executable('repl_' + name + '_test', name + '_test.c', 'duo.c',
                   dependencies: [base_dep, proto_dep, store_dep, repl_dep, testlib_dep, dep_check]),

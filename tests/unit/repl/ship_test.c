@@ -329,7 +329,7 @@ START_TEST(what_is_asked_for_comes_packed_too)
 	ck_assert_int_eq(status(&d).rung, REPL_RUNG_COMPARE);
 	ck_assert_uint_eq(d.a.env->counters->v[CTR_REPL_BASE_BYTES], 0);
 	ck_assert_uint_ge(d.a.env->counters->v[CTR_REPL_SHIP_DATA_BYTES], 1330ull * BLOCK_BYTES);
-	ck_assert_uint_lt(status(&d).base_bytes, 1330ull * BLOCK_BYTES / 50);
+	ck_assert_uint_lt(d.a.env->counters->v[CTR_REPL_SHIP_BYTES], 1330ull * BLOCK_BYTES / 50);
 	duo_close(&d);
 }
 END_TEST
