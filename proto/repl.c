@@ -271,6 +271,8 @@ uint32_t frame_attach_encode(uint8_t out[FRAME_ATTACH_BYTES_MAX], const struct f
 	put_epochs(&c, m->epochs, m->epoch_count);
 	if (m->purpose == FRAME_ATTACH_SNAPSHOT)
 		put_bytes(&c, m->snapshot.b, sizeof(m->snapshot.b));
+	if (m->purpose == FRAME_ATTACH_SNAPSHOT && !uuid_is_nil(&m->base))
+		put_bytes(&c, m->base.b, sizeof(m->base.b));
 	return used(&c, out);
 }
 
@@ -298,6 +300,11 @@ int frame_attach_decode(const uint8_t *in, uint32_t bytes, struct frame_attach *
 		return -ERR_PROTOCOL;
 	if (ret->purpose == FRAME_ATTACH_SNAPSHOT)
 		get_bytes(&c, ret->snapshot.b, sizeof(ret->snapshot.b));
+	if (ret->purpose == FRAME_ATTACH_SNAPSHOT && cursor_left(&c) != 0) {
+		get_bytes(&c, ret->base.b, sizeof(ret->base.b));
+		if (uuid_is_nil(&ret->base))
+			return -ERR_PROTOCOL;
+	}
 	return whole(&c);
 }
 

@@ -148,6 +148,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_HEALTH (1ull << 60)	/* sends and takes HEALTH */
 #define REPL_FEATURE_THREE_COPIES (1ull << 62)	/* views of FSM version 8, and rules T1 to T7 */
 #define REPL_FEATURE_UNDELETE (1ull << 44)	/* honors --keep-deleted (proto/deleted.h) */
+#define REPL_FEATURE_ROUNDS (1ull << 38)	/* honors proto/round.h; ATTACH can name a base */
 #define REPL_FEATURE_PURGE (1ull << 43)		/* purges kept data when asked, and asks */
 #define REPL_FEATURE_SERVICES (1ull << 42)	/* answers the runners of services */
 #define REPL_FEATURE_HOLDERS (1ull << 40)	/* honors several holders of a volume */
@@ -190,7 +191,7 @@ struct frame_epoch {
 #define FRAME_EPOCH_BYTES 28u
 
 #define FRAME_ATTACH_SNAPSHOT 3u /* as a purpose: content of a snapshot, beside the stream */
-#define FRAME_ATTACH_BYTES_MAX (88u + FRAME_EPOCHS_MAX * FRAME_EPOCH_BYTES)
+#define FRAME_ATTACH_BYTES_MAX (104u + FRAME_EPOCHS_MAX * FRAME_EPOCH_BYTES)
 struct frame_attach {
 	uint32_t purpose; /* enum repl_purpose */
 	bool known;	  /* there is a replica of the group here */
@@ -201,6 +202,7 @@ struct frame_attach {
 	uint32_t epoch_count;
 	struct frame_epoch epochs[FRAME_EPOCHS_MAX]; /* oldest first */
 	struct uuid snapshot;			     /* FRAME_ATTACH_SNAPSHOT; else nil */
+	struct uuid base; /* with it: a snapshot from which the follower takes a delta, or nil */
 };
 uint32_t frame_attach_encode(uint8_t out[FRAME_ATTACH_BYTES_MAX], const struct frame_attach *m);
 MUST_CHECK int frame_attach_decode(const uint8_t *in, uint32_t bytes, struct frame_attach *ret);

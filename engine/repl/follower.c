@@ -89,6 +89,7 @@ int repl_follow(struct repl *r, const struct repl_follow_spec *spec, struct stor
 	f->earlier = spec->earlier;
 	f->earlier_lsn = spec->earlier_lsn;
 	f->like = spec->like;
+	f->like_is_base = spec->like_is_base && (p->features & REPL_FEATURE_ROUNDS) != 0;
 	f->mutant = r->opts.mutant;
 	memcpy(f->name, spec->name, sizeof(f->name));
 	memcpy(f->peer_name, p->opts.name, sizeof(f->peer_name));
@@ -333,6 +334,8 @@ static void follower_attach(struct repl_follower *f)
 			return;
 		}
 		m.snapshot = f->earlier.uuid;
+		if (f->like_is_base)
+			m.base = f->like;
 		replica_snapshot_await(f->replica, &f->earlier.uuid); /* before the source looks */
 	} else if (f->replica != NULL) {
 		replica_status(f->replica, &st);
@@ -448,7 +451,7 @@ static int follower_refused(struct repl_follower *f, const struct conn_frame *fr
 		return -ERR_PROTOCOL;
 	if (f->fetch_ended)
 		return 0; /* all that it had was received: the source may go */
-	if (!f->quiet)
+	if (!f->quiet && !(f->ships && f->state == REPL_STREAMING && m.rc == -ERR_CLOSED))
 		log_info(f->env->log, "repl", "group %s from %s: %s (%s)", f->name, f->peer_name,
 			 m.text, err_text(m.rc));
 	if (frame->h.kind == FRAME_ATTACH_REFUSE || m.rc == -ERR_CLOSED)

@@ -112,6 +112,7 @@ struct repl_follower {
 	struct replica_stage_snapshot earlier; /* EARLIER, as in the spec */
 	struct lsn earlier_lsn;
 	struct uuid like;
+	bool like_is_base;
 	bool agreed;	 /* W3 was checked at `common`, and a copy asked for all the same */
 	bool wants_full; /* W7 */
 	struct lsn acked_durable, acked_received;

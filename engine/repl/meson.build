@@ -18,6 +18,7 @@ repl_sources = files(
   'receipt.c',
   'repair.c',
   'repl.c',
+  'round.c',
   'schedule.c',
   'shards.c',
   'ship.c',

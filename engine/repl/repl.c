@@ -291,7 +291,7 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 	ret->features |=
 		REPL_FEATURE_STAMP_FLOOR | REPL_FEATURE_UNREADABLE | REPL_FEATURE_VERIFY_DEEP;
 	ret->features |= REPL_FEATURE_HEALTH | REPL_FEATURE_RECEIPTS;
-	ret->features |= REPL_FEATURE_THREE_COPIES;
+	ret->features |= REPL_FEATURE_THREE_COPIES | REPL_FEATURE_ROUNDS;
 	ret->features |= REPL_FEATURE_UNDELETE | REPL_FEATURE_PURGE;
 	ret->features &= ~r->opts.features_off;
 	memcpy(ret->name, r->opts.name, sizeof(ret->name));

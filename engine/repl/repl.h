@@ -25,6 +25,7 @@
 struct repl;
 struct repl_source;
 struct repl_follower;
+struct repl_round;
 
 #define REPL_VERSION_MIN 1u
 #define REPL_VERSION_MAX 1u
@@ -276,6 +277,7 @@ struct repl_follow_spec {
 	struct replica_stage_snapshot earlier;
 	struct lsn earlier_lsn;
 	struct uuid like;
+	bool like_is_base; /* ask for the delta from `like` instead of a comparison */
 	struct op *wake;
 };
 
@@ -356,6 +358,7 @@ void repl_attach_refuse(struct repl *r, const struct repl_attach *a, const char 
  */
 struct repl_ship {
 	struct snapshot *to, *from;
+	const struct repl_round *round; /* round.h; copied.  NULL: snapshot mode */
 };
 
 struct repl_source_spec {

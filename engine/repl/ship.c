@@ -14,7 +14,8 @@
  *              H4  Packs go out in order of volume and block: all before the last one that was imported is there
  *                  (the follower's mark, unpack.c).
  *              H5  To a follower that has the group and lacks this snapshot of before (EARLIER) only the content goes: no
- *                  record is needed, the follower compares, and ends the session when it has it.
+ *                  record is needed, the follower compares, and ends the session when it has it.  If it names a
+ *                  base that is here too, the delta from that is pushed.
  * States.      of a slot: FREE -> FILLING -> READING -> READY (compressed by the offload port) -> FREE.
  * Ownership.   The source owns both snapshots from repl_source_open on, until its reads have ended.
  * Failure.     A read error fails the source: a bad block is repaired first.
@@ -88,6 +89,12 @@ void ship_look_at_begin(struct repl_source *s)
 	struct snapshot_info i;
 	bool has = false;
 
+	if (s->purpose == REPL_EARLIER && !uuid_is_nil(&a->base) &&
+	    replica_snapshot_by_uuid(s->replica, &a->base, &i) == 0 && !i.damaged &&
+	    replica_snapshot_peek(s->replica, &a->base, &s->from) == 0) {
+		s->begins = i.lsn; /* H5 */
+		return;
+	}
 	if (s->from != NULL && a->known && s->common_known && s->common.v == a->tail.v) {
 		snapshot_info_get(s->from, &i);
 		has = i.lsn.v == a->tail.v || i.lsn.v + BLOCK_BYTES == a->tail.v;
@@ -106,6 +113,11 @@ void ship_begin(struct repl_source *s)
 	s->phase = SOURCE_SHIP_READ;
 	if (s->purpose == REPL_EARLIER) {
 		ship_tell(s, 0); /* H5 */
+		return;
+	}
+	if (s->round != NULL) {
+		round_pin(s);
+		ship_tell(s, s->round->previous_chain);
 		return;
 	}
 	s->pin = info.lsn;
@@ -207,6 +219,8 @@ static void ship_tell(struct repl_source *s, uint64_t chain)
 
 void ship_switched(struct repl_source *s)
 {
+	if (s->round != NULL)
+		round_switched(s);
 	if (s->read_record != NULL && s->commit.v == s->base_lsn.v)
 		s->commit = s->read_record->view.end; /* H1 */
 }
@@ -215,6 +229,9 @@ void ship_release(struct repl_source *s)
 {
 	if (s->purpose == REPL_EARLIER && s->to != NULL)
 		replica_snapshot_peeked(&s->to);
+	if (s->purpose == REPL_EARLIER && s->from != NULL)
+		replica_snapshot_peeked(&s->from);
+	repl_round_free(&s->round);
 	replica_snapshot_close(&s->to);
 	replica_snapshot_close(&s->from);
 }
@@ -550,6 +567,7 @@ static int send_pack(struct repl_source *s, struct pack *pack, const struct fram
 		source_compress_last(s, FRAME_CONN_BULK, bytes); /* which counts the payload */
 	else
 		counter_add(s->env->counters, CTR_REPL_SHIP_BYTES, bytes);
+	s->shipped_bytes += (uint64_t)m->data_blocks * BLOCK_BYTES;
 	counter_add(s->env->counters, CTR_REPL_SHIP_DATA_BYTES,
 		    (uint64_t)m->data_blocks * BLOCK_BYTES);
 	return (int)bytes;

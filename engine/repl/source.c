@@ -78,6 +78,10 @@ int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 	s = calloc(1, sizeof(*s));
 	if (s == NULL)
 		return -ERR_NOMEM;
+	if (spec->ship.round != NULL && (s->round = round_copy(spec->ship.round)) == NULL) {
+		free(s);
+		return -ERR_NOMEM;
+	}
 	peer_remove_attach(p, a);
 	s->repl = r;
 	s->env = r->env;
@@ -128,6 +132,8 @@ void repl_source_record(struct repl_source *s, struct record *rec)
 {
 	uint32_t at;
 
+	if (s->round != NULL && s->pin.v != UINT64_MAX)
+		round_pin(s);
 	if (s->phase == SOURCE_ENDED || s->closing || s->to != NULL)
 		return;
 	if (s->ring_count > 0) {
@@ -455,6 +461,8 @@ static void source_begin_base(struct repl_source *s)
 /* Epochs and volumes as of s, at the same moment as s was taken. */
 void source_fill_full(struct repl_source *s, const struct replica_status *st)
 {
+	const struct label_set *labels =
+		s->round != NULL ? &s->round->labels : replica_labels(s->replica);
 	struct frame_full *m = s->full;
 	struct frame_epoch own[EPOCHS_MAX];
 	uint32_t count = source_epochs(s, own);
@@ -465,12 +473,13 @@ void source_fill_full(struct repl_source *s, const struct replica_status *st)
 	m->common = s->common;
 	m->common_epoch = s->common_epoch;
 	m->last_forced_epoch = source_forced_epoch(s, st);
-	m->content_generation = st->content_generation;
+	m->content_generation =
+		s->round != NULL ? s->round->content_generation : st->content_generation;
 	m->head = tail_head(s, st);
 	for (uint32_t i = 0; i < count && own[i].first.v < s->base_lsn.v; i++)
 		m->epochs[m->epoch_count++] = own[i];
 	if (v == NULL || (s->purpose != REPL_EARLIER &&
-			  label_set_merge(&s->labels, replica_labels(s->replica)) < 0)) {
+			  label_set_merge(&s->labels, labels) < 0)) {
 		free(v);
 		source_fail(s, -ERR_NOMEM, "starting a full copy");
 		return;
@@ -543,7 +552,7 @@ void source_send_full(struct repl_source *s, uint64_t chain)
 	free(head);
 	if (rc < 0)
 		source_fail(s, -ERR_BUSY, "sending FULL");
-	else
+	else if (s->round == NULL) /* rounds can be seconds apart */
 		log_info(s->env->log, "repl",
 			 "starting a resync of %s at LSN %llu, up to %llu MiB: %s",
 			 s->member.peer->opts.name, (unsigned long long)s->base_lsn.v,
@@ -732,6 +741,7 @@ void source_abandon_all(struct repl *r)
 		base_abandon(&s->base);
 		compare_abandon(&s->compare);
 		ship_abandon(&s->ship);
+		repl_round_free(&s->round);
 		free(s->attach);
 		free(s->full);
 		label_set_clear(&s->labels);

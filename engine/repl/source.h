@@ -9,6 +9,7 @@
 #include "engine/base/err.h"
 #include "engine/repl/peer.h"
 #include "engine/repl/readahead.h"
+#include "engine/repl/round.h"
 #include "engine/repl/ship.h"
 #include "engine/store/labels.h"
 
@@ -113,6 +114,8 @@ struct repl_source {
 		*from;	   /* from: what the follower has; NULL: nothing, or it is not known */
 	struct lsn begins; /* the follower's end, if it can begin from there; UINT64_MAX */
 	struct ship *ship;
+	struct repl_round *round;	 /* round.c; NULL: it is none */
+	uint64_t shipped_bytes, copy_ns; /* before compression */
 };
 
 /* A record of the journal is not what it should be, or cannot be read. */
@@ -132,6 +135,11 @@ void tail_release(struct repl_source *s); /* records it holds */
 /* The end of what this follower may have now: it has caught up when it is there. */
 struct lsn tail_head(const struct repl_source *s, const struct replica_status *st);
 uint64_t record_bytes_all(const struct record *rec);
+
+/* round.c */
+struct repl_round *round_copy(const struct repl_round *from); /* NULL: no memory */
+void round_pin(struct repl_source *s);
+void round_switched(struct repl_source *s);
 
 /* pace.c */
 uint32_t source_copy_blocks(const struct repl_source *s,

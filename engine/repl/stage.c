@@ -185,14 +185,25 @@ static bool stage_compares(const struct repl_follower *f)
 	       (f->repl->opts.features_off & REPL_FEATURE_COMPARE) == 0;
 }
 
+/* The source has offered the delta from the snapshot with which the staging replica begins. */
+static bool stage_has_base(const struct repl_follower *f)
+{
+	struct snapshot_info base;
+
+	return f->like_is_base && replica_snapshot_by_uuid(f->replica, &f->like, &base) == 0 &&
+	       base.pinned && !base.damaged && base.lsn.v == f->ship_from.v &&
+	       !replica_trees_are_bad(f->replica);
+}
+
 /* G5 */
 static bool stage_takes_delta(const struct repl_follower *f)
 {
 	struct replica_status st;
 
-	if (!f->ships || f->rebuild || f->dense || f->measure || f->purpose == REPL_EARLIER ||
-	    replica_staging(f->store, &f->member.group) != NULL)
+	if (!f->ships || f->rebuild || f->dense || f->measure || stage_can_resume(f))
 		return false;
+	if (f->purpose == REPL_EARLIER)
+		return stage_has_base(f);
 	if (f->replica == NULL)
 		return f->ship_from.v == 0;
 	replica_status(f->replica, &st);
@@ -263,6 +274,8 @@ void stage_begun(struct repl_follower *f, int rc)
 
 		replica_status(f->replica, &st);
 		f->compares = st.fold.v < f->ship_from.v; /* G5: it could not be folded */
+		if (f->purpose == REPL_EARLIER)
+			f->compares = !stage_has_base(f); /* it was deleted meanwhile */
 		f->delta = !f->compares;
 	}
 	f->replica = f->staging;

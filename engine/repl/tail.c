@@ -33,6 +33,7 @@
 #define RING_DURABLE_BYTES (4u << 20)
 #define POOL_FREE_MIN 32u
 #define BACKLOG_BYTES (2u << 20) /* queued for a follower that no write waits for */
+#define BACKLOG_SCARCE_BYTES (128u << 10) /* small records can hold much larger buffers */
 #define POLL_NS (5 * MS_NS)
 #define TELL_NS (20 * MS_NS)
 #define STUCK_NS (50 * MS_NS)
@@ -164,6 +165,9 @@ struct lsn tail_head(const struct repl_source *s, const struct replica_status *s
 static int tail_send(struct repl_source *s, struct record *rec)
 {
 	uint64_t bytes = rec->view.logical_bytes + (uint64_t)rec->view.payload_blocks * BLOCK_BYTES;
+	uint64_t backlog_bytes = s->at_commit && !buf_pool_has_plenty(s->env->bufs)
+					 ? BACKLOG_SCARCE_BYTES
+					 : BACKLOG_BYTES;
 	struct frame_header h;
 	int rc;
 
@@ -172,8 +176,8 @@ static int tail_send(struct repl_source *s, struct record *rec)
 	assert(rec->view.begin.v == s->next.v);	    /* T2 */
 	assert(rec->view.end.v <= tail_limit(s).v); /* T6 */
 	if (s->received.v < s->commit.v &&
-	    conn_is_backlogged(s->member.peer->conns[FRAME_CONN_DATA], BACKLOG_BYTES) &&
-	    s->next.v - s->received.v > BACKLOG_BYTES) {
+	    conn_is_backlogged(s->member.peer->conns[FRAME_CONN_DATA], backlog_bytes) &&
+	    s->next.v - s->received.v > backlog_bytes) {
 		member_wait_for_room(&s->member);
 		return -ERR_BUSY; /* T4: queued records hold the writers' buffers, too */
 	}
@@ -304,6 +308,8 @@ static void tail_pin(struct repl_source *s, struct lsn head)
 {
 	struct lsn pin = {.v = UINT64_MAX};
 
+	if (s->round != NULL)
+		return; /* see round_pin */
 	if (s->next.v < head.v && s->to == NULL) /* ship.c H2 */
 		pin = s->next;
 	if ((s->at_commit || s->pin_limited) &&

@@ -40,6 +40,10 @@ bool replica_snapshot_next_with(const struct replica *r, const char *name, uint3
  * returns false and subtracts their number from *index. */
 bool replica_snapshot_volume_at(const struct replica *r, uint32_t *index, struct snapshot_info *ret,
 				struct replica_volume *ret_volume);
+/* The listed snapshots of proto/round.h.  Index 0 is the newest; false at the end. */
+uint32_t store_round_snapshot_count(const struct store *s);
+uint32_t replica_round_snapshot_count(const struct replica *r);
+bool replica_round_snapshot_at(const struct replica *r, uint32_t index, struct snapshot_info *ret);
 /* The oldest listed snapshot with an unreadable map page; false if there is none. */
 bool replica_snapshot_damaged(const struct replica *r, struct snapshot_info *ret);
 /* The oldest listed branch whose name contains `part`; false if there is none. */

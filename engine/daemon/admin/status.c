@@ -203,6 +203,12 @@ static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 	m->bandwidth_from_min = p->limit_from_min;
 	m->bandwidth_to_min = p->limit_to_min;
 	m->bandwidth_holds = p->limit_holds;
+	m->rounds = p->rounds.active ? arena_message(a, &adm__rounds__descriptor) : NULL;
+	if (m->rounds != NULL) {
+		m->rounds->completed = p->rounds.completed;
+		m->rounds->lacking_snapshots = p->rounds.lacking_snapshots;
+		m->rounds->newest_lacking_snapshot = arena_text(a, p->rounds.newest_lacking);
+	}
 	m->shipped_name = arena_text(a, p->shipped);
 	m->shipped_time_ns = p->shipped_time.v;
 	m->shipped_age_seconds = p->shipped_age_seconds;

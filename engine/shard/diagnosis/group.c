@@ -514,6 +514,8 @@ static void check_async_link(const struct group_context *x, const struct group_p
 		  .size = p->lag_bytes);
 	REPORT_IF(x, p->ship_limit != NULL, CAUSE_SHIPPING_BLOCKED, .site = site,
 		  .detail = p->ship_limit);
+	REPORT_IF(x, p->rounds.obstacle != NULL, CAUSE_ROUNDS_BLOCKED, .site = site,
+		  .detail = p->rounds.obstacle);
 	REPORT_IF(x, p->fault == ASYNC_PAUSED, CAUSE_PAUSED, .site = site);
 	REPORT_IF(x, p->fault == ASYNC_UNREACHABLE, CAUSE_REPLICA_UNREACHABLE, .site = site,
 		  .evidence = link_error(p));

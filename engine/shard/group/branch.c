@@ -22,6 +22,7 @@
 #include "engine/store/floors.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/snapshot_catalog.h"
+#include "proto/round.h"
 
 #define W_EXPIRED 64u
 #define EXPIRE_MS 60000u
@@ -122,6 +123,8 @@ static bool forget(struct conductor *c, struct group *g, const struct snapshot_i
 		     : replica_snapshot_forget(r, &info->uuid, &c->expiry.branch_gone);
 	if (rc == 0) {
 		shortage_gave(g);
+		if (is_round_snapshot(&info->uuid))
+			return true; /* users do not see these */
 		conductor_event(c, EVENT_SNAPSHOT, g, info->name, "deleted", 0, 0, "%.64s@%.64s %s",
 				g->name, info->name, why);
 		return true;

@@ -25,6 +25,7 @@
 #include "engine/shard/group/features.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot_catalog.h"
+#include "proto/round.h"
 
 #define W_EARLIER 1024u
 #define ASK_MS 1000u /* unanswered */
@@ -142,6 +143,8 @@ static struct uuid choose_like(const struct group *g, struct lsn lsn)
 			continue;
 		if (i.lsn.v > lsn.v && !uuid_is_nil(&like))
 			break;
+		if (is_round_snapshot(&like) && (i.flags & SNAPSHOT_PARTIAL) != 0)
+			continue; /* it may have other volumes */
 		like = i.uuid;
 		if (i.lsn.v > lsn.v)
 			break;
@@ -191,6 +194,7 @@ static void copy_begin(struct group *g)
 					.earlier = e->want.s,
 					.earlier_lsn = e->want.lsn,
 					.like = choose_like(g, e->want.lsn),
+					.like_is_base = rounds_are_received(g),
 					.wake = &g->op};
 
 	if (store_room(g->c->store) != STORE_ROOM_OK && !spec.measure)
@@ -436,6 +440,10 @@ void earlier_attach(struct group *g, const struct repl_attach *a)
 	};
 	int place = site_place(g, a->site);
 
+	if (!rounds_admit_backfill(g, a->site)) {
+		repl_attach_refuse(g->c->repl, a, "the snapshot follows after the next round");
+		return;
+	}
 	if (place < 0 || replica_snapshot_peek(spec.replica, &a->snapshot, &spec.ship.to) < 0) {
 		repl_attach_refuse(g->c->repl, a, "the snapshot no longer exists at this site");
 		return;
@@ -466,7 +474,22 @@ bool earlier_is_idle(const struct group *g)
 	       !completion_armed(&g->features->snapshot_sync.flushed);
 }
 
-static bool site_has(const struct group *g, uint32_t site, const struct snapshot_info *i)
+bool earlier_lacks_of(const struct group *g, uint32_t site, uint32_t *ret_count,
+		      struct mono_ns *ret_progress)
+{
+	const struct group_earlier *e = &g->features->earlier;
+
+	for (uint32_t i = 0; i < GROUP_SOURCES_MAX; i++) {
+		if (e->sites[i].site != site || !e->sites[i].known)
+			continue;
+		*ret_count = e->sites[i].lacks.count;
+		*ret_progress = e->sites[i].progress;
+		return true;
+	}
+	return false;
+}
+
+bool earlier_site_has(const struct group *g, uint32_t site, const struct snapshot_info *i)
 {
 	struct lsn durable;
 
@@ -498,7 +521,7 @@ uint32_t earlier_snapshot_sites(struct conductor *c, const char *group,
 		ret[n++] = c->o.site;
 	for (uint32_t k = 0; g != NULL && g->open_phase == OPEN_DONE && k < g->view.site_count; k++)
 		if (g->view.site[k].id != c->o.site && (i->flags & RECORD_SNAP_BRANCH) == 0 &&
-		    site_has(g, g->view.site[k].id, i))
+		    earlier_site_has(g, g->view.site[k].id, i))
 			ret[n++] = g->view.site[k].id;
 	return n;
 }

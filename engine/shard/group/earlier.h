@@ -93,6 +93,10 @@ bool earlier_stop(struct group *g); /* true: nothing of a copy is in flight here
 void earlier_shut(struct group *g); /* this reign is over */
 bool earlier_is_idle(const struct group *g);
 struct repl_source *earlier_source(const struct group *g, uint32_t site); /* NULL: none */
+bool earlier_site_has(const struct group *g, uint32_t site, const struct snapshot_info *i);
+/* How many snapshots the site lacks, and when it last got on with them.  False if it has not reported. */
+bool earlier_lacks_of(const struct group *g, uint32_t site, uint32_t *ret_count,
+		      struct mono_ns *ret_progress);
 void earlier_attach(struct group *g, const struct repl_attach *a);
 
 #endif

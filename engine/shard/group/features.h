@@ -11,6 +11,7 @@
 #include "engine/shard/group/peer_wait.h"
 #include "engine/shard/group/recovery_point.h"
 #include "engine/shard/group/rivals.h"
+#include "engine/shard/group/rounds.h"
 #include "engine/shard/group/ship.h"
 #include "engine/shard/group/sick_site.h"
 #include "engine/shard/group/snapshot_sync.h"
@@ -88,6 +89,7 @@ struct group_features {
 	struct peer_journals journals;
 	struct recovery_point recovery;
 	struct group_shipping shipping;
+	struct group_rounds *rounds; /* NULL until it serves a replica in stream mode */
 	struct group_space space;
 	struct group_earlier earlier;
 	struct snapshot_sync snapshot_sync;

@@ -107,6 +107,7 @@ void group_free(struct group *g)
 		list_remove(&g->known.dropped_link);
 	export_free_all(g);
 	snapshot_sync_free(g);
+	rounds_free(g);
 	group_io_free(g);
 	free(g->features);
 	free(g);
@@ -241,6 +242,7 @@ static void group_step(struct op *op)
 	handover_progress(g);
 	survey_progress(g);
 	ships_progress(g);
+	rounds_progress(g);
 	damage_progress(g);
 	split_brain_progress(g);
 	snapshot_sync_progress(g);
@@ -458,6 +460,7 @@ static void group_shut(struct group *g)
 	g->suspension.suspended_since.v = 0;
 	group_io_abort(g);
 	ships_shut(g);
+	rounds_free(g);
 	earlier_shut(g);
 	group_close_sources(g);
 	meter_reset(g);

@@ -91,7 +91,9 @@ static void group_sources_progress(struct group *g)
 				 g->name, conductor_site_name(g->c, s->site), err_text(ss.rc));
 		if (ss.state == REPL_FAILED)
 			damage_note_failure(g, ss.rc);
-		if (ss.state == REPL_STAGING)
+		if (ss.state == REPL_FAILED && ss.rc == -ERR_TRIMMED)
+			rounds_journal_lost(g, s->site);
+		if (ss.state == REPL_STAGING && !rounds_are_active(g, s->site))
 			earlier_forget_lacks(g, s->site);
 		if (ss.record_lost)
 			ships_record_lost(g, s->site);
@@ -288,6 +290,8 @@ void group_attach(struct group *g, const struct repl_attach *a)
 		earlier_attach(g, a);
 		return;
 	}
+	if (!fetch)
+		rounds_attach(g, a);
 	if (ships_attach(g, a))
 		return;
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
@@ -366,7 +370,7 @@ static void group_follower_progress(struct group *g)
 		log_warn(g->c->env->log, "volume",
 			 "group %s: replication from the primary failed (%s); reconnecting",
 			 g->name, err_text(fs.rc));
-	if (fs.state == REPL_REFUSED &&
+	if (fs.state == REPL_REFUSED && !rounds_are_received(g) &&
 	    (g->follow.refused.v == 0 ||
 	     clock_now(g->c->env->clock).v >= g->follow.refused.v + REFUSED_TELL_NS))
 		g->follow.refused = clock_now(g->c->env->clock); /* repl has told it */

@@ -63,7 +63,7 @@ struct lsn handover_durable_at(struct group *g, const struct vg_site *site)
 	struct repl_source *source = group_source(g, site->id);
 	struct repl_source_status ss = {0};
 
-	if (site->mode == VG_SITE_SNAPSHOT)
+	if (ships_serve(g, site->id))
 		return ships_delivered(g, site->id);
 	if (source != NULL)
 		repl_source_status(source, &ss);
@@ -74,7 +74,7 @@ static bool is_near(struct group *g, const struct vg_site *site)
 {
 	struct lsn durable = handover_durable_at(g, site);
 
-	if (site->mode == VG_SITE_SNAPSHOT)
+	if (ships_serve(g, site->id))
 		return durable.v >= g->features->handover.ship_until.v;
 	return durable.v != 0 &&
 	       lag_age_ns(&g->meter.lag, durable, clock_now(g->c->env->clock)) < NEAR_NS;

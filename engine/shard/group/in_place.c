@@ -11,6 +11,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/shard/group/features.h"
+#include "proto/round.h"
 #include <stdio.h>
 
 #define SETTLE_NS (2 * SEC_NS) /* for the primary to learn that this site has stopped following */
@@ -19,6 +20,8 @@
 
 static bool is_temporary(const struct snapshot_info *info)
 {
+	if (is_round_snapshot(&info->uuid))
+		return true;
 	return info->deferred || ((info->flags & RECORD_SNAP_SCHEDULED) != 0 &&
 				  strncmp(info->name, "verify-", strlen("verify-")) == 0);
 }

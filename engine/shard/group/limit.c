@@ -26,7 +26,9 @@ void limit_sources(struct group *g)
 		struct repl_source *earlier = site != 0 ? earlier_source(g, site) : NULL;
 		uint64_t bytes_s = vg_is_sync(&g->view, site) ? 0 : all; /* LI1 */
 
-		if (earlier != NULL)
+		if (earlier != NULL && rounds_are_active(g, site))
+			repl_source_limit(earlier, bytes_s); /* no round runs beside it */
+		else if (earlier != NULL)
 			repl_source_limit(earlier, (bytes_s + 3) / 4); /* LI2 */
 		if (site != 0)
 			repl_source_limit(g->send.sources[i].source,

@@ -17,6 +17,7 @@
  *              DS6 What is due, and how old a copy is, goes by a clock that nobody sets.  Only of what an earlier reign has
  *                  made, the time in its record counts; one that is still to come says nothing: the next is due.
  *              DS7 A snapshot is sent with the record that made it.  If that cannot be read, a newer snapshot is sent.
+ *              DS8 A site in rounds is served in the same way, but rounds.c chooses its snapshots and ends its sessions.
  * States.      AWAY -> WAITS [attach] -> MAKES [due] -> OPENS [committed] -> SENDS -> AWAY [there, or the session ended]
  *              WAITS -> OPENS: one that was made for an earlier attempt, or for another site, is young enough.
  * Ownership.   Opened snapshots are the source's from SENDS on.
@@ -36,6 +37,7 @@
 #include "engine/sched/policy/ship.h"
 #include "engine/port/random.h"
 #include "proto/record_snap.h"
+#include "proto/round.h"
 
 #define W_SHIP 512u
 #define PREFIX "ship-"
@@ -59,6 +61,11 @@ static bool ship_wants(const struct group *g, uint32_t site)
 	return i >= 0 && g->view.site[i].mode == VG_SITE_SNAPSHOT;
 }
 
+bool ships_serve(const struct group *g, uint32_t site)
+{
+	return ship_wants(g, site) || rounds_are_active(g, site);
+}
+
 bool ship_is_made(uint32_t flags, const char *name)
 {
 	return (flags & RECORD_SNAP_SCHEDULED) != 0 && strncmp(name, PREFIX, 5) == 0;
@@ -66,7 +73,7 @@ bool ship_is_made(uint32_t flags, const char *name)
 
 static bool is_shipped(const struct snapshot_info *i)
 {
-	return ship_is_made(i->flags, i->name);
+	return ship_is_made(i->flags, i->name) && !is_round_snapshot(&i->uuid);
 }
 
 /* Of that site, from now on if it has none. */
@@ -164,7 +171,7 @@ bool ships_attach(struct group *g, const struct repl_attach *a)
 {
 	struct group_ship *s;
 
-	if (a->purpose != REPL_STREAM || !ship_wants(g, a->site))
+	if (a->purpose != REPL_STREAM || !ships_serve(g, a->site))
 		return false;
 	if (!a->can_ship) {
 		repl_attach_refuse(
@@ -294,6 +301,11 @@ static void ship_begin(struct group *g, struct group_ship *s)
 
 	if (g->catalog.volumes_at.v != UINT64_MAX || group_is_rolling_back(g))
 		return; /* wait: Q1 of request.c */
+	if (rounds_are_active(g, s->site)) {
+		if (rounds_choose(g, &s->attach, &s->snapshot, &s->end))
+			s->phase = SHIP_MAKES;
+		return;
+	}
 	if (due || f.now >= s->search_at) {
 		s->search_at = f.now + SEARCH_NS;
 		if (ship_find_requested(g, s, &info) || (due && ship_find(g, s, &info))) {
@@ -353,6 +365,7 @@ static void ship_open(struct group *g, struct group_ship *s)
 	}
 	s->opening = false;
 	if (s->open.to != NULL) {
+		s->open.round = rounds_captured(g, s->site);
 		s->phase = group_source_ship(g, &s->attach, &s->open) == 0 ? SHIP_SENDS : SHIP_AWAY;
 		if (s->phase == SHIP_AWAY)
 			ship_let_go(s); /* the session is gone */
@@ -382,12 +395,16 @@ static void ship_watch(struct group *g, struct group_ship *s)
 	repl_source_status(source, &ss);
 	if (ss.state != REPL_STREAMING || ss.durable.v < s->end.v)
 		return; /* wait: the follower */
+	if (rounds_are_active(g, s->site) && s->delivered.v == s->end.v)
+		return; /* wait: rounds.c ends the session */
 	if (replica_snapshot_by_uuid(group_replica(g), &s->snapshot, &info) == 0)
 		ship_has(g, s, &info);
 	s->took_ns = ship_now(g) - s->taken;
 	s->delivered = s->end;
 	op_wake(&g->op); /* a handover may wait for it */
 	group_mark_set(g, s->site, ss.durable);
+	if (rounds_are_active(g, s->site))
+		return;
 	conductor_event(g->c, EVENT_SNAPSHOT, g, "", s->has_name, ss.sent_bytes,
 			(double)s->took_ns / 1e9, "snapshot %.64s@%.64s is complete at %s", g->name,
 			s->has_name, conductor_site_name(g->c, s->site));
@@ -420,7 +437,7 @@ static void ship_tell(struct group *g, struct group_ship *s)
 	struct ship_facts f = ship_promise(g, s);
 	enum ship_word word = ship_judge(&f);
 
-	if (word == s->told)
+	if (word == s->told || !ship_wants(g, s->site))
 		return;
 	conductor_event(g->c, EVENT_POLICY, g, words[s->told], words[word], 0,
 			f.now > f.newest ? (double)(f.now - f.newest) / 1e9 : 0,
@@ -571,6 +588,14 @@ static void ship_leave(struct group *g, struct group_ship *s)
 		group_attach(g, &a);
 }
 
+void ships_release(struct group *g, uint32_t site)
+{
+	struct group_ship *s = ship_of(g, site);
+
+	assert(s != NULL && s->phase == SHIP_SENDS);
+	*s = (struct group_ship){0};
+}
+
 void ships_progress(struct group *g)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
@@ -593,7 +618,7 @@ void ships_progress(struct group *g)
 
 		if (s->site == 0)
 			continue;
-		if (g->open_phase != OPEN_DONE || !ship_wants(g, s->site) || g->c->stopping) {
+		if (g->open_phase != OPEN_DONE || !ships_serve(g, s->site) || g->c->stopping) {
 			ship_leave(g, s);
 			continue;
 		}
@@ -686,6 +711,8 @@ bool ships_has(const struct group *g, uint32_t site, const struct snapshot_info 
 
 const char *ships_find_old(const struct group *g, struct snapshot_info *ret)
 {
+	if (round_snapshot_find_surplus(g, ret))
+		return "has ended a round, and is not needed at this site";
 	if (!g->known.view_seen || group_replica(g) == NULL || g->open_phase != OPEN_NOT)
 		return NULL;
 	if (ship_wants(g, g->c->o.site) && policy_expiry_find(g, ret))

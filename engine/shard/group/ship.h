@@ -48,6 +48,8 @@ struct group_ship {
 
 /* True: that site gets snapshots; its attach is kept until there is one. */
 bool ships_attach(struct group *g, const struct repl_attach *a);
+bool ships_serve(const struct group *g, uint32_t site); /* in snapshot mode, or in rounds */
+void ships_release(struct group *g, uint32_t site);	/* its source has become a stream */
 /* The record of the snapshot that is sent there cannot be read here. */
 void ships_record_lost(struct group *g, uint32_t site);
 void ships_progress(struct group *g);

@@ -31,6 +31,7 @@
 #include "engine/store/snapshot.h"
 #include "proto/deleted.h"
 #include "proto/record_snap.h"
+#include "proto/round.h"
 
 #define W_FORGOT 256u
 #define TELL_MS 2000u
@@ -77,7 +78,8 @@ void shortage_snapshot_record(struct group *g, const void *body, uint32_t bytes)
 {
 	struct record_snap rec;
 
-	if (record_snap_decode(body, bytes, &rec) == 0 && rec.op == RECORD_SNAP_DELETE)
+	if (record_snap_decode(body, bytes, &rec) == 0 && rec.op == RECORD_SNAP_DELETE &&
+	    !is_round_snapshot(&rec.uuid))
 		g->features->space.deleted[g->features->space.deleted_next++ % GROUP_DELETED_KEPT] =
 			rec.uuid;
 }

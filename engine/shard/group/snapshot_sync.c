@@ -24,6 +24,7 @@
 #include "engine/shard/plan/plan.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/repl.h"
+#include "proto/round.h"
 
 #define WAIT_FLUSH (1u << 20) /* of the group */
 #define PAUSE_MIN_MS 20u
@@ -97,6 +98,13 @@ bool snapshot_sync_holds_back(const struct group *g, uint32_t site)
 	s = scan_of(g, site);
 	return s == NULL || s->epoch != g->view.epoch ||
 	       (!s->reconciled && now_ns(g) < s->deadline.v);
+}
+
+bool snapshot_sync_is_reconciled(const struct group *g, uint32_t site)
+{
+	const struct snapshot_scan *s = scan_of(g, site);
+
+	return s != NULL && s->epoch == g->view.epoch && s->reconciled;
 }
 
 bool snapshot_sync_is_inheriting(const struct group *g)
@@ -262,6 +270,8 @@ static void scan_progress(struct group *g, struct snapshot_scan *s, uint32_t sit
 					    .since = commit_of(g),
 					    .deadline = {now_ns(g) + FIRST_PASS_MS * MS_NS},
 					    .pause_ms = PAUSE_MIN_MS};
+		if (rounds_are_active(g, site)) /* later deletions belong to the next round */
+			s->since = rounds_position(g, site);
 	}
 	tombstone_fetch_progress(g, site, &s->tombstones);
 	if (now_ns(g) < s->ask_at.v || snapshot_sync_is_inheriting(g))
@@ -339,6 +349,10 @@ static void compare_entry(struct group *g, struct snapshot_scan *s, struct earli
 		deleted->snaps[deleted->count++] = remote;
 		pass->stale |= tombstone->lsn.v <= s->since.v;
 		pass->unsettled = true;
+		return;
+	} else if (is_round_snapshot(&remote.s.uuid) && g->open_epoch != 0 &&
+		   remote.lsn.v < commit_of(g).v) {
+		deleted->snaps[deleted->count++] = remote; /* these leave no tombstones */
 		return;
 	} else if (ship_is_made(remote.s.flags, remote.s.name) || remote.lsn.v >= commit_of(g).v) {
 		return; /* replaced at every shipping interval, or its record is on the way */
@@ -434,6 +448,8 @@ void snapshot_sync_deleted(struct group *g, uint32_t site, const struct earlier_
 		} else if (!delete_by_record(g, &local)) {
 			continue;
 		}
+		if (is_round_snapshot(&local.uuid))
+			continue;
 		conductor_event(
 			g->c, EVENT_SNAPSHOT, g, local.name, "deleted", 0, 0,
 			"deleted snapshot %s: it was deleted at %s while this site was out of sync",

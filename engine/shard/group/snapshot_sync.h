@@ -41,6 +41,8 @@ uint64_t snapshot_sync_next_ns(const struct group *g);
 bool snapshot_sync_is_partner(const struct group *g, uint32_t site);
 /* Whether `site` must stay out of the in-sync set until its list of snapshots is reconciled. */
 bool snapshot_sync_holds_back(const struct group *g, uint32_t site);
+/* Whether `site` has applied the deletions from before its current session. */
+bool snapshot_sync_is_reconciled(const struct group *g, uint32_t site);
 /* A follower neither reports nor joins until it has the primary's tombstones. */
 bool snapshot_sync_is_inheriting(const struct group *g);
 /* The next snapshot to copy and the site that has it; 0 if nothing is lacking. */

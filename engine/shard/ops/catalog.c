@@ -9,6 +9,8 @@
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "proto/deleted.h"
+#include "proto/round.h"
+#include "engine/store/snapshot_catalog.h"
 
 struct snapshot_status snapshot_status_of(const struct snapshot_info *info)
 {
@@ -50,7 +52,7 @@ uint32_t catalog_snapshot_count(const struct group_catalog *catalog, bool with_d
 		     strcmp(set->items[i]->key, LABEL_DELETED) == 0) &&
 		    replica_snapshot_by_uuid(catalog->replica, &set->items[i]->owner, &info) == 0)
 			count--;
-	return count;
+	return count - replica_round_snapshot_count(catalog->replica);
 }
 
 static int snapshot_order(const void *a, const void *b)
@@ -64,6 +66,7 @@ int catalog_snapshots(const struct group_catalog *catalog, const char *name,
 {
 	uint32_t count = name[0] == '\0' ? replica_snapshots(catalog->replica, NULL, 0) : 1;
 	struct snapshot_info *infos = calloc(count + 1, sizeof(*infos));
+	uint32_t shown = 0;
 
 	*ret = infos != NULL ? calloc(count + 1, sizeof(**ret)) : NULL;
 	if (*ret == NULL) {
@@ -75,10 +78,11 @@ int catalog_snapshots(const struct group_catalog *catalog, const char *name,
 	else if (replica_snapshot_by_name(catalog->replica, name, infos) < 0)
 		count = 0;
 	for (uint32_t i = 0; i < count; i++)
-		(*ret)[i] = snapshot_status_of(&infos[i]);
-	qsort(*ret, count, sizeof(**ret), snapshot_order);
+		if (!is_round_snapshot(&infos[i].uuid))
+			(*ret)[shown++] = snapshot_status_of(&infos[i]);
+	qsort(*ret, shown, sizeof(**ret), snapshot_order);
 	free(infos);
-	return (int)count;
+	return (int)shown;
 }
 
 int catalog_members(const struct group_catalog *catalog, const struct uuid *snapshot,

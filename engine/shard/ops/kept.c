@@ -15,6 +15,7 @@
 #include "engine/shard/ops/deleted.h"
 #include "proto/protect.h"
 #include "proto/record_snap.h"
+#include "proto/round.h"
 
 static enum kept_obstacle obstacle_of(const struct snapshot_info *s)
 {
@@ -84,7 +85,8 @@ static bool describe_group(const struct group *g, struct kept *ret)
 	deletion = deletion_of_group(replica_labels(replica), g->view.name);
 	describe_deletion(g, NULL, &deletion, ret);
 	for (uint32_t i = 0; ret->obstacle == KEPT_FREE && replica_snapshot_at(replica, i, &s); i++)
-		if (obstacle_of(&s) != KEPT_CLONED) /* the group's deletion has accepted those */
+		if (!is_round_snapshot(&s.uuid) &&
+		    obstacle_of(&s) != KEPT_CLONED) /* the group's deletion has accepted those */
 			ret->obstacle = obstacle_of(&s);
 	return true;
 }

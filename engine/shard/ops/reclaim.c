@@ -272,6 +272,7 @@ void reclaim_demand(struct conductor *c)
 {
 	struct kept_table *t = &c->reclaim->table;
 
+	room_note_demand(c);
 	kept_table_demand(t, c);
 	if (t->count != 0 && t->rows[0].can_yield)
 		room_note_reclaimable(c);
@@ -627,6 +628,7 @@ static bool may_begin_round(struct conductor *c)
 	if (now_ns(c) > x->claimed_at.v + CLAIM_GAP_NS)
 		x->claimed_since.v = now_ns(c);
 	x->claimed_at.v = now_ns(c);
+	room_note_demand(c); /* the snapshots of rounds go first */
 	if (x->round.active || !is_quiet(c, x->claimed_since) || a_volume_is_being_deleted(c))
 		return false;
 	reclaim_survey(c);

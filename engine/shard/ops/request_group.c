@@ -12,6 +12,7 @@
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/lost_group.h"
 #include "engine/shard/ops/request_object.h"
+#include "proto/round.h"
 
 #define SHIP_EVERY_S 900u
 /* A repeated creation must agree with the group in these, even if it does not specify them. */
@@ -175,7 +176,7 @@ static int request_group_is_empty(struct conductor_request *r, struct group *g)
 	struct snapshot_info info;
 
 	for (uint32_t i = 0; replica != NULL && replica_snapshot_at(replica, i, &info); i++)
-		if (info.deferred && !snapshot_is_needed(&info))
+		if ((info.deferred && !snapshot_is_needed(&info)) || is_round_snapshot(&info.uuid))
 			snapshots--; /* it is about to be deleted anyway */
 	if (request_keeps_group(r, g))
 		snapshots -= deleted_volume_count(replica); /* they stay in it */

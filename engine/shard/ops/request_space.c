@@ -20,6 +20,7 @@
 #include "engine/shard/ops/restore_space.h"
 #include "engine/store/volume_create.h"
 #include "proto/protect.h"
+#include "engine/store/snapshot_catalog.h"
 
 #define SPACE_WAIT_NS (10 * SEC_NS)
 #define FIGURES_WAIT_NS (3 * SEC_NS) /* until every site has counted a new entry */
@@ -215,6 +216,10 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 		claim_shortfalls(r, g, all, count);
 	is_freeing = named->site == c->o.site ? store_is_freeing(c->store)
 					      : room_peers_may_be_freeing(c);
+	if (store_round_snapshot_count(c->store) != 0) {
+		room_note_demand(c);
+		is_freeing = true;
+	}
 	rc = wait_for_space(
 		r, i == count ? SPACE_PURGING : prospect_without_purge(r, named->site, is_freeing),
 		rc);

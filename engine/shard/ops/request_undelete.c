@@ -18,6 +18,7 @@
 #include "engine/shard/ops/request_snap.h"
 #include "engine/shard/ops/request_volume.h"
 #include "proto/repl.h"
+#include "proto/round.h"
 
 #define RESERVE_NS (2 * SEC_NS) /* for the peers to report their space, or a record to commit */
 #define SEE "twinshore deleted list"
@@ -284,7 +285,7 @@ bool request_keeps_group(const struct conductor_request *r, const struct group *
 	if (r->purge || replica == NULL || deleted_keep_s(replica, r->cluster_keep_deleted_s) == 0)
 		return false;
 	for (uint32_t i = 0; !has_content && replica_snapshot_at(replica, i, &info); i++)
-		has_content = !info.deferred;
+		has_content = !info.deferred && !is_round_snapshot(&info.uuid);
 	return has_content || deleted_keep_s(replica, 0) != 0;
 }
 

@@ -16,6 +16,7 @@
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "proto/deleted.h"
+#include "proto/round.h"
 
 _Static_assert(DELTA_RUNS_MAX <= WALK_RUNS_MAX, "a delta fits a part");
 
@@ -136,6 +137,7 @@ static int next_snapshot(struct snapshot_walk *l, struct walk_part *ret)
 
 	while (l->phase == LOOK_LIST && l->at < l->count &&
 	       (r == NULL || replica_snapshot_by_uuid(r, &info->uuid, info) < 0 ||
+		is_round_snapshot(&info->uuid) ||
 		replica_label(r, &info->uuid, LABEL_DELETED) != NULL))
 		info = &l->infos[++l->at]; /* deleted meanwhile, or a deleted volume */
 	ret->last = l->at == l->count;

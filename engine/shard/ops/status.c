@@ -27,6 +27,8 @@
 #include "engine/store/snapshot.h"
 #include "engine/shard/volume/stall_report.h"
 #include "proto/protect.h"
+#include "engine/store/snapshot_catalog.h"
+#include "engine/shard/group/rounds.h"
 
 static enum group_state group_state_of(struct group *g);
 static void group_guarantee(struct group *g, struct group_status *s);
@@ -375,6 +377,12 @@ static void history_fill(const struct group *g, struct replica *r, struct group_
 	s->history_time = history.earliest_time;
 }
 
+static uint32_t listed_snapshot_count(const struct replica *r)
+{
+	return replica_snapshots(r, NULL, 0) - deleted_volume_count(r) -
+	       replica_round_snapshot_count(r);
+}
+
 static void group_fill(struct group *g, struct group_status *s)
 {
 	struct conductor *c = g->c;
@@ -394,7 +402,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->content_generation =
 		r != NULL ? group_content_generation(g, r) : g->view.content_generation;
 	room_group_usage(g, &s->usage);
-	s->snapshot_count = r != NULL ? replica_snapshots(r, NULL, 0) - deleted_volume_count(r) : 0;
+	s->snapshot_count = r != NULL ? listed_snapshot_count(r) : 0;
 	s->keep_deleted_s = deleted_keep_s(r, 0);
 	s->has_keep_deleted = r != NULL && replica_label(r, NULL, LABEL_KEEP_DELETED) != NULL;
 	s->taken = (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_PLANNED)) == VG_FLAG_TAKEN;
@@ -436,6 +444,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	outlook_fill(g, s);
 	damage_status(g, s);
 	tenure_status(g, s);
+	rounds_status(g, s);
 	recovery_point_status(g, s);
 	lost_group_status(g, s);
 	stall_report_status(g, s);

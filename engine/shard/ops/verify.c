@@ -28,6 +28,7 @@
 #include "engine/shard/ops/request_store.h"
 #include "engine/shard/ops/verify_state.h"
 #include "engine/store/unverified.h"
+#include "engine/shard/group/rounds.h"
 
 #define W_LOCAL 2u
 #define W_PAUSE 4u
@@ -232,7 +233,7 @@ static bool use_shipped(struct verifies *x)
 	struct snapshot_info info;
 
 	if (!x->result.current || x->others == OTHERS_MAX || at < 0 ||
-	    g->view.site[at].mode != VG_SITE_SNAPSHOT)
+	    (g->view.site[at].mode != VG_SITE_SNAPSHOT && !rounds_are_active(g, x->ids[x->site])))
 		return false;
 	for (uint32_t i = 0; replica_snapshot_at(r, i, &info); i++) {
 		if (ships_has(g, x->ids[x->site], &info) &&
@@ -328,7 +329,7 @@ static bool snapshot_is_coming(const struct verifies *x)
 	int at = vg_site_index(&g->view, x->ids[x->site]);
 
 	return x->result.current && at >= 0 && g->view.site[at].mode != VG_SITE_SNAPSHOT &&
-	       group_source(g, x->ids[x->site]) != NULL;
+	       !rounds_are_active(g, x->ids[x->site]) && group_source(g, x->ids[x->site]) != NULL;
 }
 
 static const char *root_verdict(struct verifies *x)

@@ -113,6 +113,7 @@ struct group_meter {
 	struct hist acks[VG_PEERS_MAX][2]; /* of the current window of slow_peer.c: here, there */
 	struct slow_wait waits[VG_PEERS_MAX];
 	uint64_t written_bytes; /* in this epoch */
+	uint64_t payload_bytes; /* the same without the headers of records */
 };
 
 /* Replication from this site (group_repl.c). */

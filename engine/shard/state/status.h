@@ -91,6 +91,13 @@ struct group_peer_status {
 		limit; /* bytes per second that may go there, 0: as many as can; at these minutes of the day */
 	uint16_t limit_from_min, limit_to_min; /* equal: always */
 	bool limit_holds;		       /* now */
+	struct {
+		bool active;
+		const char *obstacle; /* static text: why it lags without rounds; or NULL */
+		uint64_t completed;
+		uint32_t lacking_snapshots;
+		char newest_lacking[NAME_BYTES_MAX + 1];
+	} rounds;
 	bool ships;			       /* it gets snapshots; said by the primary: */
 	char shipped[NAME_BYTES_MAX +
 		     1];	     /* the newest that is complete there; "": not known, or none */

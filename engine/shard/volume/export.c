@@ -23,6 +23,7 @@
 #include "engine/store/snapshot_catalog.h"
 #include "engine/shard/volume/io.h"
 #include "proto/deleted.h"
+#include "proto/round.h"
 
 #define W_OPENED 1u
 #define W_READ 2u /* of an operation: volume.c */
@@ -108,7 +109,7 @@ int export_find(struct group *g, const char *name, uint32_t bytes, struct volume
 	if (snap_bytes <= NAME_BYTES_MAX)
 		memcpy(snap_name, at + 1, snap_bytes);
 	if (r == NULL || replica_snapshot_by_name(r, snap_name, &info) < 0 ||
-	    replica_label(r, &info.uuid, LABEL_DELETED) != NULL) {
+	    is_round_snapshot(&info.uuid) || replica_label(r, &info.uuid, LABEL_DELETED) != NULL) {
 		snprintf(message, message_bytes, "group %s has no such snapshot at site %s",
 			 g->name, conductor_site_name(g->c, g->c->o.site));
 		return -ERR_NOT_FOUND;
@@ -141,18 +142,24 @@ static void export_describe(const struct group *g, const struct snapshot_info *s
 	currency_access(g, ret);
 }
 
-/* The index among the volumes of all snapshots, newest first, from one that omits deleted volumes. */
+static bool is_hidden(const struct replica *r, const struct snapshot_info *s)
+{
+	return is_round_snapshot(&s->uuid) || replica_label(r, &s->uuid, LABEL_DELETED) != NULL;
+}
+
+/* The index among the volumes of all snapshots, newest first, from one that omits the hidden ones. */
 static uint32_t skip_deleted(const struct replica *r, uint32_t index)
 {
 	uint32_t newer = 0, skipped = 0; /* volumes that are listed, and that are not */
 	struct snapshot_info s;
 
-	if (replica_label(r, NULL, LABEL_RETENTION_CLOCK) == NULL)
+	if (replica_label(r, NULL, LABEL_RETENTION_CLOCK) == NULL &&
+	    replica_round_snapshot_count(r) == 0)
 		return index;
 	for (uint32_t i = 0; replica_snapshot_at(r, i, &s); i++)
-		newer += replica_label(r, &s.uuid, LABEL_DELETED) == NULL ? s.volume_count : 0;
+		newer += !is_hidden(r, &s) ? s.volume_count : 0;
 	for (uint32_t i = 0; replica_snapshot_at(r, i, &s); i++) {
-		if (replica_label(r, &s.uuid, LABEL_DELETED) == NULL)
+		if (!is_hidden(r, &s))
 			newer -= s.volume_count;
 		else if (newer <= index)
 			skipped += s.volume_count;
@@ -195,7 +202,7 @@ bool volume_list_snapshots(struct conductor *c, const char *name, uint32_t *curs
 		if (r == NULL || !replica_snapshot_next_with(
 					 r, volume, (uint32_t)strcspn(volume, "@"), cursor, &s, &v))
 			return false;
-	} while (replica_label(r, &s.uuid, LABEL_DELETED) != NULL);
+	} while (is_hidden(r, &s));
 	export_describe(g, &s, &v, ret);
 	return true;
 }

@@ -145,6 +145,9 @@ uint32_t group_xxh3_blocker(const struct group *g);	  /* a site that keeps it on
 /* room.c */
 const char *room_level_word(const struct conductor *c);
 bool room_is_full(const struct conductor *c);
+/* The store is low on space, or something has just lacked space in it, so the snapshots of rounds must go. */
+bool room_is_tight(const struct conductor *c);
+void room_note_demand(struct conductor *c);
 void room_poll(struct conductor *c);
 /* Space was freed here a moment ago, so the peers' reports may be about to rise. */
 bool room_peers_may_be_freeing(const struct conductor *c);

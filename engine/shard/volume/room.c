@@ -16,6 +16,7 @@
 #include "engine/shard/volume/stall_report.h"
 #include "proto/holders.h"
 #include "proto/restore_source.h"
+#include "engine/store/snapshot_catalog.h"
 #include <stdlib.h>
 #define PEER_WAIT_NS (10 * SEC_NS)
 #define PEER_FREEING_NS (2 * SEC_NS)
@@ -56,6 +57,21 @@ static void charge_peers(const struct group *g, uint64_t bytes)
 		if (s != NULL)
 			s->sent_bytes[0] += bytes;
 	}
+}
+
+bool room_is_tight(const struct conductor *c)
+{
+	return clock_now(c->env->clock).v < c->room.tight_until.v ||
+	       store_room(c->store) != STORE_ROOM_OK;
+}
+
+void room_note_demand(struct conductor *c)
+{
+	if (store_round_snapshot_count(c->store) == 0)
+		return;
+	c->room.freeing = clock_now(c->env->clock);
+	c->room.tight_until.v = c->room.freeing.v + CLAIM_NS;
+	room_note_reclaimable(c);
 }
 
 static bool is_freeing(const struct conductor *c)
@@ -121,6 +137,8 @@ uint64_t room_reclaimable_bytes(const struct conductor *c, enum claim_kind kind)
 
 bool room_claim_as(struct conductor *c, enum claim_kind kind, uint64_t missing_bytes)
 {
+	if (kind != CLAIM_SPARING && missing_bytes != 0)
+		room_note_demand(c);
 	if (missing_bytes > room_reclaimable_bytes(c, kind))
 		c->o.ops->refresh_reclaimable(c);
 	if (missing_bytes > room_reclaimable_bytes(c, kind))
@@ -233,6 +251,7 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	case ADMIT_LIMIT:
 		if (behind || peer_may_admit(g, peer, &q))
 			return ROOM_WAIT;
+		room_note_demand(g->c);
 		if (!is_being_restored(r, s->v))
 			g->c->o.ops->claim_at_peer(g, peer->site);
 		return may_reclaim(g->c, peer, &q) ? ROOM_WAIT : ROOM_FULL;
@@ -241,6 +260,7 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	case ADMIT_FULL:
 		break;
 	}
+	room_note_demand(g->c);
 	g->c->o.ops->refresh_reclaimable(g->c);
 	if (is_being_restored(r, s->v))
 		return claim_for_restore(g->c, r, s->v) && may_reclaim(g->c, NULL, &q) ? ROOM_WAIT
@@ -301,6 +321,8 @@ void room_poll(struct conductor *c)
 	growth_poll(c);
 	room_tell(c);
 	stall_report_poll(c);
+	if (room_word(c) != STORE_ROOM_OK)
+		room_note_demand(c);
 	if (room_word(c) != STORE_ROOM_OK) /* primaries refuse writes on the word of this report */
 		c->o.ops->refresh_reclaimable(c);
 	peer_space_report(c);

@@ -184,6 +184,7 @@ void write_turn_used(struct group *g, const struct write_turn *turn, const struc
 	uint64_t bytes = f->end.v - f->record->view.begin.v;
 
 	g->meter.written_bytes += bytes;
+	g->meter.payload_bytes += (uint64_t)f->record->view.payload_blocks * BLOCK_BYTES;
 	replica_set_writers(group_replica(g), g->io.schedule.writers);
 	pause_for_journals(g, turn, f);
 	sched_started(&turn->request, bytes, (uint32_t)max_u64(g->io.schedule.writers, 1),

@@ -40,6 +40,7 @@
 #include "engine/store/snapshot_catalog.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
+#include "proto/round.h"
 
 #define GIVE_ROOTS 4096u /* at a time: each takes memory as a ghost, and space in the volume table */
 
@@ -167,6 +168,8 @@ static void count(struct snapshot *snap, bool in)
 	n->roots += one * snap->volume_count;
 	n->listed += one * snap->listed;
 	n->listed_roots += one * snap->listed * snap->volume_count;
+	n->rounds += one * (snap->listed && is_round_snapshot(&snap->uuid));
+	all->rounds += one * (snap->listed && is_round_snapshot(&snap->uuid));
 	n->anchors += one * snap->anchor;
 	n->pasts += one * snap->past;
 	n->unpinned += one * (!snap->pinned && !snap->past && !snap->missing);

@@ -17,6 +17,7 @@
 #include "engine/store/snapshot/snapshot_slots.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
+#include "proto/round.h"
 
 const struct tombstone *replica_tombstone(const struct replica *r, const struct uuid *snapshot)
 {
@@ -77,7 +78,7 @@ void replica_tombstone_apply(struct replica *r, const struct tombstone *t)
 
 	if (uuid_equal(&r->snaps.awaited, &t->snapshot))
 		memset(&r->snaps.awaited, 0, sizeof(r->snaps.awaited));
-	if (replica_tombstone(r, &t->snapshot) == NULL)
+	if (!is_round_snapshot(&t->snapshot) && replica_tombstone(r, &t->snapshot) == NULL)
 		tombstone_add(r, t);
 	labels_remove(r, &t->snapshot, NULL);
 	if (snap != NULL && snap->listed)
@@ -175,6 +176,30 @@ static const struct snapshot *listed_before(const struct replica *r, const struc
 		snap = container_of(link, struct snapshot, link);
 	} while (!snap->listed);
 	return snap;
+}
+
+uint32_t store_round_snapshot_count(const struct store *s)
+{
+	return s->snapshots.rounds;
+}
+
+uint32_t replica_round_snapshot_count(const struct replica *r)
+{
+	return r->snaps.rounds;
+}
+
+bool replica_round_snapshot_at(const struct replica *r, uint32_t index, struct snapshot_info *ret)
+{
+	const struct snapshot *snap = NULL;
+
+	if (index >= r->snaps.rounds)
+		return false;
+	do {
+		snap = listed_before(r, snap);
+		assert(snap != NULL);
+	} while (!is_round_snapshot(&snap->uuid) || index-- != 0);
+	snapshot_info_get(snap, ret);
+	return true;
 }
 
 bool replica_snapshot_next_with(const struct replica *r, const char *name, uint32_t name_bytes,

@@ -117,6 +117,7 @@ struct replica_snaps {
 	uint32_t pasts, anchors; /* those that are `past`; that are `anchor` */
 	uint32_t roots;		 /* volumes of all of them */
 	uint32_t listed_roots;	 /* ... and of the listed ones */
+	uint32_t rounds;	 /* listed ones of proto/round.h */
 	struct lsn applied; /* tables of the root held everything below: replay only sets marks */
 	struct record_clone base;
 	bool cloned;

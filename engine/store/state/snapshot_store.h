@@ -33,6 +33,7 @@ struct stored_tombstone {
 
 struct snapshot_store {
 	uint32_t roots;	       /* volumes of all snapshots */
+	uint32_t rounds;       /* listed snapshots of proto/round.h */
 	uint32_t claims;       /* volume_create.c */
 	uint64_t memory_bytes; /* of snapshots and their tables */
 	struct slot_table entries, volumes;

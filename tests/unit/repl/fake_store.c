@@ -852,6 +852,12 @@ void replica_stage_shelve(struct store *s, const struct uuid *group, struct comp
 	completion_fire(done, -ERR_UNSUPPORTED);
 }
 
+int replica_snapshot_by_uuid(const struct replica *r, const struct uuid *uuid,
+			     struct snapshot_info *ret)
+{
+	return -ERR_NOT_FOUND;
+}
+
 int replica_snapshot_peek(struct replica *r, const struct uuid *uuid, struct snapshot **ret)
 {
 	return -ERR_NOT_FOUND;

@@ -151,6 +151,13 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 		json_text_or_null(j, "rpo", p->rpo);
 		json_close_object(j);
 	}
+	if (p->rounds != NULL) {
+		json_object(j, "rounds");
+		if (strcmp(p->site, p->recovery_site) == 0) /* the primary has answered */
+			json_fields(j, &p->rounds->base, "completed lacking_snapshots");
+		json_text_or_null(j, "newest_lacking_snapshot", p->rounds->newest_lacking_snapshot);
+		json_close_object(j);
+	}
 	json_bool(j, "lag_known", !p->lag_unknown);
 	if (p->recovery_site[0] != '\0') {
 		json_object(j, "recovery_point");

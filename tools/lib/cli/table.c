@@ -146,10 +146,26 @@ static void shipped_lines(FILE *out, const Adm__Group *g)
 	}
 }
 
+static void rounds_lines(FILE *out, const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_peers; i++) {
+		const Adm__Peer *p = g->peers[i];
+
+		if (p->rounds == NULL)
+			continue;
+		fprintf(out, "  %s: catches up in rounds", p->recovery_site);
+		if (p->rounds->lacking_snapshots != 0)
+			fprintf(out, "; lacks %u of the snapshots and kept volumes, the newest is %s",
+				p->rounds->lacking_snapshots, p->rounds->newest_lacking_snapshot);
+		fputc('\n', out);
+	}
+}
+
 void show_replicas(FILE *out, const Adm__Group *g)
 {
 	recovery_lines(out, g);
 	shipped_lines(out, g);
+	rounds_lines(out, g);
 }
 
 /* Whether a distant replica is away, paused or late, or its recovery point is unknown. */

@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A replica in stream mode whose link is slower than the writer catches up in rounds."""
+import contextlib
+import datetime
+import os
+import threading
+
+import nbd
+import pytest
+
+from cluster import Cluster, wait_for
+
+PIECE = 64 << 10
+PIECES = 16
+LINK_BYTES_S = 1 << 20
+
+
+def connect(c, site, volume="pg/db"):
+    handle = nbd.NBD()
+    handle.connect_uri(c.uri(site, volume))
+    return handle
+
+
+class Writer(threading.Thread):
+    """Overwrites the same blocks in turn with numbered random data, several times faster than the link."""
+
+    def __init__(self, c):
+        super().__init__(daemon=True)
+        self.handle, self.stopping, self.written, self.error = connect(c, "east"), threading.Event(), 0, None
+        self.start()
+
+    def run(self):
+        try:
+            while not self.stopping.wait(PIECE / LINK_BYTES_S):
+                for number in range(self.written + 1, self.written + 9):
+                    self.handle.pwrite(number.to_bytes(8, "big") + os.urandom(PIECE - 8), number % PIECES * PIECE)
+                    self.written = number
+            self.handle.shutdown()
+        except nbd.Error as error:
+            self.error = error
+
+    def stop(self):
+        self.stopping.set()
+        self.join()
+
+
+def last_write(c, site, volume="pg/db"):
+    """The volume must be a state that the writer has passed through."""
+    handle = connect(c, site, volume)
+    numbers = sorted(int.from_bytes(handle.pread(4096, i * PIECE)[:8], "big") for i in range(PIECES))
+    handle.shutdown()
+    assert numbers == list(range(numbers[0], numbers[0] + PIECES))
+    return numbers[-1]
+
+
+def south(c):
+    return next(peer for peer in c.group("east")["peers"] if peer["site"] == "south")
+
+
+def await_round(c):
+    """Until south has all that is committed now."""
+    wait_for("rounds begin", 120, lambda: "rounds" in south(c))
+    lsn = c.group("east")["commit_lsn"]
+    wait_for("a round arrives", 120, lambda: c.group("south")["commit_lsn"] >= lsn)
+
+
+def pause_after_round(c):
+    """False if the replica streams, as it may after a round of compressible data."""
+    c.run("east", "resume", "pg", "south")
+    await_round(c)
+    c.ctl("east", "pause", "pg", "south")
+    return "rounds" in south(c)
+
+
+def events(c):
+    return c.sh([c.bin("twinshore"), "--admin", c.path("east", "admin"), "events"])
+
+
+@contextlib.contextmanager
+def overloaded(*options, **arguments):
+    with Cluster(south="pair", stores=1, link={"delay_us": 20000, "rate": LINK_BYTES_S}, **arguments) as c:
+        c.create_local()
+        c.ctl("east", "group", "set", "pg", "--async", "south", *options)
+        wait_for("south streams", 60, lambda: south(c)["state"] == "streaming")
+        writer = Writer(c)
+        try:
+            yield c, writer
+        finally:
+            writer.stop()
+
+
+def test_rounds_carry_all_that_a_stream_does():
+    with overloaded("--keep-deleted", "1h", "--history", "1h") as (c, writer):
+        for volume in ("pg/held", "pg/kept"):
+            c.ctl("east", "volume", "create", volume, "--size", "4MiB")
+        c.do_io("east", "write -P 7 0 1M", volume="pg/kept")
+        c.snapshot("east", "doomed")
+        await_round(c)
+        wait_for("the first snapshot arrives", 120, lambda: "doomed" in c.snapshots("south"))
+
+        c.ctl("east", "pause", "pg", "south")
+        skipped = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
+        c.ctl("east", "holder", "set", "pg/held", "node1")
+        c.ctl("east", "deny", "add", "pg", "10.0.0.0/8")
+        c.ctl("east", "label", "set", "pg/db", "tier=gold")
+        c.ctl("east", "snapshot", "delete", "pg@doomed")
+        c.ctl("east", "volume", "delete", "pg/kept")
+        c.snapshot("east", "new")
+        assert south(c)["mode"] == "async" and south(c)["rounds"]["newest_lacking_snapshot"] == "new"
+        assert "the newest is new" in c.sh([c.bin("twinshore"), "--admin", c.path("east", "admin"), "status", "pg"])
+        written = writer.written
+        c.ctl("east", "resume", "pg", "south")
+        await_round(c)
+        wait_for("south lacks nothing", 120, lambda: south(c)["rounds"]["lacking_snapshots"] == 0)
+        wait_for("only the user's snapshot is listed", 60,
+                 lambda: list(c.snapshots("south")) == list(c.snapshots("east")) == ["new"])
+        assert last_write(c, "south", "pg/db@new") == last_write(c, "east", "pg/db@new")
+        assert "rounds -> streaming" not in events(c) and writer.error is None
+
+        c.kill("east")
+        wait_for("south takes over", 60, lambda: c.run(
+            "south", "failover", "pg", "--to", "south", "--without-quorum", "--accept-loss", "unknown",
+            "--fenced", "east")[0] == 0)
+        assert last_write(c, "south") >= written
+        assert not c.try_io("south", "write 0 4k", volume="pg/held")
+        assert "10.0.0.0/8" in str(c.ctl("south", "deny", "list"))
+        assert "gold" in str(c.ctl("south", "label", "list", "pg/db"))
+        c.ctl("south", "volume", "undelete", "pg/kept")
+        c.do_io("south", "read -P 7 0 1M", volume="pg/kept")
+        c.refuses("south", "history", "snapshot", "create", "pg", "--at", skipped)
+
+
+def test_a_switchover_during_rounds_loses_nothing():
+    with overloaded() as (c, writer):
+        await_round(c)
+        compared = c.run("east", "verify", "pg")[1]["sites"][1]
+        assert compared["state"] == "lags" and compared["digest"]
+        c.ctl("east", "switchover", "pg", "--to", "south", "--timeout", "90s", timeout=120)
+        writer.stop()
+        assert last_write(c, "south") >= writer.written
+
+
+def test_a_faster_link_ends_the_rounds():
+    with overloaded() as (c, writer):
+        await_round(c)
+        c.link.say(f"--rate {1000 * LINK_BYTES_S} --delay-us 100")
+        wait_for("south streams", 400, lambda: south(c)["state"] == "streaming")
+        assert "rounds" not in south(c) and writer.error is None
+        c.ctl("east", "verify", "pg")
+
+
+def test_the_snapshots_of_rounds_yield_before_kept_data():
+    with overloaded("--keep-deleted", "1h", "--bandwidth", "1MiB") as (c, writer):
+        c.ctl("east", "volume", "create", "pg/kept", "--size", "32MiB")
+        c.ctl("east", "volume", "create", "pg/large", "--size", "96MiB")
+        c.do_io("east", "write -P 7 0 24M", volume="pg/kept")
+        c.do_io("east", "write -P 1 0 96M", volume="pg/large")
+        c.ctl("east", "volume", "delete", "pg/kept")
+        wait_for("replication is paused during rounds", 180, lambda: pause_after_round(c))
+        c.do_io("east", "write -P 2 0 96M", volume="pg/large")
+        wait_for("the round is given up", 60, lambda: "short of space" in events(c))
+        assert writer.error is None
+        c.ctl("east", "volume", "undelete", "pg/kept")
+        c.do_io("east", "read -P 7 0 24M", volume="pg/kept")
+
+
+@pytest.mark.full
+def test_rounds_wait_for_the_upgrade():
+    with overloaded(versions={"south": "72bba41"}) as (c, _):
+        wait_for("the obstacle is named", 120, lambda: "older version" in str(c.run("east", "explain", "pg")[1]))
+        assert "rounds" not in south(c)
+        c.upgrade("south")
+        await_round(c)
