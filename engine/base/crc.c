@@ -9,6 +9,7 @@
 
 #include <isa-l/crc.h>
 #include <isa-l/crc64.h>
+#include <stdbool.h>
 
 #define CRC_PIECE_BYTES ((size_t)1 << 30)
 #define CRC32C_ZERO_BLOCK 0x98f94189u /* tests/unit/base/crc_test.c computes it */
@@ -54,9 +55,20 @@ uint32_t crc32c_block_of_zeroes(void)
 	return CRC32C_ZERO_BLOCK;
 }
 
+/* ISA-L 2.30 infers PCLMULQDQ from SSE 4.2, but x86-64-v2, a common model of virtual CPU, lacks it. */
+static bool can_dispatch_crc64(void)
+{
+#ifdef __x86_64__
+	return __builtin_cpu_supports("pclmul");
+#else
+	return true;
+#endif
+}
+
 uint64_t crc64(uint64_t seed, const void *data, size_t bytes)
 {
-	uint64_t crc = crc64_ecma_refl(seed, data, bytes);
+	uint64_t crc = can_dispatch_crc64() ? crc64_ecma_refl(seed, data, bytes)
+					    : crc64_ecma_refl_base(seed, data, bytes);
 
 	leave_avx();
 	return crc;

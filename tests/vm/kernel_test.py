@@ -176,7 +176,8 @@ def create_volumes(c):
 
 
 def boot(c, packages, verbose):
-    root, options = Path(c.dir, "root"), ["-cpu", "Westmere", "-m", "1024"]
+    """The processor is the minimum of x86-64-v2: it has SSE 4.2, but not PCLMULQDQ."""
+    root, options = Path(c.dir, "root"), ["-cpu", "Nehalem", "-m", "1024"]
     (root / "bin").mkdir(parents=True)
     (root / "etc").mkdir()
     (root / "etc/mtab").symlink_to("/proc/mounts")
