@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`store format` and `machine add` agree on which disks are blank, and the advice for the others works."""
+"""`store format`, `machine add` and the operator agree on which disks are blank, and their advice works."""
+import glob
+import json
 import os
 
 import pytest
 
-from cluster import Cluster
+from cluster import BUILD, Cluster, Failed, find_bin
 from marks import needs_root
 from test_machine import SPARE, WEST, bed_fixture, namespaces  # noqa: F401
 
@@ -33,7 +35,7 @@ def read(disk):
 @pytest.fixture
 def device(tmp_path):
     Cluster.sh(["truncate", f"--size={SIZE}", str(tmp_path / "disk")])
-    path = Cluster.sh(["losetup", "--find", "--show", str(tmp_path / "disk")]).strip()
+    path = Cluster.sh(["losetup", "--find", "--partscan", "--show", str(tmp_path / "disk")]).strip()
     (tmp_path / "disk").unlink()
     yield path
     Cluster.sh(["losetup", "--detach", path])
@@ -58,6 +60,36 @@ def test_unknown_data_is_refused_until_the_advice_is_followed(device, bed):
         assert formatted[label:label + 512] != content[label:label + 512], "no old label survives"
     bed.run(f"twinshore {ADD} {device}")
     assert bed.ask("status --on north")["store"]["uuid"] == uuid
+
+
+@pytest.mark.may_skip
+@needs_root("/dev/loop-control")
+def test_the_operator_admits_no_node_whose_disk_would_be_refused(device, tmp_path):
+    pod = """mount -t tmpfs pod "$0"; cd "$0"; mkdir data; cp "$@" .
+             for d in dev proc usr lib lib64; do [ ! -e /$d ] || { mkdir $d; mount --rbind /$d $d; }; done"""
+    programs = [find_bin(BUILD, name) for name in ("twinshore", "twinshore-operator")]
+
+    def problem():
+        script = f"{pod}; PATH=/:$PATH chroot . twinshore-operator inspect 1GiB '' {device} >&2; cat report"
+        return json.loads(Cluster.sh(["unshare", "--mount", "sh", "-ec", script, str(tmp_path), *programs]))["problem"]
+    assert problem() == ""
+    for name, place in CONTENTS.items():
+        fill(device, *place)
+        assert "contains other data" in problem(), name
+
+
+@pytest.mark.may_skip
+@needs_root("/dev/loop-control")
+def test_a_forced_format_spares_a_held_disk_and_leaves_no_partitions(device):
+    erase = [find_bin(BUILD, "twinshore"), "store", "format", "--force", device]
+    partitions = f"/sys/block/{os.path.basename(device)}/*/partition"
+    content = fill(device, 0, 512)
+    with open(os.open(device, os.O_RDONLY | os.O_EXCL), "rb"), pytest.raises(Failed, match="Check with lsblk"):
+        Cluster.sh(erase)
+    assert read(device) == content
+    Cluster.sh(["addpart", device, "1", "32768", "32768"])
+    Cluster.sh(erase)
+    assert not glob.glob(partitions)
 
 
 def test_a_used_store_is_refused_and_a_blank_file_is_formatted(bed):

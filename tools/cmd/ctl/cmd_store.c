@@ -6,36 +6,39 @@
  *              O2  A new file is fully written before it is a store, and removed when that fails.
  * Failure.     Told; the lock of a running daemon is respected (uring/disk.h).
  */
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
-#include "engine/port/random.h"
 #include "engine/os/posix/file.h"
+#include "engine/port/random.h"
 #include "proto/store.h"
 #include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/offline.h"
+#include "tools/cmd/ctl/store_file.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
-#include "tools/cmd/ctl/offline.h"
 #include "tools/lib/cli/progress.h"
-#include "tools/cmd/ctl/store_file.h"
+#include "tools/lib/common/blank_disk.h"
 
 #define ZERO_BYTES (1u << 20)
 #define ZERO_IOVS 16u
-/* Labels of filesystems, RAID and LUKS, and the start of a first partition, lie this close to an end of a disk.
- * machine_remote.sh reads the same ranges, before a machine has this program. */
-#define END_BYTES (8u << 20)
+#define REREAD_ATTEMPTS 50u
+#define REREAD_PAUSE_US 100000
 
 struct format {
 	struct ctl *ctl;
 	const char *path;
 	uint64_t bytes;
 	struct store_format_opts opts;
-	bool force, is_new, sparse, has_other_data;
+	bool force, is_new, is_device, sparse, has_other_data;
 };
 
 static int zero_range(struct offline *o, uint64_t begin, uint64_t end, bool show_progress)
@@ -77,25 +80,25 @@ static int zero_range(struct offline *o, uint64_t begin, uint64_t end, bool show
 /* A label that survived would let udev assemble or activate the disk as what it was before. */
 static int zero_ends(struct offline *o)
 {
-	int rc = zero_range(o, 0, END_BYTES, false);
+	int rc = zero_range(o, 0, BLANK_END_BYTES, false);
 
-	return rc < 0 ? rc : zero_range(o, o->disk->bytes - END_BYTES, o->disk->bytes, false);
+	return rc < 0 ? rc : zero_range(o, o->disk->bytes - BLANK_END_BYTES, o->disk->bytes, false);
 }
 
 /* Returns STORE_PROBE_EMPTY, STORE_PROBE_OTHER or an error. */
 static int probe_ends(struct offline *o)
 {
-	const uint64_t offs[] = {0, o->disk->bytes - END_BYTES};
-	uint8_t *data = aligned_alloc(BLOCK_BYTES, END_BYTES);
+	const uint64_t offs[] = {0, o->disk->bytes - BLANK_END_BYTES};
+	uint8_t *data = aligned_alloc(BLOCK_BYTES, BLANK_END_BYTES);
 	int rc = data != NULL ? STORE_PROBE_EMPTY : -ERR_NOMEM;
 	struct disk_req req;
 
 	for (uint32_t i = 0; i < ARRAY_COUNT(offs) && rc == STORE_PROBE_EMPTY; i++) {
 		offline_arm(o, &req.done);
-		disk_io(o->disk, &req, DISK_READ, 0, offs[i], data, END_BYTES);
+		disk_io(o->disk, &req, DISK_READ, 0, offs[i], data, BLANK_END_BYTES);
 		rc = offline_wait(o, &req.done);
 		if (rc == 0)
-			rc = data[0] == 0 && memcmp(data, data + 1, END_BYTES - 1) == 0
+			rc = data[0] == 0 && memcmp(data, data + 1, BLANK_END_BYTES - 1) == 0
 				     ? STORE_PROBE_EMPTY
 				     : STORE_PROBE_OTHER;
 	}
@@ -103,10 +106,34 @@ static int probe_ends(struct offline *o)
 	return rc;
 }
 
+/* Otherwise the old partitions could still be mounted, and would overwrite the store.  udev may have them open. */
+static void drop_partitions(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC), error = EBUSY;
+
+	if (fd < 0)
+		return;
+	for (uint32_t i = 0; i < REREAD_ATTEMPTS && error == EBUSY; i++) {
+		if (i > 0)
+			usleep(REREAD_PAUSE_US);
+		error = ioctl(fd, BLKRRPART) < 0 ? errno : 0;
+	}
+	close(fd);
+	if (error != 0 && error != EINVAL) /* EINVAL: this device cannot have partitions */
+		ctl_note(
+			"the kernel may still list old partitions of %s: %s; run 'partx --delete %s'",
+			path, strerror(error), path);
+}
+
 static int format_fail(const struct format *f, const char *what, int rc)
 {
+	const char *in_use =
+		f->is_device
+			? "Check with lsblk that this is the right disk. A mount, LVM, RAID, dm-crypt or a daemon holds it."
+			: "Stop the daemon that is using the store.";
+
 	return ctl_fail(f->ctl, CTL_FAILED, err_admin_code(rc),
-			rc == -ERR_LOCKED      ? "Stop the daemon that is using the store."
+			rc == -ERR_LOCKED      ? in_use
 			: rc == -ERR_NOT_FOUND ? "Create the parent directory first."
 			: rc == -ERR_INVALID
 				? "A store needs at least 64 MiB. Use a larger store or a "
@@ -198,6 +225,7 @@ static int format_look(struct format *f, const char *size)
 	if (rc != 0)
 		return rc;
 	f->is_new = stat(f->path, &st) != 0 || (S_ISREG(st.st_mode) && st.st_size == 0);
+	f->is_device = !f->is_new && S_ISBLK(st.st_mode);
 	if (f->is_new && size == NULL)
 		return ctl_usage(f->ctl, "%s does not exist; pass --size to create it as a file",
 				 f->path);
@@ -246,6 +274,8 @@ int cmd_store_format(struct ctl *ctl, int argc, char **argv)
 	bytes = o.disk->bytes;
 	rc = format_disk(&f, &o);
 	offline_close(&o);
+	if (rc == 0 && f.is_device && f.has_other_data)
+		drop_partitions(f.path);
 	if (rc != 0 && f.is_new)
 		(void)unlink(f.path);
 	return rc != 0 ? rc : format_done(&f, bytes);

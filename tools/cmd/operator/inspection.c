@@ -18,10 +18,11 @@
 #include "engine/base/quantity.h"
 #include "engine/base/size.h"
 #include "tools/cmd/operator/site_pod.h"
+#include "tools/lib/common/blank_disk.h"
 
 #define REPORT_FILE "/report"
 #define STORE_BYTES_MIN (64u << 20)
-#define EDGE_BYTES (64u << 10)
+#define READ_BYTES (64u << 10)
 
 static int check_file(const char *size, const char *disk)
 {
@@ -47,10 +48,13 @@ static int check_file(const char *size, const char *disk)
 
 static bool is_blank_at(int fd, off_t offset)
 {
-	char *data = scope_allocate(EDGE_BYTES);
+	char *data = scope_allocate(READ_BYTES);
 
-	return pread(fd, data, EDGE_BYTES, offset) == EDGE_BYTES && data[0] == 0 &&
-	       memcmp(data, data + 1, EDGE_BYTES - 1) == 0;
+	for (off_t end = offset + BLANK_END_BYTES; offset < end; offset += READ_BYTES)
+		if (pread(fd, data, READ_BYTES, offset) != READ_BYTES || data[0] != 0 ||
+		    memcmp(data, data + 1, READ_BYTES - 1) != 0)
+			return false;
+	return true;
 }
 
 /* `store format` has the last word on whether a device is blank. */
@@ -67,8 +71,8 @@ static int check_device(const char *path)
 	if (fd < 0)
 		return FAIL_ERRNO(&failure, "use", path);
 	bytes = lseek(fd, 0, SEEK_END);
-	blank = is_blank_at(fd, 0) && is_blank_at(fd, EDGE_BYTES) &&
-		is_blank_at(fd, bytes - EDGE_BYTES);
+	blank = is_blank_at(fd, 0) &&
+		is_blank_at(fd, bytes - bytes % BLOCK_BYTES - BLANK_END_BYTES);
 	close(fd);
 	if (bytes < STORE_BYTES_MIN)
 		return fail("config", "cannot use %s: a store needs at least 64MiB", path);
