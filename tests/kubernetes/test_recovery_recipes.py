@@ -111,6 +111,9 @@ def fail_over(bed, byte):
     with bed.production_lost():
         bed.paste("**Fail over**")
         assert serves(bed.b, byte)
+        write(bed.b, byte + 100)
+        bed.paste("**Fail over**")
+        assert serves(bed.b, byte + 100), "a second run keeps the later writes"
 
 
 def drill(bed, byte):

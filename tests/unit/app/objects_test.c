@@ -228,6 +228,27 @@ START_TEST(only_the_named_clusters_applications_are_chosen)
 }
 END_TEST
 
+START_TEST(a_second_run_keeps_what_the_first_has_recovered)
+{
+	SCOPE;
+	json_t *labels = PACK("{}");
+	const json_t *all = parse(
+		"[" BLOG ",{'namespace':'shop','group':'s','owner':'recovery','moved':true},"
+		"{'namespace':'old','group':'d','owner':'recovery','moved':true,'deleted':true},"
+		"{'namespace':'wiki','group':'w','owner':'third','moved':true}]");
+
+	assert_json(spec_select(recovery(FAILOVER "," RUN), "recovery", all),
+		    "[{'name':'blog','group':'b'},{'name':'shop','group':'s'}]");
+	commit(labels, "r.1", "2", "");
+	ck_assert(once_made_last_move(labels, "r.2"));
+	ck_assert(!once_made_last_move(labels, "s.1") && !once_made_last_move(labels, ""));
+	commit(labels, NULL, "2", "stopped"); /* a failover would undo this release */
+	ck_assert(!once_made_last_move(labels, "r.2"));
+	commit(labels, NULL, "3", "");
+	ck_assert(!once_made_last_move(labels, "r.2"));
+}
+END_TEST
+
 START_TEST(an_object_for_the_other_cluster_does_nothing)
 {
 	SCOPE;
@@ -546,6 +567,7 @@ Suite *make_suite(SRunner *runner)
 		the_digest_covers_the_name_and_the_run_alone,
 		fields_become_options,
 		only_the_named_clusters_applications_are_chosen,
+		a_second_run_keeps_what_the_first_has_recovered,
 		an_object_for_the_other_cluster_does_nothing,
 		a_plan_is_ready_only_while_every_dry_run_succeeds,
 		a_run_begins_with_ready_false_and_survives_a_restart,

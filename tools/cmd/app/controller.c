@@ -97,11 +97,12 @@ static json_t *survey_applications(const struct survey *s, const json_t *object)
 
 		if (!has_key(g->labels, APP_DRILL))
 			json_array_append(applications,
-					  PACK("{ss ss ss sb sb sb}", "namespace",
+					  PACK("{ss ss ss sb sb sb sb}", "namespace",
 					       group_label(g, APP_NAMESPACE), "group", g->name,
 					       "owner", owner, "recoverable", failover_all_takes(g),
 					       "deleted", has_key(g->labels, APP_DELETED),
-					       "recorded", has_seen_run(g, &run)));
+					       "recorded", has_seen_run(g, &run), "moved",
+					       once_made_last_move(g->labels, run.id)));
 	}
 	return applications;
 }

@@ -64,12 +64,27 @@ bool once_is_recorded(const json_t *labels, const char *id)
 	return false;
 }
 
+static bool is_same_request(const json_t *entry, const char *id)
+{
+	size_t bytes = strcspn(id, ".");
+
+	return id[bytes] == '.' && strncmp(text_at(entry, "id"), id, bytes + 1) == 0;
+}
+
 static bool is_later_version(const json_t *entry, const struct once *once)
 {
-	size_t bytes = strcspn(once->id, ".");
+	return is_same_request(entry, once->id) && number_at(entry, "until") >= once->until_s;
+}
 
-	return once->id[bytes] == '.' && strncmp(text_at(entry, "id"), once->id, bytes + 1) == 0 &&
-	       number_at(entry, "until") >= once->until_s;
+bool once_made_last_move(const json_t *labels, const char *id)
+{
+	const json_t *entries = entries_of(labels);
+
+	FOR_ITEMS(entry, entries)
+		if (is_same_request(entry, id) &&
+		    equal(text_at(entry, "move"), member_text(labels, APP_MOVE)))
+			return !is_set(member_text(labels, APP_PHASE));
+	return false;
 }
 
 int once_check_version(const json_t *labels, const struct once *once)

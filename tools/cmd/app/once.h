@@ -25,6 +25,8 @@ enum once_verdict {
 /* Both options may be NULL. */
 MUST_CHECK int once_parse(const char *id, const char *until, int64_t now_s, struct once *ret);
 bool once_is_recorded(const json_t *labels, const char *id);
+/* Whether any version of the request has finished the group's last move, and no release has followed. */
+bool once_made_last_move(const json_t *labels, const char *id);
 /* Fails with "outdated" if another version of the request is recorded, whose deadline is no earlier. */
 MUST_CHECK int once_check_version(const json_t *labels, const struct once *once);
 /* `phases` are those through which the request leads, and `ours` says that it left the group to us. */

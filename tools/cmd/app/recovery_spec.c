@@ -121,9 +121,10 @@ static json_t *default_namespaces(const json_t *object, const char *cluster,
 			      (is_action(object, "release") ? !json_is_true(at(a, "deleted"))
 							    : json_is_true(at(a, "recoverable")));
 
-		/* An unfinished failover is already ours. */
-		wanted |= is_action(object, "failover") && json_is_true(at(a, "recoverable")) &&
-			  equal(text_at(a, "owner"), cluster);
+		/* An unfinished failover is already ours, and so is what an earlier run has recovered. */
+		wanted |= is_action(object, "failover") && equal(text_at(a, "owner"), cluster) &&
+			  (json_is_true(at(a, "recoverable")) ||
+			   (json_is_true(at(a, "moved")) && !json_is_true(at(a, "deleted"))));
 		if ((wanted || json_is_true(at(a, "recorded"))) &&
 		    !has_item(names, at(a, "namespace")))
 			json_array_append(names, at(a, "namespace"));

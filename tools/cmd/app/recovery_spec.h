@@ -23,6 +23,7 @@ bool spec_waits(const json_t *object);
  *   namespace, group, owner
  *   recoverable  `app failover --all` would take it
  *   recorded     its group has the ID of the run, or has moved on after a later version of it
+ *   moved        it is where some run of this object has put it
  */
 json_t *spec_select(const json_t *object, const char *cluster, const json_t *applications);
 /* The command line for one of them. */
