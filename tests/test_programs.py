@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that are programs with a command line of their own. Each row is one case: its name, markers and command."""
+import re
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -22,6 +25,7 @@ PROGRAMS = [
     ("machine-short", "install root", "tests/install/machine_short_test.py BUILD"),
     ("service-systemd", "install root", "tests/vm/stop_test.py BUILD bind_mount"),
     ("csi-node", "", "tests/csi/node_test.py BUILD"),
+    ("csi-encryption-short", "", "tests/csi/encryption_test.py BUILD a_filesystem_is_encrypted_expanded_and_trimmed"),
     ("kernel-6.1", "", f"{KERNEL} 6.1"),
     ("kernel-6.12-freezing", "may_skip", f"{KERNEL} 6.12-freezing"),  # only Debian 12's backports have it
     ("failover", "root", f"{FAILOVER} --rounds 12"),
@@ -70,7 +74,7 @@ PROGRAMS = [
       for scene in ("tutorials", "upgrade")),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
-    *((f"kernel-{name}", "vm", f"{KERNEL} {name}") for name in ("oldest", "6.12-early", "newest")),
+    *((f"kernel-{name}", "vm", f"{KERNEL} {name}") for name in ("oldest", "6.12-early", "6.12-late", "newest")),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
     ("vm-service", "vm", "tests/vm/service_test.py BUILD"),
@@ -103,6 +107,12 @@ PROGRAMS = [
 def test_program(run_program, request, command):
     computes = any(map(request.node.get_closest_marker, ("lint", "model")))
     run_program(*["nice"] * computes, *(word.replace("BUILD", BUILD) for word in command.split()))
+
+
+def test_the_demonstration_of_quickstart_loses_no_write():
+    """Its exit status also judges the speed of the machine."""
+    p = subprocess.run([sys.executable, ROOT / "tests/process/lib/demo.py", BUILD], stdout=subprocess.PIPE, text=True)
+    assert re.search(r"writes lost +0\n", p.stdout) and (p.returncode == 0 or "too few writes" in p.stdout), p.stdout
 
 
 def test_every_program_has_a_row():

@@ -12,6 +12,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "tests" / name) for name in ("process", "process/lib", "vm", "install")]
 from install_test import copy_sources  # noqa: E402
+from kernels import debian_mirror  # noqa: E402
 from machine import Skipped, sh  # noqa: E402
 
 BASE = "systemd,systemd-sysv,dbus,udev,kmod,e2fsprogs,procps,libnbd-bin"
@@ -26,9 +27,8 @@ def inside(root, script):
 
 
 def mirror():
-    for line in sh(["apt-get", "indextargets", "--format", "$(LABEL) $(REPO_URI)"]).splitlines():
-        if re.match(r"Debian \S+$", line):
-            return line.split()[1]
+    if uri := debian_mirror():
+        return uri
     raise Skipped("this machine has no Debian mirror")
 
 

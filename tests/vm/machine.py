@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The distribution's kernel in qemu, with an initramfs of what a test needs and `guest` as init."""
 import fcntl
-import glob
 import lzma
 import os
 import re
@@ -9,10 +8,11 @@ import select
 import shutil
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
-from kernels import package_of
+from kernels import apt_options, package_of, parts_of
 
 sys.path[:0] = [os.path.abspath(os.path.join(__file__, "../../process", name)) for name in ("", "lib")]
 import crash_log  # noqa: E402
@@ -21,7 +21,7 @@ from cluster import Cluster, Failed, die_with_parent  # noqa: E402
 HERE = os.path.dirname(os.path.abspath(__file__))
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "twinshore/vm")
 COMMANDS = ("qemu-system-x86_64", "busybox", "cpio", "depmod", "modprobe", "mkfs.ext4", "e2fsck", "resize2fs", "dpkg", "apt-get")
-MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "nbd", "crc32c_generic", "ext4")
+MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "nbd", "crypto-crc32c", "ext4")
 # Most of a package, which depmod would have to read.
 UNUSED_DRIVERS = ("sound", *(f"drivers/{name}" for name in (
     "gpu", "media", "net/wireless", "net/ethernet", "infiniband", "staging", "iio", "usb", "comedi", "hid", "input")))
@@ -67,43 +67,45 @@ def cached(name, make):
     return folder
 
 
-def fetch_kernel(package, folder):
+def fetch_kernel(package, apt, folder):
     try:
-        sh(["apt-get", "download", package], cwd=folder, timeout=300)
+        sh(["apt-get", *apt, "download", package, *parts_of(package, apt)], cwd=folder, timeout=300)
     except (Failed, subprocess.TimeoutExpired) as e:
         raise Skipped(f"cannot download {package}: {e}") from e
-    archive, = folder.glob("*.deb")
-    sh(["dpkg", "-x", str(archive), str(folder)])
-    archive.unlink()
+    for archive in list(folder.glob("*.deb")):
+        sh(["dpkg", "-x", str(archive), str(folder)])
+        archive.unlink()
     if not (folder / "lib").exists():
         (folder / "lib").symlink_to("usr/lib")
     for unused in UNUSED_DRIVERS:
         for path in folder.glob(f"lib/modules/*/kernel/{unused}"):
             shutil.rmtree(path)
-    unpack(f"{folder}/boot")
+    unpack(folder)
     sh(["depmod", "-b", str(folder), os.listdir(folder / "lib/modules")[0]])
 
 
 def kernel(name=None):
     """A folder with the files of a kernel in kernels.py: that one, the one in $TS_VM_KERNEL, or the default."""
     name = name or os.environ.get("TS_VM_KERNEL")
-    package = package_of(name)
-    if package is None:
-        raise Skipped(f"apt offers no package for the kernel {name or 'linux-image-amd64'}")
-    return str(cached(package, lambda draft: fetch_kernel(package, draft)))
+    with tempfile.TemporaryDirectory() as lists:
+        apt = apt_options(name, Path(lists))
+        package = package_of(name, apt)
+        if package is None:
+            raise Skipped(f"apt offers no package for the kernel {name or 'linux-image-amd64'}")
+        return str(cached(package, lambda draft: fetch_kernel(package, apt, draft)))
 
 
-def unpack(boot):
+def unpack(folder):
     """The kernel as it is in memory: it would need half of the time until the machine is up to unpack itself."""
-    with open(glob.glob(boot + "/vmlinuz-*")[0], "rb") as f:
-        packed = f.read()
+    packed = [*folder.glob("boot/vmlinuz-*"), *folder.glob("lib/modules/*/vmlinuz")][0].read_bytes()
     at = packed.find(b"\xfd7zXZ\0")
     zstd_at = packed.find(b"\x28\xb5\x2f\xfd", 0, at if at >= 0 else None)
     if zstd_at >= 0 and shutil.which("zstd"):  # it fails at the bytes that follow the kernel
         packed = subprocess.run(["zstd", "-d"], input=packed[zstd_at:], capture_output=True).stdout or packed
     elif zstd_at < 0 <= at:
         packed = lzma.LZMADecompressor().decompress(packed[at:])
-    Path(boot, "vmlinux").write_bytes(packed)
+    (folder / "boot").mkdir(exist_ok=True)
+    (folder / "boot/vmlinux").write_bytes(packed)
 
 
 def put(root, path, name=None):

@@ -22,8 +22,6 @@ MARKUP = '<img src=x> & <b id="markup">"flööd"</b>'
 FLAGS = ("--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking "
          "--disable-component-update --disable-sync --hide-scrollbars --window-size=1320,2200")
 
-pytestmark = pytest.mark.full
-
 
 class Page(webdriver.Chrome):
     def __init__(self, cluster):
@@ -146,6 +144,21 @@ def disaster(c, page):
     expect("a user's text stays text", page.text("img, #markup") is None)
 
 
+def test_the_page_shows_a_group_and_the_loss_of_its_site(cluster):
+    c = cluster(sites=("east",), size="64MiB")
+    c.create_local()
+    with Page(c) as page:
+        page.visit("east")
+        page.click("#groups a")
+        page.shows("#volumes", r"pg/db\s+8 MiB")
+        assert not page.get_log("browser")
+        c.kill("east")
+        page.shows("#summary.error", "Cannot reach this site")
+        page.click("#group a")
+        wait_for("the overview shows nothing as healthy", 30, lambda: page.text(".ok") is None)
+
+
+@pytest.mark.full
 def test_the_page_follows_a_failover():
     # The default cluster lets any TLS client in, which the page would report as a problem.
     with Monitored(size="256MiB", config={"nbd.client_certs": "required"}) as c, Page(c) as page:
@@ -159,6 +172,7 @@ def test_the_page_follows_a_failover():
                 raise
 
 
+@pytest.mark.full
 def test_the_page_copes_with_500_groups():
     with Standalone(size="8GiB") as s:
         s.keys.update({"memory": "512MiB", "metrics.listen": f"127.0.0.1:{s.port}"})
@@ -191,6 +205,7 @@ def serve_cluster(page, document):
     """, json.dumps(document))
 
 
+@pytest.mark.full
 def test_the_page_shows_the_cluster():
     zones = {"east": "one", "west": "one", "north": "two"}
     with Pool(3, zones=zones, config={"nbd.client_certs": "required"}) as c, Page(c) as page:
