@@ -20,8 +20,8 @@ jobs:
     timeout-minutes: 120
     container:
       image: buildpack-deps:bookworm # Debian 12 with git and Python
-      # The tests create namespaces and loop devices, and keep their stores in memory.
-      options: --privileged --init --shm-size=12g
+      # The tests create namespaces and loop devices, and keep their stores and hooks in memory.
+      options: --privileged --init --tmpfs /dev/shm:rw,exec,size=12g
     steps:
       - uses: actions/checkout@v4
         with:

@@ -10,6 +10,7 @@ import pytest
 
 import steps
 from cluster import ROOT
+from marks import needs_root
 
 MESON = """project('tiny')
 check = configure_file(input: 'check', output: 'check', copy: true)
@@ -22,7 +23,7 @@ class Project:
     def __init__(self, root):
         self.root, self.output = root, ""
         for pattern in ("pytest.ini", "meson_options.txt", "tools/test", "tests/conftest.py", "tests/process/lib/*.py",
-                        "tests/harness/[!t]*.py"):
+                        "tests/harness/[!t]*.py", "tests/harness/default_tests.txt"):
             for path in ROOT.glob(pattern):
                 self.write(path.relative_to(ROOT), path.read_text())
         self.write("meson.build", MESON)
@@ -33,9 +34,9 @@ class Project:
         (self.root / name).write_text(text)
         (self.root / name).chmod(0o755)
 
-    def run(self, options, **env):
+    def run(self, options, wrapper=(), **env):
         """The exit status and the last line."""
-        result = subprocess.run([self.root / "tools/test", "--no-deps", *options.split()], text=True,
+        result = subprocess.run([*wrapper, self.root / "tools/test", "--no-deps", *options.split()], text=True,
                                 env={"PATH": os.environ["PATH"], "TS_JOBS": "0", **env}, stdout=subprocess.PIPE)
         self.output = result.stdout
         print(self.output)
@@ -174,6 +175,14 @@ def test_missing_history_skips_by_name_except_in_ci(project):
 
 def test_a_step_that_cannot_run_fails(project):
     assert project.run("--step unit --step disk", TS_DISK_TMPDIR="/dev/shm") == (1, "2 passed, 1 failed, 1 skipped")
+
+
+@needs_root()
+def test_scratch_files_can_be_run_although_shared_memory_forbids_it(project):
+    project.write("tests/test_a.py", "import os, shutil\n"
+                  "def test_a(tmp_path): assert os.system(shutil.copy('/bin/true', tmp_path)) == 0")
+    docker = ["unshare", "--mount", "sh", "-ec", 'mount -t tmpfs -o noexec,size=12g shm /dev/shm; exec "$@"', "-"]
+    assert project.run("--step process", docker)[0] == 0 or "set TS_DISK_TMPDIR" in project.output
 
 
 def test_a_search_records_its_find(project):
