@@ -12,12 +12,14 @@ import subprocess
 import pytest
 
 import crash_log
+import starvation
 from cluster import BUILD, ROOT, Cluster, Failed
 from daemons import take_problems
 from s3_server import Minio
-from steps import MARKERS, ONLY_FULL, REUSED, SERIAL
+from steps import MARKERS, ONLY_FULL, REUSED, SERIAL, default_tests
 
 OUTCOME = pytest.StashKey[str]()
+DEFAULT = frozenset(default_tests())
 
 
 def pytest_configure(config):
@@ -42,6 +44,12 @@ def pytest_collection_modifyitems(items):
         if ("full" in marks and os.environ.get("TS_FULL") == "0" or
                 "quick" not in marks and os.environ.get("TS_QUICK") == "1"):
             item.add_marker(pytest.mark.skip(ONLY_FULL))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    path = item.nodeid.partition("::")[0]
+    starvation.prepare_test(not {path, f"{path}::{item.name}", f"{path}::{item.originalname}"}.isdisjoint(DEFAULT))
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+import starvation
 from cluster import ROOT, Cluster, DaemonFailed, Failed, wait_for
 from marks import needs_root
 
@@ -99,3 +100,15 @@ def test_a_member_runs_its_version_until_it_is_upgraded(cluster):
     c.upgrade("west")
     assert os.path.samefile(f"/proc/{c.procs['west'].pid}/exe", c.bin("twinshored"))
     c.in_sync()
+
+
+def test_a_stalled_primary_keeps_its_role_on_a_starved_machine(cluster, monkeypatch):
+    monkeypatch.setenv("TS_STARVED", "1")
+    starvation.prepare_test(may_change_timers=True)
+    c = cluster()
+    epoch = c.create("8MiB")["epoch"]
+    c.freeze("east")
+    time.sleep(2)  # the stall, which is longer than the default lease
+    c.thaw("east")
+    c.do_io("east", "write 0 4k")
+    assert c.group("west")["epoch"] == epoch

@@ -24,6 +24,7 @@ import urllib.request
 from cluster_config import member_keys, to_yaml
 from daemons import Daemon, DaemonFailed, check_crashes, die_with_parent, stop_sample, take_problems
 from releases import ROOT, program_folders, release_build
+from starvation import stretch, timer_keys
 
 BUILD = os.path.abspath(os.environ.get("TS_BUILD") or ROOT / "build/gcc")
 SITES = ("east", "west")
@@ -65,7 +66,7 @@ def unwind_on_sigterm():
 
 def wait_for(what, seconds, check, eager=False):
     """Poll check() until it is true; its last value. An exception is a failure."""
-    begun = time.monotonic()
+    begun, seconds = time.monotonic(), stretch(seconds)
     end = begun + seconds
     while True:
         if value := check():
@@ -202,6 +203,7 @@ class Cluster:
         self.size, self.sizes, self.segment = size, sizes or {}, ["--segment", segment] if segment else []
         self.set_shape(*SOUTH[south] if south else (sites, quorum, distant))
         self.timers, self.memory, self.log_level, self.journal = timers, memory, log_level, journal
+        self.patient_timers = timer_keys()
         self.config, self.member_config = dict(config or {}), dict(member_config or {})
         self.tls, self.nbd_tcp, self.admin_tcp = tls, nbd_tcp, admin_tcp
         self.rates = dict.fromkeys(self.sites, rate) if isinstance(rate, str) else rate or {}
@@ -448,7 +450,7 @@ class Cluster:
             return None
         p.send_signal(signal.SIGCONT)
         p.send_signal(sig)
-        return p.wait(30)
+        return p.wait(stretch(30))
 
     def stop(self, m):
         """A clean stop; its exit code must be 0."""
@@ -488,8 +490,8 @@ class Cluster:
 
     # --- questions ---
     @staticmethod
-    def sh(args, **kw):
-        r = subprocess.run(args, capture_output=True, text=True, check=False, **kw)
+    def sh(args, timeout=None, **kw):
+        r = subprocess.run(args, capture_output=True, text=True, check=False, timeout=stretch(timeout), **kw)
         if r.returncode != 0:
             kind = NotFound if '"code": "not_found"' in r.stdout else Failed
             raise kind(f"{' '.join(args)}: exit {r.returncode}: {r.stderr.strip()} {r.stdout.strip()}")
@@ -510,9 +512,9 @@ class Cluster:
         running = isinstance(daemon, Daemon) and not daemon.frozen
         while True:
             try:
-                return self.ctl(site, "--timeout", "20s" if running else "2s", "status")
+                return self.ctl(site, "--timeout", f"{stretch(20)}s" if running else "2s", "status")
             except (Failed, ValueError, subprocess.TimeoutExpired):
-                if not running or daemon.poll() is not None or time.monotonic() > daemon.started + 20:
+                if not running or daemon.poll() is not None or time.monotonic() > daemon.started + stretch(20):
                     return None
             time.sleep(0.05)  # it does not listen yet
 
@@ -531,7 +533,7 @@ class Cluster:
         return wait_for(f"{site} answers", seconds, answer)
 
     def wait(self, site, condition, group="pg"):
-        self.ctl(site, "wait", group, "--for", condition, "--timeout", "90s", timeout=120)
+        self.ctl(site, "wait", group, "--for", condition, "--timeout", f"{stretch(90)}s", timeout=120)
 
     def wait_state(self, site, state, seconds=60, role=None):
         def check():
@@ -573,7 +575,7 @@ class Cluster:
 
     def metrics(self, site):
         with inside(self.ns(site) if self.netns else None):
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.metrics_port(site)}/metrics", timeout=10) as r:
+            with urllib.request.urlopen(f"http://127.0.0.1:{self.metrics_port(site)}/metrics", timeout=stretch(10)) as r:
                 return r.read().decode()
 
     def primary(self):
@@ -603,7 +605,7 @@ class Cluster:
     def run(self, site, *args):
         """The exit code and the JSON document of a command."""
         p = subprocess.run([self.bin("twinshore"), "--admin", self.path(site, "admin"), "--json", *args],
-                           capture_output=True, text=True, timeout=90, check=False)
+                           capture_output=True, text=True, timeout=stretch(90), check=False)
         return p.returncode, json.loads(p.stdout)
 
     def refuses(self, site, cause, *args):
@@ -614,7 +616,8 @@ class Cluster:
         """None if all qemu-io commands succeed, and otherwise its output."""
         args = ["qemu-io", "-f", "raw"] + (["-r"] if "@" in volume else [])
         args += [word for command in commands for word in ("-c", command)]
-        p = subprocess.run(args + [self.uri(site, volume)], capture_output=True, text=True, timeout=120, check=False)
+        p = subprocess.run(args + [self.uri(site, volume)], capture_output=True, text=True,
+                           timeout=stretch(120), check=False)
         output = p.stdout + p.stderr
         return None if p.returncode == 0 and "failed" not in output else output
 

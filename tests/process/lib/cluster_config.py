@@ -53,6 +53,7 @@ def _site_keys(c, site):
 def member_keys(c, member):
     keys = {"name": member, **_quorum_keys(c, member)} if member == "witness" else _site_keys(c, member)
     keys.update(f"timers.{setting}".split(": ") for setting in f"preset: {c.timers}".split(", "))
+    keys.update(c.patient_timers)
     keys["log.level"] = c.log_level
     if c.tls:
         keys.update({"tls.ca": c.path("pki", "ca.pem"), "tls.cert": c.path("pki", f"{member}.pem"),

@@ -20,6 +20,7 @@ import zlib
 from pathlib import Path
 
 import crash_log
+from starvation import stretch
 
 PR_SET_PDEATHSIG = 1
 SANITIZER_REPORT = re.compile(rb"(?:ERROR|WARNING): \w+Sanitizer.*|: runtime error: .*")
@@ -90,7 +91,7 @@ class Daemon(subprocess.Popen):
             return
         self.terminate()
         try:
-            self.wait(STOP_S)
+            self.wait(stretch(STOP_S))
         except subprocess.TimeoutExpired:
             self.hung = True
 
@@ -101,7 +102,7 @@ class Daemon(subprocess.Popen):
 
     def wait_exit(self, seconds=60):
         self.may_exit()
-        return self.wait(seconds)
+        return self.wait(stretch(seconds))
 
     def problem(self):
         try:
@@ -112,7 +113,7 @@ class Daemon(subprocess.Popen):
         if report := SANITIZER_REPORT.search(text):
             return f"{self.log} has a sanitizer report:\n{text[report.start():][:4000].decode(errors='replace')}"
         if self.hung:
-            return f"the daemon of {self.log} did not exit within {STOP_S} s of SIGTERM"
+            return f"the daemon of {self.log} did not exit within {stretch(STOP_S)} s of SIGTERM"
         if self.poll() is None or self.returncode in self.expected:
             return None
         how = signal.Signals(-self.returncode).name if self.returncode < 0 else f"status {self.returncode}"

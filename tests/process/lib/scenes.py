@@ -7,6 +7,7 @@ import subprocess
 import time
 
 from cluster import Failed, die_with_parent, expect, wait_for
+from starvation import stretch
 
 RATE = 100  # writes per second, 2.5 MB: light load
 SOME = 4096  # bytes of a writer's record: 40 writes, more than are on their way at a time
@@ -34,7 +35,7 @@ class Checks:
     def ctl(self, site, *args, want=0):
         """The JSON document of a command whose exit code must be `want`."""
         p = subprocess.run([self.c.bin("twinshore"), "--admin", self.c.path(site, "admin"), "--json", *args],
-                           capture_output=True, text=True, timeout=90, check=False)
+                           capture_output=True, text=True, timeout=stretch(90), check=False)
         self.check(f"exit code of {' '.join(args)} at {site}", p.returncode == want,
                    f"{p.returncode}, not {want}: {p.stdout} {p.stderr}")
         return json.loads(p.stdout)
@@ -144,7 +145,7 @@ class Writer:
     def join(self):
         """Something that is written from now on is acknowledged."""
         self.p.terminate()
-        out, _ = self.p.communicate(timeout=120)
+        out, _ = self.p.communicate(timeout=stretch(120))
         if self.p.returncode != 0:
             raise Failed(f"the writer ended with {self.p.returncode}")
         report = json.loads(out)
