@@ -60,7 +60,7 @@ class Guest(Client):
     def __exit__(self, failure, *_):
         try:
             if failure and issubclass(failure, Failed):
-                print(self.sh("dmesg | tail -n 8; tail -n 20 /run/csi.log").replace("|", "\n"))
+                print(self.sh("dmesg | tail -n 8 | tr -d [; tail -n 20 /run/csi.log").replace("|", "\n"))
         finally:
             self.machine.end()
 

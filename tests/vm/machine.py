@@ -148,6 +148,14 @@ def initramfs(packages, root, twinshore, more_modules=(), init=os.path.join(HERE
     return root + "/../initramfs"
 
 
+def rejoin_answers(text):
+    """The kernel shares the console, and can print into the middle of an answer.  Moves its lines before that."""
+    moved = True
+    while moved:
+        text, moved = re.subn(r"(@[^\n]*?)(\[ *\d+\.\d{6}\] [^\n]*\n)", r"\2\1", text)
+    return text
+
+
 class Machine:
     """no_timer_check: the kernel would panic when this machine is so busy that ten ticks are late.
 
@@ -181,7 +189,7 @@ class Machine:
                 raise Failed(f"the machine has ended: {self.text[-600:]}")
             if self.verbose:
                 print(more, end="", flush=True)
-            self.text += more
+            self.text = rejoin_answers(self.text + more)
 
     def send(self, *words):
         self.p.stdin.write((" ".join(words) + "\n").encode())
