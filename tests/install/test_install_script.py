@@ -151,3 +151,9 @@ def test_a_pinned_package_is_reported(client):
     client.write(*client.PIN)
     assert f"{CLIENT} stays at version 1" in client.run(client.release(2), succeeds=False)
     assert client.installed() == [f"{CLIENT}=1"]
+
+
+@pytest.mark.parametrize("kind", [Apt])
+def test_simultaneous_runs_take_turns(client):
+    client.run(f"seq 4 | xargs -P4 -I@ {client.release(2)}")
+    assert client.installed() == [f"{CLIENT}=2"]

@@ -181,9 +181,14 @@ check_glibc
 copy=/usr/local/share/twinshore/$kind
 lock_deadline=$(($(date +%s) + lock_wait_s))
 umask 022
+# Two runs would delete each other's copy.
+mkdir -p "${copy%/*}"
+(umask 077 && touch "$copy.lock")
+exec 9<"$copy.lock"
+flock -w $lock_wait_s 9 || fail "another install.sh is still running after $lock_wait_s s"
 if [ $kind = apt ]; then
-	install_with_apt "$@" </dev/null
+	(install_with_apt "$@") </dev/null 9<&-
 else
-	install_with_dnf "$@" </dev/null
+	(install_with_dnf "$@") </dev/null 9<&-
 fi
 advise_on_firewall
