@@ -11,7 +11,12 @@
  * Sites often fail together, so the loss of a link in use wakes all others for a while.  On a link in use,
  * the link connection shows whether the peer is alive, and the other two get fewer keepalives.  None of this
  * applies to a cluster of at most four sites.
+ *
+ * A link to a distant site is often metered, and its timeout is long.  If both ends say so, it is quiet:
+ * keepalives are seconds apart even while it is in use, and it can become dormant in a cluster of any size.
  */
+#include <stdlib.h>
+
 #include "engine/base/saturate.h"
 #include "engine/repl/peer.h"
 
@@ -22,6 +27,9 @@
 
 #define FLAG_UNUSED 1u
 #define FLAG_SPARSE 2u
+#define FLAG_QUIET 4u
+
+#define QUIET_KEEPALIVE_NS (REPL_QUIET_NS * 5 / 4) /* so that pings make them unnecessary */
 
 static uint64_t now_ns(const struct repl_peer *p)
 {
@@ -31,6 +39,18 @@ static uint64_t now_ns(const struct repl_peer *p)
 bool dormant_is(const struct repl_peer *p)
 {
 	return p->state == PEER_UP && p->dormancy.unused && p->dormancy.peer_unused;
+}
+
+bool dormant_is_quiet(const struct repl_peer *p)
+{
+	return p->state == PEER_UP && p->dormancy.quiet && p->dormancy.peer_quiet;
+}
+
+static bool may_be_quiet(const struct repl_peer *p)
+{
+	return p->opts.timeout_ms * MS_NS >= 2 * KEEPALIVE_NS &&
+	       p->repl->opts.drop_ms * MS_NS <= KEEPALIVE_NS &&
+	       (p->features & ~p->repl->opts.features_off & REPL_FEATURE_QUIET) != 0;
 }
 
 uint64_t dormant_interval_ns(const struct repl_peer *p)
@@ -43,6 +63,8 @@ uint64_t dormant_quiet_ns(const struct repl_peer *p, enum frame_conn conn)
 	uint64_t ns =
 		dormant_is(p) ? dormant_interval_ns(p) / 2 : p->repl->opts.drop_ms * MS_NS / 4;
 
+	if (dormant_is_quiet(p) && !dormant_is(p))
+		return conn == FRAME_CONN_LINK ? QUIET_KEEPALIVE_NS : KEEPALIVE_NS;
 	if (conn == FRAME_CONN_LINK || !p->dormancy.peer_sparse || receipt_has_backlog(p))
 		return ns;
 	return ns * (dormant_is(p) ? DORMANT_SPARSE_FACTOR : SPARSE_FACTOR);
@@ -50,7 +72,8 @@ uint64_t dormant_quiet_ns(const struct repl_peer *p, enum frame_conn conn)
 
 uint64_t dormant_flags(const struct repl_peer *p)
 {
-	return (p->dormancy.unused ? FLAG_UNUSED : 0) | (p->dormancy.sparse ? FLAG_SPARSE : 0);
+	return (p->dormancy.unused ? FLAG_UNUSED : 0) | (p->dormancy.sparse ? FLAG_SPARSE : 0) |
+	       (p->dormancy.quiet ? FLAG_QUIET : 0);
 }
 
 /* A dormant link's timer is seconds away. */
@@ -65,6 +88,13 @@ void dormant_begin(struct repl_peer *p)
 {
 	p->dormancy = (struct peer_dormancy){0};
 	tick_now(p);
+}
+
+void dormant_end(struct repl_peer *p)
+{
+	free(p->sent_repeats);
+	free(p->received_repeats);
+	p->sent_repeats = p->received_repeats = NULL;
 }
 
 void dormant_wake(struct repl_peer *p)
@@ -103,7 +133,13 @@ void dormant_tick(struct repl_peer *p)
 	if (!list_empty(&p->followers) || !list_empty(&p->sources) || p->attach_count != 0 ||
 	    p->question_count != 0)
 		dormant_wake(p);
-	if (p->repl->site_count <= SMALL_CLUSTER_SITES || (p->features & REPL_FEATURE_DORMANT) == 0)
+	if (d->quiet != may_be_quiet(p)) {
+		d->quiet = !d->quiet;
+		d->woken.v = now_ns(p);
+		d->announce = true;
+	}
+	if ((p->repl->site_count <= SMALL_CLUSTER_SITES && !d->quiet) ||
+	    (p->features & REPL_FEATURE_DORMANT) == 0)
 		return;
 	d->announce |= !d->sparse;
 	d->sparse = true;
@@ -120,6 +156,7 @@ void dormant_told(struct repl_peer *p, uint64_t flags)
 
 	p->dormancy.peer_unused = (flags & FLAG_UNUSED) != 0;
 	p->dormancy.peer_sparse = (flags & FLAG_SPARSE) != 0;
+	p->dormancy.peer_quiet = (flags & FLAG_QUIET) != 0;
 	if (was_dormant && !dormant_is(p))
 		tick_now(p);
 }
@@ -128,6 +165,8 @@ bool dormant_is_overdue(const struct repl_peer *p, enum frame_conn conn, uint64_
 {
 	uint64_t silent_ns = conn_silent_ns(p->conns[conn]);
 
+	if (dormant_is_quiet(p) && conn == FRAME_CONN_LINK)
+		return silent_ns > timeout_ns + (p->dormancy.unused ? KEEPALIVE_NS : 0);
 	if (p->dormancy.unused)
 		return conn == FRAME_CONN_LINK &&
 		       silent_ns > timeout_ns + 2 * dormant_interval_ns(p);
@@ -144,6 +183,13 @@ bool repl_link_is_dormant(const struct repl *r, uint32_t link)
 	const struct repl_peer *p = repl_find_peer(r, link);
 
 	return p != NULL && dormant_is(p);
+}
+
+bool repl_link_is_quiet(const struct repl *r, uint32_t link)
+{
+	const struct repl_peer *p = repl_find_peer(r, link);
+
+	return p != NULL && dormant_is_quiet(p);
 }
 
 void repl_link_wake(struct repl *r, uint32_t link)

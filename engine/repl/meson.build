@@ -16,7 +16,7 @@ repl_sources = files(
   'peer_list.c', 'progress.c',
   'readahead.c',
   'receipt.c',
-  'repair.c',
+  'repair.c', 'repeat.c',
   'repl.c',
   'round.c',
   'schedule.c',

@@ -465,7 +465,9 @@ void peer_down(struct repl_peer *p, const char *why)
 		path_session_ended(p);
 	p->state = PEER_IDLE;
 	p->repl->link_changes++;
-	if (was_up && !p->repl->closing && (!list_empty(&p->sources) || !list_empty(&p->followers)))
+	if (was_up && !p->repl->closing &&
+	    (!list_empty(&p->sources) || !list_empty(&p->followers) ||
+	     (p->dormancy.quiet && !p->dormancy.unused)))
 		dormant_wake_all(p->repl);
 	if (was_up && p->dormancy.unused && timer_armed(&p->timer))
 		clock_timer_disarm(p->env->clock, &p->timer); /* it would delay the next attempt */
@@ -481,6 +483,7 @@ void peer_down(struct repl_peer *p, const char *why)
 	peer_end_members(&p->followers, follower_session_ended);
 	peer_end_members(&p->sources, source_session_ended);
 	repair_session_ended(p);
+	dormant_end(p);
 	peer_free_attaches(p);
 	p->retry_at.v = clock_now(p->env->clock).v + p->retry_ms * MS_NS;
 	p->retry_ms = 2 * p->retry_ms < RETRY_MS_MAX ? 2 * p->retry_ms : RETRY_MS_MAX;

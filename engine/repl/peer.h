@@ -45,6 +45,7 @@ enum peer_state {
 struct peer_dormancy {
 	bool unused, peer_unused;
 	bool sparse, peer_sparse; /* it accepts fewer keepalives on the data and bulk connections */
+	bool quiet, peer_quiet;	  /* it accepts the keepalives of a quiet link */
 	bool announce;	      /* the peer has yet to be told of a change */
 	struct mono_ns used;  /* last, by a group or a command */
 	struct mono_ns woken; /* silence before it was permitted */
@@ -67,6 +68,7 @@ struct repl_peer {
 	struct peer_path path;
 	bool tick_late;
 	struct peer_dormancy dormancy;
+	struct repeats *sent_repeats, *received_repeats;
 	struct list_link indexed; /* of repl.index */
 	struct list_link waiting; /* of repl.link_messages */
 	enum peer_state state;
@@ -219,6 +221,8 @@ struct repl_peer *peer_slot(struct repl *r, const struct repl_peer_opts *opts, u
 void peer_index(struct repl_peer *p); /* after its site or shard has changed */
 /* dormant.c */
 bool dormant_is(const struct repl_peer *p);
+bool dormant_is_quiet(const struct repl_peer *p);
+void dormant_end(struct repl_peer *p);
 void dormant_begin(struct repl_peer *p); /* a session */
 void dormant_wake(struct repl_peer *p);
 void dormant_wake_all(struct repl *r);

@@ -52,6 +52,8 @@ bool receipt_has_backlog(const struct repl_peer *p)
 {
 	const struct sched_reports *site = p->schedule.budget.share.reports;
 
+	if (dormant_is_quiet(p)) /* its timeout covers such stalls */
+		return sched_has_backlog(&p->schedule.budget);
 	if (sched_has_backlog(&p->schedule.budget) ||
 	    (!p->dormancy.unused && path_has_mild_loss(p)))
 		return true;

@@ -20,6 +20,7 @@
 #include "engine/base/log.h"
 #include "engine/repl/link.h"
 #include "engine/repl/peer.h"
+#include "engine/repl/repeat.h"
 
 enum { BIT_ACCEPT = 1, BIT_TIMER = 2 };
 
@@ -164,6 +165,7 @@ void repl_abandon(struct repl **repl)
 			conn_abandon(&r->peers[i].conns[k]);
 		conn_abandon(&r->peers[i].probe.conn);
 		peer_free_attaches(&r->peers[i]);
+		dormant_end(&r->peers[i]);
 	}
 	free(r);
 }
@@ -216,6 +218,11 @@ int repl_link_send(struct repl *r, uint32_t site, const struct link_msg *msg)
 		return -ERR_UNSUPPORTED;
 	dormant_note_message(p, msg);
 	h.session = p->session;
+	if (dormant_is_quiet(p) &&
+	    (msg->kind == LINK_PING || msg->kind == LINK_PONG || msg->kind == LINK_VIEW_ASK ||
+	     msg->kind == LINK_ROOM || msg->kind == LINK_ROUTES))
+		return repeat_send(&p->sent_repeats, p->conns[FRAME_CONN_LINK], &h, head,
+				   link_encode(head, msg));
 	return conn_send(p->conns[FRAME_CONN_LINK], &h, head, link_encode(head, msg));
 }
 
@@ -226,7 +233,7 @@ bool repl_link_take(struct repl *r, struct link_msg *ret_msg)
 
 	while ((n = list_pop_front(&r->link_messages)) != NULL) {
 		struct repl_peer *p = container_of(n, struct repl_peer, waiting);
-		struct conn_frame *f;
+		struct conn_frame *f, whole;
 		int rc;
 
 		if (p->state != PEER_UP)
@@ -235,7 +242,10 @@ bool repl_link_take(struct repl *r, struct link_msg *ret_msg)
 		if (f == NULL || f->h.kind != FRAME_LINK)
 			continue;
 		op_wake(&p->op);
-		rc = link_decode(f->head, f->h.head_bytes, ret_msg, &r->link_tail);
+		whole = *f;
+		rc = repeat_resolve(&p->received_repeats, &whole);
+		if (rc == 0)
+			rc = link_decode(whole.head, whole.h.head_bytes, ret_msg, &r->link_tail);
 		conn_consume(p->conns[FRAME_CONN_LINK]);
 		if (rc < 0) {
 			peer_down(p, "received an invalid link message");
@@ -283,7 +293,7 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 	ret->features |=
 		REPL_FEATURE_ROUTES | (r->opts.shard_count != NULL ? REPL_FEATURE_SHARDED : 0);
 	ret->features |= REPL_FEATURE_HOLDERS | REPL_FEATURE_COPIES | REPL_FEATURE_WRITER;
-	ret->features |= REPL_FEATURE_FENCE_HISTORY | REPL_FEATURE_COMPRESS;
+	ret->features |= REPL_FEATURE_FENCE_HISTORY | REPL_FEATURE_COMPRESS | REPL_FEATURE_QUIET;
 	ret->features |= REPL_FEATURE_INHERIT | REPL_FEATURE_UNIQUE | REPL_FEATURE_LINKS;
 	ret->features |= REPL_FEATURE_RENAME | REPL_FEATURE_RESERVE | REPL_FEATURE_RECALL;
 	ret->features |= REPL_FEATURE_CLUSTER | REPL_FEATURE_DORMANT | REPL_FEATURE_SUMMARY;

@@ -16,6 +16,7 @@
 
 #define FEW 4U
 #define MANY 40U
+#define ASYNC_TIMEOUT_MS 10000U /* the default, which makes links quiet */
 #define IDLE_S 10U
 
 static uint64_t counts[SIM_KINDS];
@@ -82,13 +83,19 @@ static void grow_to(uint32_t count)
 	run_for(5 * SEC_NS);
 }
 
-static void start(void)
+static void start_with(uint32_t async_timeout_ms)
 {
 	sim = (struct sim){.kinds = counts, .has_third = true, .has_own = true};
+	sim.async_timeout_ms = async_timeout_ms;
 	group_count = 0;
 	sim_open(&sim, 1);
 	sim.store_opts.memory_bytes = 64U << 20;
 	ck_assert_msg(sim_setup(&sim, 1U << 20), "%s", sim.what);
+}
+
+static void start(void)
+{
+	start_with(0);
 }
 
 static uint64_t steps_at(const struct sim_site *x)
@@ -173,7 +180,7 @@ START_TEST(the_next_ping_reports_a_change_of_an_omitted_group)
 {
 	struct conductor_request q = {.kind = REQUEST_VOLUME_CREATE, .group = "idle0", .name = "v"};
 
-	start();
+	start_with(_i < 4 ? 0 : ASYNC_TIMEOUT_MS);
 	grow_to(FEW);
 	run_for((uint64_t)_i * 250 * MS_NS);
 	*volume_args(&q) = (struct volume_args){.bytes = 1U << 20, .block_bytes = 512};
@@ -205,6 +212,57 @@ START_TEST(silence_is_noticed_as_soon_for_an_omitted_group)
 }
 END_TEST
 
+static const struct conductor_peer *link_from_distant(uint32_t index)
+{
+	return link_of(site_conductor(distant->site), sim.sites[index].id, 0);
+}
+
+static void cut_distant(bool cut)
+{
+	world_cut(sim.sites[0].node, distant->node, cut);
+	world_cut(sim.sites[1].node, distant->node, cut);
+}
+
+START_TEST(quiet_links_confirm_every_group_and_survive_a_pause)
+{
+	uint64_t sessions[2];
+
+	start_with(ASYNC_TIMEOUT_MS);
+	grow_to(MANY);
+	for (uint32_t i = 0; i < 2; i++)
+		sessions[i] = link_from_distant(i)->session;
+	ck_assert_uint_le(entries_during("idle39", 40), 21);
+	cut_distant(true);
+	run_for(2500 * MS_NS); /* simulated TCP may give up after 3 s */
+	cut_distant(false);
+	run_for(20 * SEC_NS);
+	for (uint32_t i = 0; i < 2; i++)
+		ck_assert(link_from_distant(i)->up && link_from_distant(i)->session == sessions[i]);
+	sim_close(&sim);
+}
+END_TEST
+
+START_TEST(quiet_links_notice_the_loss_of_the_pair)
+{
+	const struct group *g;
+
+	start_with(ASYNC_TIMEOUT_MS);
+	grow_to(FEW);
+	run_for((uint64_t)_i * 1300 * MS_NS);
+	g = group_at(distant, "idle0");
+	cut_distant(true);
+	run_for(3 * SEC_NS);
+	ck_assert_uint_gt(clock_now(g->c->env->clock).v - ping_last_heard(g).v,
+			  g->c->o.timers.drop_ms * MS_NS);
+	run_for(7500 * MS_NS);
+	ck_assert(!link_from_distant(0)->up && !link_from_distant(1)->up);
+	cut_distant(false);
+	run_for(15 * SEC_NS);
+	ck_assert_uint_le(entries_during("idle0", IDLE_S), IDLE_S / 2 + 1);
+	sim_close(&sim);
+}
+END_TEST
+
 Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("idle-groups");
@@ -214,8 +272,10 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_loop_test(cases, an_idle_group_takes_about_one_step_a_second_at_each_site, 0, 2);
 	tcase_add_test(cases, creating_a_group_does_not_visit_the_idle_ones);
 	tcase_add_test(cases, pings_omit_an_idle_group_unless_its_rpo_is_short);
-	tcase_add_loop_test(cases, the_next_ping_reports_a_change_of_an_omitted_group, 0, 4);
+	tcase_add_loop_test(cases, the_next_ping_reports_a_change_of_an_omitted_group, 0, 8);
 	tcase_add_test(cases, silence_is_noticed_as_soon_for_an_omitted_group);
+	tcase_add_test(cases, quiet_links_confirm_every_group_and_survive_a_pause);
+	tcase_add_loop_test(cases, quiet_links_notice_the_loss_of_the_pair, 0, 4);
 	suite_add_tcase(suite, cases);
 	return suite;
 }

@@ -215,6 +215,7 @@ struct sim {
 	uint64_t force_bytes; /* of loss that is accepted; 0: unknown */
 	uint32_t asked_site;  /* by a scenario */
 	bool force_taking;    /* the next FAILOVER says --without-quorum */
+	uint32_t async_timeout_ms; /* of the links to the third site; 0: as for the pair */
 	bool has_own;	      /* sites have a file for that; before sim_open */
 	bool force_late;      /* the lost site returns with a clock that is weeks behind */
 	bool force_ended;     /* no room at the lost site for branch and copy: it stays behind */

@@ -166,6 +166,8 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 		if (so.sites[i].id == x->id)
 			continue;
 		p->site = so.sites[i].id;
+		if (p->site == sim_third_id() || x->id == sim_third_id())
+			p->timeout_ms = x->sim->async_timeout_ms;
 		snprintf(p->name, sizeof(p->name), "%s", so.sites[i].name);
 		snprintf(p->address, sizeof(p->address), "tcp:%s:7000", so.sites[i].name);
 		so.peer_count++;

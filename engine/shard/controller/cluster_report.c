@@ -348,7 +348,7 @@ void cluster_reports_progress(struct conductor *c)
 	if (with_dormant)
 		state->dormant_report_at.v = now_ns(c) + DORMANT_REPORT_NS;
 	FOR_EACH_LINK(p, c)
-		if (p->up && (with_dormant || !link_is_dormant(c, p)))
+		if (p->up && (with_dormant || !(link_is_dormant(c, p) || link_is_quiet(c, p))))
 			send_report(c, p->link, false);
 }
 

@@ -18,6 +18,8 @@
 #include "engine/shard/core/private.h"
 
 #define ASK_NS SEC_NS
+#define QUIET_ASK_NS (10 * SEC_NS) /* on a quiet link, about groups that need no answer */
+#define FIRST_ASKS 5u		   /* of a session; the peer may not have a quorum yet */
 #define SCAN_NS MS_NS /* per group: the pause between two looks at all groups */
 
 _Static_assert(FSM_VIEW_BYTES_MAX <= LINK_LARGE_VIEW_BYTES_MAX, "a view fits a message");
@@ -29,9 +31,18 @@ static bool views_is_told(const struct conductor *c)
 
 /* --- the site that asks --- */
 
-static void views_ask_peer(struct conductor *c, uint32_t site, uint32_t link)
+/* Its primary has just confirmed the view, and members report changes unasked. */
+static bool view_is_confirmed(const struct group *g)
+{
+	return g->open_epoch != 0 ||
+	       (g->primary.heard_epoch == g->view.epoch && g->primary.heard_cfg == g->view.cfg &&
+		clock_now(g->c->env->clock).v < g->primary.heard.v + 2 * REPL_QUIET_NS);
+}
+
+static void views_ask_peer(struct conductor *c, uint32_t site, uint32_t link, bool all)
 {
 	struct link_msg *m = &c->msg;
+	bool due = all;
 
 	memset(m, 0, sizeof(*m));
 	m->kind = LINK_VIEW_ASK;
@@ -43,6 +54,9 @@ static void views_ask_peer(struct conductor *c, uint32_t site, uint32_t link)
 		struct group *g = container_of(n, struct group, link);
 		const struct vg_view *v = authority_view(c->site.authority, &g->uuid);
 
+		if (!all && view_is_confirmed(g))
+			continue;
+		due = true;
 		if (v != NULL && v->primary == site && currency_is_secondhand(g))
 			v = NULL; /* so that the primary answers even if it has nothing newer */
 		m->groups[m->group_count++] = (struct link_group){
@@ -55,7 +69,8 @@ static void views_ask_peer(struct conductor *c, uint32_t site, uint32_t link)
 		(void)!repl_link_send(c->repl, link, m);
 		m->group_count = 0;
 	}
-	(void)!repl_link_send(c->repl, link, m); /* an empty one, too: V1 */
+	if (due)
+		(void)!repl_link_send(c->repl, link, m); /* an empty one, too: V1 */
 }
 
 void views_ask(struct conductor *c)
@@ -65,10 +80,17 @@ void views_ask(struct conductor *c)
 	if (!views_is_told(c) || c->repl == NULL || c->stopping)
 		return;
 	FOR_EACH_LINK(p, c) {
+		bool all;
+
 		if (!p->up || now < p->ask_at.v)
 			continue;
 		p->ask_at.v = now + ASK_NS;
-		views_ask_peer(c, p->site, p->link);
+		p->asks = p->ask_session == p->session ? p->asks + 1 : 0;
+		p->ask_session = p->session;
+		all = !link_is_quiet(c, p) || p->asks < FIRST_ASKS || now >= p->ask_all_at.v;
+		if (all)
+			p->ask_all_at.v = now + QUIET_ASK_NS;
+		views_ask_peer(c, p->site, p->link, all);
 	}
 }
 

@@ -135,6 +135,28 @@ void ping_answered(struct conductor *c, const struct link_msg *m)
 	}
 }
 
+static void ping_idle_groups(struct conductor *c, struct link_msg *m)
+{
+	if (m->sent.v < c->pings.next_idle.v || c->stopping)
+		return;
+	c->pings.next_idle.v = m->sent.v + REPL_QUIET_NS;
+	FOR_EACH_LINK(p, c) {
+		if (!link_is_quiet(c, p))
+			continue;
+		m->group_count = 0;
+		LIST_FOR_EACH(n, &c->groups) {
+			m->group_count += ping_list_idle_entry(container_of(n, struct group, link), p,
+							       &m->groups[m->group_count]);
+			if (m->group_count < LINK_GROUPS_MAX)
+				continue;
+			(void)!repl_link_send(c->repl, p->link, m);
+			m->group_count = 0;
+		}
+		if (m->group_count > 0)
+			(void)!repl_link_send(c->repl, p->link, m);
+	}
+}
+
 void pings_send(struct conductor *c)
 {
 	struct link_msg *m = &c->msg;
@@ -156,6 +178,7 @@ void pings_send(struct conductor *c)
 		if (m->group_count > 0)
 			(void)!repl_link_send(c->repl, p->link, m);
 	}
+	ping_idle_groups(c, m);
 	ping_list_sent(c);
 	completion_arm(&c->pings.ping.done, &c->op, W_PING);
 	c->pings.ping.deadline.v = clock_now(c->env->clock).v + c->o.timers.ping_ms * MS_NS;

@@ -11,7 +11,11 @@
  * Between two entries, the peer takes any traffic on the link as a sign that the primary still serves
  * the group.  A primary that stops serving withdraws its offer.  The peer's recovery point advances
  * only with real entries, so a group with a short RPO is never omitted.
+ *
+ * On a quiet link, an entry that has stopped changing is left to a separate ping every REPL_QUIET_NS.
+ * That lists all such groups in a fixed order, so the link sends it as a repetition (repl/repeat.c).
  */
+#include "engine/base/crc.h"
 #include "engine/base/saturate.h"
 #include "engine/shard/group/features.h"
 
@@ -56,9 +60,42 @@ static bool may_omit(const struct group *g, uint32_t site)
 	       !vg_is_demoted(&g->view) && (rpo_s == 0 || rpo_s >= QUIET_RPO_S_MIN);
 }
 
+static bool fill_entry(struct group *g, uint32_t site, bool quiet, struct link_group *ret)
+{
+	const struct replica *r = group_replica(g);
+
+	if (r == NULL)
+		return false;
+	replica_head(r, &ret->head, &ret->commit);
+	ret->granted = g->features->split.notices | (quiet ? PING_QUIET : 0);
+	ret->granted |= store_move_ping_flags(g, site);
+	ret->role = 1;
+	g->ping.offered = g->ping.offered || quiet;
+	return true;
+}
+
+static bool has_settled(struct group *g, uint32_t site, const struct link_group *entry)
+{
+	struct quiet_peer *q = PEER_TABLE_TAKE(g->ping.quiet, &g->view, site);
+	struct mono_ns now = clock_now(g->c->env->clock);
+	uint64_t digest = crc32c(entry, sizeof(*entry));
+
+	if (digest != q->entry_digest)
+		q->changed_at = now;
+	q->entry_digest = digest;
+	return now.v >= q->changed_at.v + REPL_QUIET_NS;
+}
+
+bool ping_list_idle_entry(struct group *g, const struct conductor_peer *p, struct link_group *ret)
+{
+	*ret = (struct link_group){.group = g->uuid, .epoch = g->view.epoch, .cfg = g->view.cfg};
+	return g->eff.ping && vg_site_index(&g->view, p->site) >= 0 &&
+	       group_peer(g, p->site) == p && may_omit(g, p->site) && has_agreed(g, p) &&
+	       fill_entry(g, p->site, true, ret);
+}
+
 bool ping_list_entry(struct group *g, const struct conductor_peer *p, struct link_group *ret)
 {
-	const struct replica *r;
 	uint32_t peer;
 	bool quiet;
 
@@ -73,15 +110,9 @@ bool ping_list_entry(struct group *g, const struct conductor_peer *p, struct lin
 		return g->ping.offered && !vg_is_sync(&g->view, p->site) && has_agreed(g, p);
 	if (!quiet || !has_agreed(g, p))
 		g->ping.due_again |= 1U << peer;
-	r = group_replica(g);
-	if (r == NULL)
-		return false;
-	replica_head(r, &ret->head, &ret->commit);
-	ret->granted = g->features->split.notices | (quiet ? PING_QUIET : 0);
-	ret->granted |= store_move_ping_flags(g, p->site);
-	ret->role = 1;
-	g->ping.offered = g->ping.offered || quiet;
-	return true;
+	return fill_entry(g, p->site, quiet, ret) &&
+	       !(quiet && has_agreed(g, p) && link_is_quiet(g->c, p) &&
+		 has_settled(g, p->site, ret));
 }
 
 void ping_list_sent(struct conductor *c)
@@ -138,5 +169,8 @@ struct mono_ns ping_last_heard(const struct group *g)
 	if (g->primary.quiet_session == 0 || p == NULL || p->session != g->primary.quiet_session ||
 	    g->primary.heard_epoch != g->view.epoch || group_link_status(g, p->site, &link) < 0)
 		return g->primary.heard;
-	return (struct mono_ns){max_u64(heard, min_u64(link.last_heard.v, heard + QUIET_NS_MAX))};
+	heard = max_u64(heard, min_u64(link.last_heard.v, heard + QUIET_NS_MAX));
+	if (link_is_quiet(g->c, p)) /* its silence means nothing until the next ping is due */
+		heard = min_u64(heard + REPL_QUIET_NS, clock_now(g->c->env->clock).v);
+	return (struct mono_ns){heard};
 }

@@ -173,7 +173,8 @@ static void send_round(struct conductor *c, bool full, bool with_dormant)
 
 	FOR_EACH_LINK(p, c) {
 		bool asks = (sites & site_filter(p->site)) != 0;
-		bool offers = full && (with_dormant || p->offer_due || !link_is_dormant(c, p));
+		bool offers = full && (with_dormant || p->offer_due ||
+				       !(link_is_dormant(c, p) || link_is_quiet(c, p)));
 
 		if (!p->up || (!asks && !offers) || !needs_routes(c, conductor_peer(c, p->site)))
 			continue;

@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/group/features.h"
 #include "engine/shard/plan/plan.h"
@@ -29,6 +30,9 @@
 #define WAIT_FLUSH (1u << 20) /* of the group */
 #define PAUSE_MIN_MS 20u
 #define PAUSE_MAX_MS 30000u
+#define QUIET_PAUSE_MAX_MS 3600000u
+#define QUIET_PAGE_MS 10000u
+#define QUIET_PAGE_SNAPSHOTS 8u /* about as many fit a message */
 #define ANSWER_MS 1000u
 #define FIRST_PASS_MS 10000u /* longest delay of a join or a command */
 #define QUEUE_MAX 256u
@@ -370,7 +374,21 @@ static void compare_entry(struct group *g, struct snapshot_scan *s, struct earli
 		pass->lacks.snaps[pass->lacks.named++] = remote.s.uuid;
 }
 
-static void pass_end(struct group *g, struct snapshot_scan *s)
+/*
+ * Changes are announced, so a settled list is read again only as a safeguard.  On a quiet link the pause
+ * grows with the number of messages that such passes take.
+ */
+static uint64_t settled_pause_ms(const struct group *g, const struct snapshot_scan *s,
+				 uint32_t listed)
+{
+	uint64_t pages = (uint64_t)g->c->group_count * (1 + listed / QUIET_PAGE_SNAPSHOTS);
+
+	if (s->pass.lacks.count > 0 || !link_is_quiet(g->c, group_peer(g, s->site)))
+		return PAUSE_MAX_MS;
+	return min_u64(max_u64(pages * QUIET_PAGE_MS, PAUSE_MAX_MS), QUIET_PAUSE_MAX_MS);
+}
+
+static void pass_end(struct group *g, struct snapshot_scan *s, uint32_t listed)
 {
 	/*
 	 * The next request carries the result to the primary, which shows it in `snapshot list`.  It also
@@ -385,7 +403,9 @@ static void pass_end(struct group *g, struct snapshot_scan *s)
 	s->known = true;
 	s->reconciled |= !s->pass.stale;
 	if (!report)
-		s->ask_at.v = now_ns(g) + (s->pass.unsettled ? s->pause_ms : PAUSE_MAX_MS) * MS_NS;
+		s->ask_at.v =
+			now_ns(g) +
+			(s->pass.unsettled ? s->pause_ms : settled_pause_ms(g, s, listed)) * MS_NS;
 	if (!s->pass.unsettled)
 		s->pause_ms = PAUSE_MIN_MS;
 	else if (s->pause_ms * 2 < PAUSE_MAX_MS)
@@ -413,7 +433,7 @@ void snapshot_sync_listed(struct group *g, uint32_t site, const struct earlier_t
 	s->cursor = t->next;
 	s->ask_at.v = 0;
 	if (t->next == 0)
-		pass_end(g, s);
+		pass_end(g, s, t->from + t->count);
 	op_wake(&g->op);
 }
 

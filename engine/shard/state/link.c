@@ -43,6 +43,11 @@ struct conductor_peer *link_of(struct conductor *c, uint32_t site, uint32_t shar
 	return s != NULL ? &s->links[shard] : NULL;
 }
 
+bool link_is_quiet(const struct conductor *c, const struct conductor_peer *p)
+{
+	return p != NULL && p->up && c->repl != NULL && repl_link_is_quiet(c->repl, p->link);
+}
+
 bool link_is_dormant(const struct conductor *c, const struct conductor_peer *p)
 {
 	return p->up && repl_link_is_dormant(c->repl, p->link);

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The bytes that cross the link to a distant site, as a relay counts them: both directions, with TLS."""
+import collections
 import random
+import time
 
 import pytest
 
 from cluster import BUILD, wait_for
-from marks import needs_root
+from marks import full, needs_root
 from postgres import NEEDS_POSTGRESQL, Database
 from volume_data import write_blocks
 from wan import Wan
@@ -122,3 +124,29 @@ def test_a_failback_through_one_site_of_the_pair_sends_each_change_once():
         print(f"{ratio:.2f} per changed byte")
         assert 1 <= ratio <= 1.2
         c.ctl("east", "verify", "pg")
+
+
+@needs_root()
+@pytest.mark.parametrize("groups, mode", [full(1, "stream"), (100, "stream"), full(100, "snapshot")])
+def test_an_idle_pair_and_its_distant_site_exchange_little(groups, mode):
+    with Wan(BUILD, south="distant", size="1GiB", segment="2MiB", zones={"east": "a", "west": "b", "south": "c"}) as c:
+        c.create("1MiB")
+        for i in range(groups):
+            c.ctl("east", "group", "create", f"g{i}", "--sync", "west", "--async", "south", "--mode", mode)
+        samples, total = collections.deque(), 0
+
+        def is_quiet():
+            """For ten seconds, which is the longest period of the regular messages."""
+            nonlocal total
+            total += crossed(c.far)
+            now = time.monotonic()
+            samples.append((now, total))
+            if now < samples[0][0] + 10:
+                return False
+            then, before = samples.popleft()
+            print(rate := round((total - before) / (now - then)), end=" ")
+            return rate <= 2048
+        wait_for("the link carries at most 2 KiB/s", 120, is_quiet)
+        wait_for("south hears the primary of every group", 30, lambda: groups == sum(
+            peer["recovery_point"]["age_seconds"] < 5 for g in c.status("south")["groups"] for peer in g["peers"]
+            if peer["site"] == g["primary"]))

@@ -3,10 +3,12 @@
 #include "engine/repl/compress.h"
 
 #include <malloc.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
+#include "engine/repl/repeat.h"
 #include "engine/sched/policy/bypass.h"
 #include "tests/lib/test_main.h"
 #include "tests/sim/prng.h"
@@ -226,6 +228,30 @@ START_TEST(a_bandwidth_limit_counts_the_bytes_on_the_link)
 }
 END_TEST
 
+static int resolve(struct repeats **table, uint64_t slot, const void *head, uint32_t bytes)
+{
+	struct conn_frame f = {.h = {.lsn = {slot}, .head_bytes = bytes}, .head = head};
+	int rc = repeat_resolve(table, &f);
+
+	if (rc == 0)
+		memcpy(expanded, f.head, f.h.head_bytes);
+	return rc < 0 ? rc : (int)f.h.head_bytes;
+}
+
+START_TEST(a_repeated_link_message_needs_a_filled_slot)
+{
+	struct repeats *table = NULL;
+
+	ck_assert_int_eq(resolve(&table, 128, "kind11111111body", 16), 16);
+	ck_assert_int_eq(resolve(&table, 128, "22222222", 8), 16);
+	ck_assert_mem_eq(expanded, "kind22222222body", 16);
+	ck_assert_int_eq(resolve(&table, 1, "22222222", 8), -ERR_PROTOCOL);
+	ck_assert_int_eq(resolve(&table, 129, data, 16), -ERR_PROTOCOL);
+	ck_assert_int_eq(resolve(&table, 128, data, 2049), -ERR_PROTOCOL);
+	free(table);
+}
+END_TEST
+
 Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("repl/compress");
@@ -243,6 +269,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_loop_test(use, only_an_asynchronous_replica_of_this_version_gets_compressed_data,
 			    0, 3);
 	tcase_add_test(use, a_bandwidth_limit_counts_the_bytes_on_the_link);
+	tcase_add_test(use, a_repeated_link_message_needs_a_filled_slot);
 	suite_add_tcase(suite, use);
 	return suite;
 }
