@@ -68,7 +68,7 @@ int quorum_frame_decode(const uint8_t data[QUORUM_FRAME_BYTES], struct quorum_fr
 	if (magic != FRAME_MAGIC || zero != 0 || f.payload_bytes > QUORUM_PAYLOAD_BYTES_MAX ||
 	    get_u32(&c) != crc32c(data, QUORUM_FRAME_BYTES - 4))
 		return -ERR_CORRUPT;
-	if (f.type < QUORUM_HELLO || f.type > QUORUM_SUMMARY)
+	if (f.type < QUORUM_HELLO || f.type > QUORUM_OFFER)
 		return -ERR_VERSION;
 	*ret = f;
 	return 0;

@@ -43,6 +43,7 @@ enum quorum_frame_type {
 	QUORUM_REPORT = 12,  /* to a member with QUORUM_FEATURE_RELAY */
 	QUORUM_RELAY = 13,   /* the same; payload: a struct quorum_relay, and that of another frame */
 	QUORUM_SUMMARY = 14, /* after the HELLO that answers QUORUM_INVITE_SUMMARY */
+	QUORUM_OFFER = 15,   /* use this connection to reach me; payload: the sender's name and a NUL */
 };
 
 /* Of quorum_hello.features: */

@@ -14,7 +14,7 @@ quorum_sources = files(
   'member/member_probe.c', 'member/member_relay.c', 'member/member_dependence.c', 'fsm/faults.c',
   'raft/memlog.c',
   'rules/membership.c', 'rules/move.c', 'rules/promotion.c',
-  'member/qlink.c', 'member/qlink_call.c',
+  'member/qlink.c', 'member/qlink_call.c', 'member/qlink_check.c', 'member/qlink_offer.c',
   'raft/qlog.c',
   'raft/qlog_load.c',
   'raft/raft_conf.c',

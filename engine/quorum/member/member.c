@@ -110,6 +110,8 @@ static int open_parts(struct member *m, struct disk *disk, const struct member_o
 				.dead_ms = m->election_ms * 2,
 				.is_site = opts->engine != NULL,
 				.join = opts->join,
+				.distant = opts->distant,
+				.contacts = opts->contacts,
 				.summarize = member_summary_encode,
 				.owner = &m->op};
 	struct qlog_opts q = {.format = opts->format};

@@ -44,6 +44,8 @@ struct member_opts {
 	struct mailbox *inbox;	/* of env, or NULL: no engine here */
 	struct mailbox *engine; /* the engine's mailbox (authority_open's inbox), or NULL */
 	bool join;		/* it forms no quorum, and waits for the leader's invitation */
+	bool distant;		/* the others may be unable to connect to it */
+	const char *contacts[QUORUM_MEMBERS_MAX]; /* voters to call for that invitation; NULL: unused */
 	/* Its site id.  0: its raft id, or with `join` the id in the invitation (authority_await_id). */
 	uint32_t site;
 	const struct roster_seed *seed; /* copied; NULL at a witness */

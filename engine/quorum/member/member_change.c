@@ -200,7 +200,7 @@ static void invite(struct member *m, uint32_t id)
 	m->invite_ms = now + AGAIN_MS;
 	memcpy(v.from, m->name[m->self], sizeof(v.from));
 	v.conf = consensus_members(m->consensus, &v.conf_bytes, &v.index);
-	if (qlinks_call(m->links, m->address[id], &v))
+	if (qlinks_call(m->links, m->name[id], m->address[id], &v))
 		m->invited = id;
 }
 
@@ -326,7 +326,7 @@ static bool call(struct member *m, const char *address)
 		return false; /* wait: the answer, or a moment */
 	memcpy(who.from, m->name[m->self], sizeof(who.from));
 	c->call_ms = now + AGAIN_MS;
-	c->calling = qlinks_call(m->links, address, &who);
+	c->calling = qlinks_call(m->links, c->ask.name, address, &who);
 	return false;
 }
 

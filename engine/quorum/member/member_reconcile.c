@@ -214,7 +214,7 @@ static bool call(struct member *m, const struct roster_site *s, bool unseated_on
 	memcpy(v.from, m->name[m->self], sizeof(v.from));
 	if (seat != 0)
 		v.conf = consensus_members(m->consensus, &v.conf_bytes, &v.index);
-	if (qlinks_call(m->links, seat != 0 ? m->address[seat] : s->quorum_address, &v))
+	if (qlinks_call(m->links, s->name, seat != 0 ? m->address[seat] : s->quorum_address, &v))
 		m->roster.calling = s->id;
 	m->roster.calling_index = configuration_index(m);
 	return true;

@@ -264,7 +264,8 @@ static bool call_contacts(struct member *m, struct member_survey *s)
 			break;
 	}
 	if (is_asked(m) && s->next < s->count && member_now_ms(m) >= s->call_ms)
-		s->calling = qlinks_call(m->links, s->contacts[s->next].address, &who);
+		s->calling = qlinks_call(m->links, s->contacts[s->next].name,
+					 s->contacts[s->next].address, &who);
 	return is_asked(m) && s->next == s->count;
 }
 

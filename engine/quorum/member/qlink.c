@@ -52,8 +52,6 @@ static void conn_connected(struct qconn *c);
 static bool conn_received(struct qconn *c);
 static bool conn_frame(struct qconn *c);
 static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint8_t *payload);
-static const char *hello_fault(const struct qlinks *l, const struct quorum_hello *h,
-			       const struct uuid *cluster);
 static void note_refusal(struct qlinks *l, uint32_t id, const char *who, const char *why);
 static bool conn_invited(struct qconn *c, struct qlink_frame *in);
 static bool cluster_fits(struct qlinks *l, uint32_t id, const struct uuid *cluster);
@@ -83,6 +81,8 @@ int qlinks_open(struct env *env, const struct qlinks_opts *opts, struct qlinks *
 		l->opts.address[i] = l->address[i];
 		l->backoff_ms[i] = BACKOFF_MIN_MS;
 	}
+	for (uint32_t i = 0; opts->distant && i < QUORUM_MEMBERS_MAX && opts->contacts[i] != NULL; i++)
+		snprintf(l->contacts[i], sizeof(l->contacts[i]), "%s", opts->contacts[i]);
 	memcpy(l->own_name, l->name[opts->self], sizeof(l->own_name));
 	list_init(&l->conns);
 	list_init(&l->inbox);
@@ -141,23 +141,38 @@ void qlinks_seats(struct qlinks *l, uint32_t self,
 	op_wake(&l->dial_op);
 }
 
-bool qlinks_call(struct qlinks *l, const char *address, const struct quorum_invite *invite)
+struct qconn *qconn_dial(struct qlinks *l, const char *address)
 {
-	int bytes = quorum_invite_encode(invite, l->invite, sizeof(l->invite));
-	struct qconn *c = l->stopping || l->answer.busy || bytes < 0 ? NULL : conn_new(l);
+	struct qconn *c = conn_new(l);
 
 	if (c == NULL)
+		return NULL;
+	c->state = CONN_CONNECT;
+	snprintf(c->connect.address, sizeof(c->connect.address), "%s", address);
+	completion_arm(&c->connect.done, &c->op, WAIT_CONNECT);
+	c->connecting = true;
+	net_connect(l->env->net, &c->connect);
+	return c;
+}
+
+bool qlinks_call(struct qlinks *l, const char *name, const char *address,
+		 const struct quorum_invite *invite)
+{
+	int bytes = quorum_invite_encode(invite, l->invite, sizeof(l->invite));
+	struct qconn *c;
+
+	if (l->stopping || l->answer.busy || bytes < 0)
+		return false;
+	c = qlinks_use_offer(l, name);
+	if (c != NULL)
+		conn_queue(c, QUORUM_INVITE, l->invite, (uint32_t)bytes);
+	else if ((c = qconn_dial(l, address)) == NULL)
 		return false;
 	l->invite_bytes = (uint32_t)bytes;
 	free(l->answer.summary);
 	l->answer = (struct qlinks_answer){.busy = true};
 	c->call = true;
 	c->wants_summary = invite->id == 0 && invite->index == QUORUM_INVITE_SUMMARY;
-	c->state = CONN_CONNECT;
-	snprintf(c->connect.address, sizeof(c->connect.address), "%s", address);
-	completion_arm(&c->connect.done, &c->op, WAIT_CONNECT);
-	c->connecting = true;
-	net_connect(l->env->net, &c->connect);
 	return true;
 }
 
@@ -292,17 +307,18 @@ static bool is_dialed(const struct qlinks *l, uint32_t id)
 static void dial_step(struct op *op)
 {
 	struct qlinks *l = container_of(op, struct qlinks, dial_op);
-	struct mono_ns now = clock_now(l->env->clock), next = {UINT64_MAX};
+	struct mono_ns now = clock_now(l->env->clock), next;
 
 	if (l->stopping) {
 		op_wake(l->opts.owner);
 		return; /* wait: nothing more */
 	}
+	next = qlinks_make_offers(l);
 	for (uint32_t i = 1; i <= QUORUM_PEERS_MAX && l->identified; i++) {
 		if (l->current[i] != NULL || l->address[i][0] == '\0' || !is_dialed(l, i))
 			continue;
 		if (l->dial_at[i].v <= now.v) {
-			struct qconn *c = conn_new(l);
+			struct qconn *c = qconn_dial(l, l->address[i]);
 
 			l->dial_at[i].v = now.v + l->backoff_ms[i] * MS_NS;
 			if (l->backoff_ms[i] < BACKOFF_MAX_MS)
@@ -310,12 +326,6 @@ static void dial_step(struct op *op)
 			if (c != NULL) {
 				c->peer = i;
 				l->current[i] = c;
-				c->state = CONN_CONNECT;
-				snprintf(c->connect.address, sizeof(c->connect.address), "%s",
-					 l->address[i]);
-				completion_arm(&c->connect.done, &c->op, WAIT_CONNECT);
-				c->connecting = true;
-				net_connect(l->env->net, &c->connect);
 				continue;
 			}
 		}
@@ -411,6 +421,8 @@ static void conn_connected(struct qconn *c)
 	c->born = clock_now(c->links->env->clock);
 	if (c->call)
 		conn_queue(c, QUORUM_INVITE, c->links->invite, c->links->invite_bytes);
+	else if (c->offer != NULL)
+		conn_queue(c, QUORUM_OFFER, c->links->own_name, (uint32_t)strlen(c->links->own_name) + 1);
 	else
 		conn_say_hello(c);
 }
@@ -547,6 +559,24 @@ static bool conn_received(struct qconn *c)
 	return conn_frame(c);
 }
 
+/* If we are trying to reach its sender, an offered connection replaces our own. */
+static void conn_offered(struct qconn *c)
+{
+	struct qlinks *l = c->links;
+
+	for (uint32_t i = 1; i < l->opts.self; i++) {
+		if (strcmp(l->name[i], c->offered_by) != 0 || !is_dialed(l, i) || l->peer[i].open)
+			continue;
+		if (l->current[i] != NULL)
+			conn_end(l->current[i]);
+		l->current[i] = c;
+		c->peer = i;
+		c->offered_by[0] = '\0';
+		conn_say_hello(c);
+		return;
+	}
+}
+
 /* A whole frame came: c->frame, c->in. */
 static bool conn_frame(struct qconn *c)
 {
@@ -578,6 +608,10 @@ static bool conn_frame(struct qconn *c)
 		       qconn_answered(c, in->payload, in->bytes);
 	} else if (c->state == CONN_HELLO && c->peer == 0 && c->frame.type == QUORUM_INVITE) {
 		return conn_invited(c, in);
+	} else if (c->state == CONN_HELLO && c->peer == 0 && c->frame.type == QUORUM_OFFER) {
+		good = qconn_take_offer(c, in->payload, in->bytes);
+		if (good)
+			conn_offered(c);
 	} else if (c->state == CONN_HELLO) {
 		good = c->frame.type == QUORUM_HELLO && conn_hello(c, &c->frame, in->payload);
 	} else if (c->frame.session != c->session || c->frame.from != c->peer ||
@@ -635,36 +669,6 @@ static void conn_say_hello(struct qconn *c)
 	conn_queue(c, QUORUM_HELLO, payload, sizeof(payload));
 }
 
-/* The fault of an accepted connection, given that another process may be connected as that member. */
-static const char *duplicate_fault(struct qconn *c, const struct quorum_hello *h, const char *fault,
-				   char *text, size_t bytes)
-{
-	struct qlinks *l = c->links;
-	struct duplicate_attempt attempt = {.process = h->nonce >> 32,
-					    .now = clock_now(l->env->clock),
-					    .timeout_ns = l->opts.dead_ms * MS_NS / 2};
-	enum duplicate_verdict verdict;
-	char from[128];
-
-	if (h->id == 0 || h->id > QUORUM_PEERS_MAX ||
-	    !uuid_equal(&h->disk, &l->peer[h->id].hello.disk) ||
-	    net_peer_named(c->conn, l->name[h->id]) == NET_NAMED_OTHER)
-		return fault;
-	attempt.session_open = l->peer[h->id].open;
-	attempt.session_heard = l->peer[h->id].heard;
-	verdict = duplicate_judge(&l->duplicates[h->id], &attempt);
-	if (verdict != DUPLICATE_YES)
-		return verdict == DUPLICATE_NO
-			       ? fault
-			       : "another process is still connected under this name";
-	l->peer[h->id].duplicated = true;
-	net_peer_name(c->conn, from, sizeof(from));
-	if (strrchr(from, ':') != NULL)
-		*strrchr(from, ':') = '\0'; /* the port changes with each attempt */
-	snprintf(text, bytes, "the process at %.44s is a duplicate; stop it", from);
-	return text;
-}
-
 static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint8_t *payload)
 {
 	struct qlinks *l = c->links;
@@ -675,13 +679,13 @@ static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint
 
 	if (rc == -ERR_CORRUPT)
 		return false;
-	fault = rc < 0 ? "no common protocol version" : hello_fault(l, &h, &f->cluster);
+	fault = rc < 0 ? "no common protocol version" : qlinks_hello_fault(l, &h, &f->cluster);
 	if (rc == 0 && (h.id != f->from || (c->peer != 0 && h.id != c->peer)))
 		fault = "a different member is listening at this address";
 	else if (fault == NULL && net_peer_named(c->conn, h.name) == NET_NAMED_OTHER)
 		fault = "its certificate belongs to another member";
 	if (rc == 0 && c->peer == 0 && !roster_was_removed(l->identity.roster, h.site))
-		fault = duplicate_fault(c, &h, fault, text, sizeof(text));
+		fault = qconn_duplicate_fault(c, &h, fault, text, sizeof(text));
 	if (fault != NULL) {
 		if (rc == 0)
 			qconn_note_stranger(c, &h);
@@ -759,36 +763,6 @@ static bool cluster_fits(struct qlinks *l, uint32_t id, const struct uuid *clust
 	return true;
 }
 
-/* N2: why this hello is refused, or NULL. */
-static const char *hello_fault(const struct qlinks *l, const struct quorum_hello *h,
-			       const struct uuid *cluster)
-{
-	const struct qlinks_identity *me = &l->identity;
-	bool we_formed = !uuid_is_nil(&me->cluster), it_formed = !uuid_is_nil(cluster);
-
-	if (roster_was_removed(me->roster, h->site) &&
-	    (!it_formed || uuid_equal(&me->cluster, cluster)))
-		return QUORUM_REFUSAL_REMOVED;
-	if (h->id == 0 || h->id > QUORUM_PEERS_MAX || h->id == l->opts.self ||
-	    l->name[h->id][0] == '\0')
-		return "it is not a quorum member";
-	if (strcmp(h->name, l->name[h->id]) != 0 ||
-	    (h->members_hash != me->members_hash && !we_formed && !it_formed))
-		return "the configured members differ";
-	/* Once the members have changed, the first day's file no longer matches them. */
-	if (h->members_hash != me->members_hash && we_formed != it_formed)
-		return "the configured members differ; after a reinstallation, run 'twinshore quorum "
-		       "replace'";
-	if (we_formed && it_formed && !uuid_equal(&me->cluster, cluster))
-		return "it belongs to another cluster";
-	if (me->peer[h->id].known && !uuid_equal(&me->peer[h->id].disk, &h->disk))
-		return "its state is unknown to the quorum; run 'twinshore quorum replace'";
-	if (h->lsn < l->peer[h->id].position.lsn || h->seq < l->peer[h->id].position.seq)
-		return "the rejected member is stale; restart it with empty state, run 'twinshore "
-		       "quorum replace'";
-	return NULL;
-}
-
 static void note_refusal(struct qlinks *l, uint32_t id, const char *who, const char *why)
 {
 	char text[sizeof(l->peer[0].refusal)] =
@@ -827,6 +801,7 @@ static void conn_end(struct qconn *c)
 	if (c->state == CONN_ENDING)
 		return;
 	c->state = CONN_ENDING;
+	qconn_offer_ended(c);
 	if (c->call && l->answer.busy) {
 		l->answer.busy = false;
 		l->answer.rc = -ERR_UNREACHABLE;

@@ -29,6 +29,8 @@ struct qlinks_opts {
 	const char *name[QUORUM_PEERS_MAX + 1];
 	bool is_site;	  /* told in HELLO */
 	bool join;	  /* while empty, it connects to nobody */
+	bool distant;	  /* it offers connections (qlink_offer.c) */
+	const char *const *contacts; /* with `distant`, as in member_opts; copied */
 	uint32_t ping_ms; /* while a session is open */
 	uint32_t dead_ms; /* nothing heard: the session ends */
 	/* Allocates the payload of a SUMMARY, and returns its size or an error. */
@@ -114,7 +116,8 @@ void qlinks_seats(struct qlinks *l, uint32_t self,
 		  const struct qlinks_seat seat[QUORUM_PEERS_MAX + 1]);
 
 /* Ask who is at an address, or invite it; one at a time.  The owner is woken; qlinks_answer tells.  false: not now. */
-bool qlinks_call(struct qlinks *l, const char *address, const struct quorum_invite *invite);
+bool qlinks_call(struct qlinks *l, const char *name, const char *address,
+		 const struct quorum_invite *invite);
 const struct qlinks_answer *qlinks_answer(const struct qlinks *l);
 const struct qlinks_stranger *qlinks_stranger(const struct qlinks *l); /* NULL: none */
 

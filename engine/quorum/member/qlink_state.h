@@ -6,6 +6,7 @@
 #include "engine/base/duplicate.h"
 #include "engine/port/clock.h"
 #include "engine/port/net.h"
+#include "engine/quorum/fsm/members_ask.h"
 #include "engine/quorum/member/qlink.h"
 
 enum conn_state { CONN_CONNECT, CONN_HELLO, CONN_OPEN, CONN_ENDING };
@@ -17,6 +18,11 @@ struct out_frame {
 	uint8_t data[];
 };
 
+struct qlink_offer {
+	bool pending;	    /* there is a connection for it */
+	struct mono_ns due; /* of the next one; 0: none is wanted */
+};
+
 struct qconn {
 	struct op op;
 	struct list_link link;
@@ -24,7 +30,9 @@ struct qconn {
 	enum conn_state state;
 	uint32_t peer; /* 0: accepted, not known yet, or a call */
 	bool call;     /* says INVITE in the place of HELLO, and ends with the answer */
-	bool wants_summary, in_summary; /* a call asks for one; it is being sent or received */
+	bool wants_summary, in_summary;	    /* a call asks for one; it is being sent or received */
+	struct qlink_offer *offer;	    /* we opened it, but act as if we had accepted it */
+	char offered_by[QUORUM_NAME_BYTES]; /* the reverse, until we use it */
 	struct net_conn *conn;
 	struct net_connect_req connect;
 	struct net_io_req recv, send;
@@ -59,6 +67,8 @@ struct qlinks {
 	struct qconn *current[QUORUM_PEERS_MAX + 1]; /* dialing or open */
 	struct mono_ns dial_at[QUORUM_PEERS_MAX + 1];
 	uint32_t backoff_ms[QUORUM_PEERS_MAX + 1];
+	char contacts[QUORUM_MEMBERS_MAX][QLINK_ADDRESS_BYTES];
+	struct qlink_offer member_offers[QUORUM_PEERS_MAX + 1], contact_offers[QUORUM_MEMBERS_MAX];
 	uint64_t generations;
 	uint32_t process; /* random, never 0: the upper half of every nonce that we send */
 	struct duplicate_guard duplicates[QUORUM_PEERS_MAX + 1];
@@ -71,6 +81,21 @@ struct qlinks {
 	uint8_t invite[QUORUM_INVITE_BYTES_MAX]; /* of the call under way */
 	uint32_t invite_bytes;
 };
+
+/* qlink.c */
+struct qconn *qconn_dial(struct qlinks *l, const char *address); /* NULL: too many connections */
+
+/* qlink_check.c */
+const char *qlinks_hello_fault(const struct qlinks *l, const struct quorum_hello *h,
+			       const struct uuid *cluster);
+const char *qconn_duplicate_fault(struct qconn *c, const struct quorum_hello *h, const char *fault,
+				  char *text, size_t bytes);
+
+/* qlink_offer.c */
+struct mono_ns qlinks_make_offers(struct qlinks *l); /* when to call it again, or UINT64_MAX */
+void qconn_offer_ended(struct qconn *c);
+bool qconn_take_offer(struct qconn *c, const uint8_t *payload, uint32_t bytes); /* false: invalid */
+struct qconn *qlinks_use_offer(struct qlinks *l, const char *name); /* NULL: it has made none */
 
 /* qlink_call.c */
 /* Takes the HELLO that answers a call.  Returns true if a SUMMARY follows. */
