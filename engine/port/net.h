@@ -85,6 +85,7 @@ struct net_ops {
 	void (*peer_subject)(struct net_conn *c, char *text, uint32_t bytes);
 	bool (*count_packets)(struct net_conn *c, struct packet_counts *ret); /* may be NULL */
 	bool (*backlog)(struct net_conn *c, struct net_backlog *ret);	      /* may be NULL */
+	bool (*tolerate_loss)(struct net_conn *c);			      /* may be NULL */
 	bool (*host_id)(struct net *net, uint8_t ret[NET_HOST_ID_BYTES]);     /* may be NULL */
 	/* Both are NULL for connections that can never carry a descriptor. */
 	void (*send_stream)(struct net_conn *c, struct net_conn *stream, struct net_io_req *req);
@@ -167,6 +168,12 @@ static inline void net_peer_name(struct net_conn *c, char *text, uint32_t bytes)
 static inline bool net_count_packets(struct net_conn *c, struct packet_counts *ret)
 {
 	return c->ops->count_packets != NULL && c->ops->count_packets(c, ret);
+}
+
+/* Select a congestion control that does not take each lost packet for a full link.  False: refused. */
+static inline bool net_tolerate_loss(struct net_conn *c)
+{
+	return c->ops->tolerate_loss == NULL || c->ops->tolerate_loss(c);
 }
 
 /* False for a stream that passes no network card. */

@@ -117,6 +117,13 @@ static bool tls_conn_backlog(struct net_conn *conn, struct net_backlog *ret)
 	return c->below != NULL && net_backlog(c->below, ret);
 }
 
+static bool tls_conn_tolerate_loss(struct net_conn *conn)
+{
+	struct tls_conn *c = container_of(conn, struct tls_conn, conn);
+
+	return c->below == NULL || net_tolerate_loss(c->below);
+}
+
 const struct net_ops tls_conn_ops = {
 	.send = tls_conn_send,
 	.recv = tls_conn_recv,
@@ -129,6 +136,7 @@ const struct net_ops tls_conn_ops = {
 	.move = tls_conn_move,
 	.count_packets = tls_conn_count_packets,
 	.backlog = tls_conn_backlog,
+	.tolerate_loss = tls_conn_tolerate_loss,
 	.peer_subject = tls_conn_peer_subject,
 	.recv_stream = tls_recv_stream,
 };

@@ -129,6 +129,14 @@ int socket_open(struct uring_loop *loop, int fd, struct net_conn **ret_conn)
 	return 0;
 }
 
+bool socket_tolerate_loss(struct net_conn *conn)
+{
+	static const char name[] = "bbr";
+
+	return setsockopt(container_of(conn, struct conn, conn)->fd, IPPROTO_TCP, TCP_CONGESTION,
+			  name, sizeof(name) - 1) == 0;
+}
+
 void socket_close(struct net_conn **conn)
 {
 	struct conn *c = container_of(*conn, struct conn, conn);

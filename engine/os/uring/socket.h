@@ -29,6 +29,7 @@ void socket_shutdown(struct net_conn *conn);
 void socket_close(struct net_conn **conn);
 bool socket_peer_closed(struct net_conn *conn);
 bool socket_count_packets(struct net_conn *conn, struct packet_counts *ret);
+bool socket_tolerate_loss(struct net_conn *conn);
 bool socket_backlog(struct net_conn *conn, struct net_backlog *ret);
 void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes);
 
