@@ -8,6 +8,7 @@
 #include "engine/os/posix/address.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <stddef.h>
@@ -15,6 +16,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <unistd.h>
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
@@ -194,4 +196,39 @@ void address_format(const struct address_socket *socket, char *text, uint32_t by
 		snprintf(text, bytes, "unknown");
 	else
 		snprintf(text, bytes, sa->sa_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host, port);
+}
+
+bool address_may_be_translated(const struct address *address)
+{
+	static const struct {
+		uint8_t first, second, bits;
+	} local[] = {{0, 0, 8},	     {10, 0, 8},    {100, 64, 10}, {127, 0, 8},
+		     {169, 254, 16}, {172, 16, 12}, {192, 168, 16}};
+	uint8_t b[4];
+
+	if (address->is_unix || inet_pton(AF_INET, address->host, b) != 1)
+		return false;
+	for (size_t i = 0; i < sizeof(local) / sizeof(local[0]); i++)
+		if (b[0] == local[i].first && (b[1] ^ local[i].second) >> (16 - local[i].bits) == 0)
+			return false;
+	return true;
+}
+
+bool address_is_missing(const struct address *address)
+{
+	struct address_socket sockets[ADDRESS_RESOLVED_MAX];
+	const struct sockaddr *own = (const void *)sockets[0].storage;
+	struct address any_port = *address;
+	bool missing;
+	int fd;
+
+	any_port.port = 0;
+	if (address->is_unix || !address->numeric || address_resolve(&any_port, true, sockets) < 1)
+		return false;
+	fd = socket(own->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return false;
+	missing = bind(fd, own, sockets[0].bytes) < 0 && errno == EADDRNOTAVAIL;
+	close(fd);
+	return missing;
 }

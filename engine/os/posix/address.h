@@ -34,6 +34,12 @@ MUST_CHECK int address_parse_for_port(const char *text, struct address *ret_addr
 /* It stays within this machine: unix, 127.0.0.0/8, ::1 or "localhost". */
 bool address_is_loopback(const struct address *address);
 
+/* A public IPv4 address, which a cloud or a router often translates to a private one. */
+bool address_may_be_translated(const struct address *address);
+
+/* A numeric address that none of this machine's interfaces has. */
+bool address_is_missing(const struct address *address);
+
 /*
  * Socket addresses of it, at most ADDRESS_RESOLVED_MAX: a count, or -ERR_UNRESOLVED (no such
  * name).  IPv6 and IPv4 alternate, so that a filtered family never hides the other.

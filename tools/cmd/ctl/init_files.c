@@ -31,12 +31,13 @@ void init_print_address(FILE *out, const char *host, int port)
 	fprintf(out, strchr(host, ':') != NULL ? "'[%s]:%d'" : "'%s:%d'", host, port);
 }
 
-/* A machine's own host name often resolves to a loopback address, so it is not used for listening. */
+/* A machine's own host name often resolves to a loopback address, and it may lack its public address. */
 static void print_listener(FILE *out, const char *prefix, const struct init_machine *m, int port)
 {
+	bool is_own = m->address.numeric && !address_may_be_translated(&m->address);
+
 	fputs(prefix, out);
-	init_print_address(out, m->address.numeric ? m->address.host : "0.0.0.0",
-			   port + m->port_offset);
+	init_print_address(out, is_own ? m->address.host : "0.0.0.0", port + m->port_offset);
 	fputc('\n', out);
 }
 
