@@ -18,7 +18,7 @@ base_sources = files(
   'pack_stream.c',
   'placeholder.c',
   'quantity.c',
-  'size.c',
+  'rate_hours.c', 'size.c',
   'suggest.c',
   'utf8.c',
   'uuid.c',

@@ -114,6 +114,7 @@ struct config {
 	uint32_t nbd_allow_count;
 	uint32_t nbd_cluster_allow; /* enum config_cluster_allow */
 	char replication_listen[CONFIG_ADDRESS_BYTES];
+	char bandwidth[64]; /* for rate_hours_parse */
 	struct config_place sites[CLUSTER_SITES_MAX]; /* count 0: a site alone */
 	uint32_t site_count;
 	struct config_place moved_sites[CLUSTER_SITES_MAX];
@@ -121,6 +122,8 @@ struct config {
 	uint32_t site_self; /* index of this site in sites */
 	bool join;	    /* the id comes from the quorum; `sites` may have only this one */
 	char quorum_listen[CONFIG_ADDRESS_BYTES];
+	char contacts[CONFIG_MEMBERS_MAX][CONFIG_ADDRESS_BYTES];
+	uint32_t contact_count;
 	struct config_place members[CONFIG_MEMBERS_MAX];
 	uint32_t member_count;
 	uint32_t member_self; /* index of this process in members; its raft id is one more */

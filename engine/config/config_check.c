@@ -21,6 +21,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/base/rate_hours.h"
 #include "engine/config/certs.h"
 #include "engine/config/config_access.h"
 #include "engine/config/config_stores.h"
@@ -169,12 +170,30 @@ static int check_moved_sites(struct config *c, const struct config_notes *n)
 	return check_places(c, n, "moved_sites[]", c->moved_sites, c->moved_site_count);
 }
 
+static int check_bandwidth(const struct config *c, const struct config_notes *n)
+{
+	uint16_t minutes[2];
+	uint64_t bytes_s;
+
+	if (c->bandwidth[0] == '\0' || quantity_is_off(c->bandwidth) ||
+	    quantity_is_unlimited(c->bandwidth) ||
+	    (rate_hours_parse(c->bandwidth, &bytes_s, minutes) == 0 && bytes_s >= 1024 &&
+	     bytes_s <= 1ull << 40))
+		return 0;
+	return config_fail(n, line_of(n, "replication.bandwidth", 0), "replication.bandwidth",
+			   "invalid value '%.40s': expected off, or 1KiB/s to 1TiB/s with optional "
+			   "hours, as in 50MiB/s@08:00-18:00",
+			   c->bandwidth);
+}
+
 static int check_site(struct config *c, const struct config_notes *n)
 {
 	int rc = check_places(c, n, "sites[]", c->sites, c->site_count);
 
 	if (rc == 0)
 		rc = check_moved_sites(c, n);
+	if (rc == 0)
+		rc = check_bandwidth(c, n);
 	if (rc == 0 && c->join)
 		rc = check_join(c, n);
 	if (rc < 0)
@@ -552,6 +571,9 @@ static int check_secrecy(const struct config *c, const struct config_notes *n)
 			return secrecy_fail(n, "moved_sites[].quorum_address", i,
 					    p->quorum_address);
 	}
+	for (uint32_t i = 0; i < c->contact_count; i++)
+		if (!stays_here(c->contacts[i]))
+			return secrecy_fail(n, "quorum.contacts[]", i, c->contacts[i]);
 	if (!stays_here(c->replication_listen))
 		return secrecy_fail(n, "replication.listen", 0, c->replication_listen);
 	if (!stays_here(c->quorum_listen))

@@ -218,6 +218,9 @@ static int quorum_open_member(struct quorum_thread *q, struct uring_loop *loop, 
 						      : !has_data)
 			o.preferred = m->name;
 	}
+	o.distant = q->config->contact_count != 0 || q->config->sites[q->config->site_self].async;
+	for (uint32_t i = 0; i < q->config->contact_count; i++)
+		o.contacts[i] = q->config->contacts[i];
 	if (!config_is_listed_member(q->config))
 		peers[o.member_count++] = (struct member_peer){q->config->name, ""};
 	int rc = quorum_open_seal(q, loop);

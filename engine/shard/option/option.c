@@ -13,6 +13,7 @@
 #include <strings.h>
 
 #include "engine/base/err.h"
+#include "engine/base/rate_hours.h"
 #include "engine/base/size.h"
 #include "engine/base/suggest.h"
 
@@ -170,20 +171,14 @@ static int parse_rate_with_hours(const struct option_row *o, const char *text, v
 				 struct option_remark *remark)
 {
 	const char *at = strchr(text, '@');
-	char rate[OPTION_TEXT_BYTES], digits[4][3], more;
-	uint64_t n[4] = {0};
-	bool valid = sscanf(at, "@ %2[0-9]:%2[0-9] - %2[0-9]:%2[0-9] %c", digits[0], digits[1],
-			    digits[2], digits[3], &more) == 4;
+	char rate[OPTION_TEXT_BYTES];
+	uint16_t minutes[2];
 
-	for (uint32_t i = 0; valid && i < 4; i += 2) {
-		valid = number_parse(digits[i], &n[i]) == 0 &&
-			number_parse(digits[i + 1], &n[i + 1]) == 0 && n[i + 1] < 60 &&
-			n[i] * 60 + n[i + 1] <= VG_DAY_MIN;
-		option_set(&o->field[1 + i / 2], values, (n[i] * 60 + n[i + 1]) % VG_DAY_MIN);
-	}
-	if (!valid || option_get(&o->field[1], values) == option_get(&o->field[2], values))
+	if (hours_parse(at, minutes) < 0)
 		return OPTION_REMARK(-ERR_INVALID,
 				     "expected two different times, as in 50MiB/s@08:00-18:00");
+	option_set(&o->field[1], values, minutes[0]);
+	option_set(&o->field[2], values, minutes[1]);
 	snprintf(rate, sizeof(rate), "%.*s", (int)(at - text), text);
 	return parse_number(o, rate, values, remark);
 }

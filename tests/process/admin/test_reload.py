@@ -56,6 +56,7 @@ def changes(s):
         "discard": False, "replication.compress": False,
         "scrub.bandwidth": "1MiB", "protect.state": s.path("protect"), "hooks.directory": s.path(""),
         "hooks.timeout": "5s",
+        "replication.bandwidth": "1MiB/s", "quorum.contacts": ["127.0.0.1:9"],
         "threads": 2, "timers.preset": "far", "timers.heartbeat": "50ms", "timers.election": "1s",
         "timers.ping": "50ms", "timers.vote_timeout": "5m",
         "timers.peer_drop": "500ms", "timers.peer_slow": "100ms", "timers.async_timeout": "5s",
