@@ -21,15 +21,15 @@ struct lag_sample {
 struct lag {
 	struct lag_sample samples[LAG_SAMPLES];
 	uint32_t count;
-	uint64_t every_ns;
+	struct lag_sample base; /* the samples cover all that was committed after its end */
 };
 
 /* Committed up to `commit` now.  A commit that has not moved changes nothing. */
 void lag_note(struct lag *l, struct lsn commit, struct mono_ns now, struct wall_ns wall);
 /* Nobody will be asked about below `lsn` any more. */
 void lag_forget(struct lag *l, struct lsn lsn);
-/* Age in ns of the oldest write beyond `durable` that is committed; 0: none.  At most twice the present
- * resolution too much, never too little. */
+/* Age in ns of the oldest write beyond `durable` that is committed; 0: none.  Never too little, provided
+ * that lag_time knows `durable`. */
 uint64_t lag_age_ns(const struct lag *l, struct lsn durable, struct mono_ns now);
 /* Wall clock of the newest write at or below `durable`, 0: not known. */
 struct wall_ns lag_time(const struct lag *l, struct lsn durable);

@@ -52,12 +52,27 @@ START_TEST(a_long_lag_is_bounded_and_never_told_too_small)
 
 		exact = (3600000 - ms - 20) * MS_NS; /* of the next write */
 		ck_assert_uint_ge(age, exact);
-		ck_assert_uint_le(age, exact + 2 * l.every_ns);
+		ck_assert_uint_le(age, exact + 3600 * SEC_NS / 32);
 	}
 	lag_forget(&l, LSN(3600000));
 	ck_assert_uint_le(l.count, 1);
-	ck_assert_uint_eq(l.every_ns, LAG_EVERY_NS);
 	ck_assert_uint_ne(lag_time(&l, LSN(3600000)).v, 0);
+}
+END_TEST
+
+START_TEST(a_silent_peer_keeps_its_time_and_does_not_blur_the_others)
+{
+	struct lag l = {0};
+	uint64_t ms;
+
+	lag_note(&l, LSN(1), AT(1), WALL(1));
+	for (ms = 5; ms < 3600000; ms += 25) {
+		lag_note(&l, LSN(ms), AT(ms), WALL(ms));
+		lag_forget(&l, LSN(1));
+	}
+	ck_assert_uint_eq(lag_time(&l, LSN(1)).v, WALL(1).v);
+	ck_assert_uint_eq(lag_age_ns(&l, LSN(1), AT(ms)), (ms - 1) * MS_NS);
+	ck_assert_uint_le(lag_age_ns(&l, LSN(ms - 200), AT(ms)), 250 * MS_NS);
 }
 END_TEST
 
@@ -69,6 +84,7 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(t, what_a_peer_lacks_has_the_age_of_its_oldest_write);
 	tcase_add_test(t, writes_within_one_sample_have_the_time_of_the_first);
 	tcase_add_test(t, a_long_lag_is_bounded_and_never_told_too_small);
+	tcase_add_test(t, a_silent_peer_keeps_its_time_and_does_not_blur_the_others);
 	suite_add_tcase(s, t);
 	return s;
 }
