@@ -14,6 +14,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "proto/cursor.h"
+#include "proto/repl_fields.h"
 #include "proto/labels.h"
 #include "proto/record.h"
 
@@ -71,14 +72,6 @@ static const struct kind_rule kind_rules[] = {
 };
 
 static const struct kind_rule *kind_rule(uint32_t kind);
-static void put_text(struct cursor *c, const char *text, uint32_t bytes);
-static void get_text(struct cursor *c, char *ret, uint32_t ret_bytes, uint32_t bytes);
-static void put_epoch(struct cursor *c, const struct epoch *e);
-static struct epoch get_epoch(struct cursor *c);
-static void put_epochs(struct cursor *c, const struct frame_epoch *epochs, uint32_t count);
-static int get_epochs(struct cursor *c, struct frame_epoch *ret, uint32_t count);
-static uint32_t used(const struct cursor *c, const uint8_t *out);
-static int whole(const struct cursor *c);
 
 void frame_header_encode(uint8_t out[FRAME_HEADER_BYTES], const struct frame_header *h,
 			 const void *head)
@@ -269,6 +262,8 @@ uint32_t frame_attach_encode(uint8_t out[FRAME_ATTACH_BYTES_MAX], const struct f
 	put_u64(&c, m->window_bytes);
 	put_u32(&c, m->epoch_count);
 	put_epochs(&c, m->epochs, m->epoch_count);
+	if (m->purpose != FRAME_ATTACH_SNAPSHOT && m->newest.v != 0)
+		put_u64(&c, m->newest.v);
 	if (m->purpose == FRAME_ATTACH_SNAPSHOT)
 		put_bytes(&c, m->snapshot.b, sizeof(m->snapshot.b));
 	if (m->purpose == FRAME_ATTACH_SNAPSHOT && !uuid_is_nil(&m->base))
@@ -298,6 +293,11 @@ int frame_attach_decode(const uint8_t *in, uint32_t bytes, struct frame_attach *
 		return -ERR_PROTOCOL;
 	if (ret->commit.v > ret->tail.v || ret->fold.v > ret->commit.v)
 		return -ERR_PROTOCOL;
+	if (ret->purpose != FRAME_ATTACH_SNAPSHOT && cursor_left(&c) != 0) {
+		ret->newest.v = get_u64(&c);
+		if (ret->newest.v == 0)
+			return -ERR_PROTOCOL;
+	}
 	if (ret->purpose == FRAME_ATTACH_SNAPSHOT)
 		get_bytes(&c, ret->snapshot.b, sizeof(ret->snapshot.b));
 	if (ret->purpose == FRAME_ATTACH_SNAPSHOT && cursor_left(&c) != 0) {
@@ -831,73 +831,4 @@ static const struct kind_rule *kind_rule(uint32_t kind)
 		if ((uint32_t)kind_rules[i].kind == kind)
 			return &kind_rules[i];
 	return NULL;
-}
-
-static void put_text(struct cursor *c, const char *text, uint32_t bytes)
-{
-	uint32_t text_bytes = (uint32_t)strnlen(text, bytes - 1);
-
-	put_bytes(c, text, text_bytes);
-	put_zeroes(c, bytes - text_bytes);
-}
-
-/* `bytes` on the wire, terminated or not; what cannot be printed becomes '?'. */
-static void get_text(struct cursor *c, char *ret, uint32_t ret_bytes, uint32_t bytes)
-{
-	const uint8_t *p = cursor_skip(c, bytes);
-	uint32_t i = 0;
-
-	for (; p != NULL && i < bytes && i + 1 < ret_bytes && p[i] != 0; i++)
-		ret[i] = p[i] >= ' ' && p[i] < 127 ? (char)p[i] : '?';
-	ret[i] = '\0';
-}
-
-static void put_epoch(struct cursor *c, const struct epoch *e)
-{
-	put_u64(c, e->number);
-	put_u64(c, e->incarnation);
-	put_u32(c, e->site);
-}
-
-static struct epoch get_epoch(struct cursor *c)
-{
-	struct epoch e = {0};
-
-	e.number = get_u64(c);
-	e.incarnation = get_u64(c);
-	e.site = get_u32(c);
-	return e;
-}
-
-static void put_epochs(struct cursor *c, const struct frame_epoch *epochs, uint32_t count)
-{
-	for (uint32_t i = 0; i < count; i++) {
-		put_epoch(c, &epochs[i].epoch);
-		put_u64(c, epochs[i].first.v);
-	}
-}
-
-static int get_epochs(struct cursor *c, struct frame_epoch *ret, uint32_t count)
-{
-	if (count > FRAME_EPOCHS_MAX || cursor_left(c) < count * FRAME_EPOCH_BYTES)
-		return -ERR_PROTOCOL;
-	for (uint32_t i = 0; i < count; i++) {
-		ret[i].epoch = get_epoch(c);
-		ret[i].first.v = get_u64(c);
-		if (i > 0 && (ret[i].epoch.number <= ret[i - 1].epoch.number ||
-			      ret[i].first.v <= ret[i - 1].first.v))
-			return -ERR_PROTOCOL;
-	}
-	return 0;
-}
-
-static uint32_t used(const struct cursor *c, const uint8_t *out)
-{
-	assert(cursor_ok(c)); /* F1 */
-	return (uint32_t)(c->at - out);
-}
-
-static int whole(const struct cursor *c)
-{
-	return cursor_ok(c) && cursor_left(c) == 0 ? 0 : -ERR_PROTOCOL;
 }

@@ -152,6 +152,7 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_PURGE (1ull << 43)		/* purges kept data when asked, and asks */
 #define REPL_FEATURE_SERVICES (1ull << 42)	/* answers the runners of services */
 #define REPL_FEATURE_HOLDERS (1ull << 40)	/* honors several holders of a volume */
+#define REPL_FEATURE_ATTACH_TIME (1ull << 34) /* reads frame_attach.newest */
 #define REPL_FEATURE_WRITER (1ull << 41) /* records and honors the writer of an exclusive volume */
 #define REPL_FEATURE_FENCE_HISTORY (1ull << 37) /* maintains and honors proto/fence_labels.h */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
@@ -203,6 +204,7 @@ struct frame_attach {
 	struct frame_epoch epochs[FRAME_EPOCHS_MAX]; /* oldest first */
 	struct uuid snapshot;			     /* FRAME_ATTACH_SNAPSHOT; else nil */
 	struct uuid base; /* with it: a snapshot from which the follower takes a delta, or nil */
+	struct wall_ns newest; /* for other purposes: of its last committed record; 0: not sent */
 };
 uint32_t frame_attach_encode(uint8_t out[FRAME_ATTACH_BYTES_MAX], const struct frame_attach *m);
 MUST_CHECK int frame_attach_decode(const uint8_t *in, uint32_t bytes, struct frame_attach *ret);

@@ -88,18 +88,11 @@ void base_acked(struct base_copy *b, uint64_t bytes)
 	op_wake(&b->op);
 }
 
-uint64_t base_bytes_left(const struct base_copy *b)
+struct copy_amount base_amount(const struct base_copy *b)
 {
-	uint64_t all = b->source->full->base_bytes;
+	uint64_t all = b->end_sent ? b->sent_bytes : b->source->full->base_bytes;
 
-	return b->acked_bytes < all && !b->end_sent ? all - b->acked_bytes : 0;
-}
-
-double base_part(const struct base_copy *b)
-{
-	uint64_t all = b->source->full->base_bytes;
-
-	return b->end_sent || all == 0 ? 1 : (double)b->acked_bytes / (double)all;
+	return (struct copy_amount){b->sent_bytes, all > b->sent_bytes ? all - b->sent_bytes : 0};
 }
 
 void base_room(struct base_copy *b)

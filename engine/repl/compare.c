@@ -81,8 +81,8 @@ struct compare {
 	uint32_t reading;
 	uint64_t sent_bytes; /* of blocks */
 	bool end_sent;
-	/* how far the follower has come, in blocks of the volumes in order: for the estimate */
-	uint64_t at, blocks;
+	struct compare_survey survey;
+	uint64_t read_blocks; /* to be sent */
 	struct frame_compare_told told; /* scratch */
 	uint8_t head[FRAME_COMPARE_TOLD_BYTES_MAX];
 	struct timer timer;
@@ -121,9 +121,6 @@ int compare_open(struct repl_source *s, struct compare **ret_compare)
 		c->slots[i].compare = c;
 		op_init(&c->slots[i].op, s->env->ready, compare_slot_step);
 	}
-	for (uint32_t i = 0; i < s->full->volume_count; i++)
-		if (!s->full->volumes[i].deleted)
-			c->blocks += s->full->volumes[i].bytes / BLOCK_BYTES;
 	replica_status(s->replica, &st);
 	if (s->to == NULL && st.fold.v < s->base_lsn.v) { /* A2; of a snapshot all is folded */
 		c->folding = true;
@@ -182,38 +179,11 @@ void compare_abandon(struct compare **c)
 	*c = NULL;
 }
 
-/* The part of the volumes that was not walked yet, at the rate of what was sent for the part that was. */
-uint64_t compare_bytes_left(const struct compare *c)
+struct copy_amount compare_amount(const struct compare *c)
 {
-	uint64_t left = c->at < c->blocks ? c->blocks - c->at : 0;
-	uint64_t used = c->source->full->base_bytes;
-
-	if (c->end_sent || c->blocks == 0)
-		return 0;
-	if (c->at < c->blocks / 64)
-		return used / c->blocks * left; /* nothing is known yet */
-	return (uint64_t)((double)c->sent_bytes / (double)c->at * (double)left);
-}
-
-double compare_part(const struct compare *c)
-{
-	return c->end_sent || c->blocks == 0 ? 1 : (double)c->at / (double)c->blocks;
-}
-
-/* Where in the volumes a question is. */
-static void compare_progress(struct compare *c, const struct frame_compare_ask *ask)
-{
-	const struct frame_full *full = c->source->full;
-	uint64_t at = 0;
-
-	if (ask->kind != COMPARE_SUMS)
-		return;
-	for (uint32_t i = 0; i < full->volume_count && full->volumes[i].slot < ask->volume; i++)
-		if (!full->volumes[i].deleted)
-			at += full->volumes[i].bytes / BLOCK_BYTES;
-	at += ask->index * LEAF_BLOCKS;
-	if (at > c->at)
-		c->at = at;
+	if (c->end_sent)
+		return (struct copy_amount){.done = c->read_blocks * BLOCK_BYTES};
+	return compare_survey_amount(&c->survey, c->source->full, c->read_blocks);
 }
 
 int compare_asked(struct compare *c, const struct conn_frame *f)
@@ -234,7 +204,7 @@ int compare_asked(struct compare *c, const struct conn_frame *f)
 	slot->number = 0;
 	slot->rc = 0;
 	slot->again = false;
-	compare_progress(c, &ask);
+	compare_survey_note(&c->survey, c->source->full, &ask);
 	op_wake(&c->op);
 	return 0;
 }
@@ -429,6 +399,7 @@ static bool slot_next(struct compare *c, struct compare_slot *slot)
 					   .crcs = slot->crcs};
 	slot->read.placeholders = peer_takes_placeholders(c->source->member.peer);
 	slot->next += n;
+	c->read_blocks += slot->ask.kind == COMPARE_BLOCKS ? n : 0;
 	source_copy_started(c->source, (uint64_t)n * BLOCK_BYTES);
 	slot->phase = SLOT_READ;
 	c->reading++;

@@ -208,6 +208,11 @@ bool conn_count_packets(const struct conn *c, struct packet_counts *ret)
 	return c->net != NULL && net_count_packets(c->net, ret);
 }
 
+bool conn_tolerate_loss(struct conn *c)
+{
+	return c->net == NULL || net_tolerate_loss(c->net);
+}
+
 bool conn_is_anothers(const struct conn *c, const char *name)
 {
 	return c->net != NULL && net_peer_named(c->net, name) == NET_NAMED_OTHER;

@@ -49,6 +49,7 @@ const char *conn_text(const struct conn *c); /* in words */
 bool conn_is_anothers(const struct conn *c, const char *name);
 void conn_peer_address(const struct conn *c, char *ret, uint32_t bytes);
 bool conn_count_packets(const struct conn *c, struct packet_counts *ret);
+bool conn_tolerate_loss(struct conn *c); /* as net_tolerate_loss */
 
 /* From now on the owner is another op, and frames must fit that kind of connection. */
 void conn_set_owner(struct conn *c, struct op *owner);

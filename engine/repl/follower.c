@@ -348,6 +348,9 @@ static void follower_attach(struct repl_follower *f)
 		m.commit = st.commit;
 		m.fold = st.fold;
 		m.tail_chain = st.tail_chain;
+		if (f->member.peer != NULL &&
+		    (f->member.peer->features & REPL_FEATURE_ATTACH_TIME) != 0)
+			m.newest = st.newest;
 		m.epoch_count = replica_epochs(f->replica, epochs, EPOCHS_MAX);
 		for (uint32_t i = 0; i < m.epoch_count; i++)
 			m.epochs[i] = (struct frame_epoch){.epoch = epochs[i].epoch,

@@ -147,6 +147,7 @@ struct repl_follower {
 	struct list import_free;
 	uint32_t imports_flying;
 	uint64_t base_bytes, base_done, base_acked; /* received, imported, told so */
+	uint64_t packed_away_bytes; /* what base_bytes lacks because packs are compressed */
 	struct walk *walk; /* of a resync by comparison; NULL: a full copy */
 	bool compares;	   /* FULL was answered by COMPARE */
 	bool compare_sent;

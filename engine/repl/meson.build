@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 repl_sources = files(
   'base.c',
-  'branch.c',
+  'branch.c', 'callback.c',
   'compare.c',
   'compress.c', 'compress_source.c',
   'conn.c',
@@ -25,6 +25,7 @@ repl_sources = files(
   'source.c',
   'stage.c',
   'tail.c',
+  'transit.c',
   'unpack.c',
   'walk.c',
   'walk_leaf.c',

@@ -16,6 +16,7 @@
  */
 #include "engine/repl/path.h"
 
+#include "engine/base/log.h"
 #include "engine/base/saturate.h"
 #include "engine/repl/peer.h"
 #include "engine/sched/policy/health.h"
@@ -31,10 +32,26 @@
 #define MILD_BURST 4U	   /* losses that say nothing about the rate yet */
 #define RETRANSMIT_MS 600U /* two timeouts, of 200 and 400 ms */
 
+/* CUBIC shrinks its window at each loss, and a long path takes many seconds to regrow it. */
+static void tolerate_loss(struct repl_peer *p)
+{
+	if ((conn_tolerate_loss(p->conns[FRAME_CONN_DATA]) &&
+	     conn_tolerate_loss(p->conns[FRAME_CONN_BULK])) ||
+	    p->repl->told_no_bbr)
+		return;
+	p->repl->told_no_bbr = true;
+	log_info(p->env->log, "repl",
+		 "cannot use BBR on the link to %s, so packet loss will slow it; load the kernel "
+		 "module tcp_bbr",
+		 p->opts.name);
+}
+
 void path_session_began(struct repl_peer *p)
 {
 	struct peer_path *path = &p->path;
 
+	if (p->opts.distant)
+		tolerate_loss(p);
 	path->loss.seen = path->recent.seen = (struct packet_counts){0};
 	path->payload_bytes = path->sent_health = 0;
 	path->large_packet_is_stuck = false;

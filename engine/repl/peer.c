@@ -60,7 +60,6 @@ void peer_init(struct repl_peer *p, struct repl *r, const struct repl_peer_opts 
 	p->repl = r;
 	p->env = r->env;
 	p->opts = *opts;
-	p->connector = r->opts.site < opts->site;
 	p->retry_ms = RETRY_MS_MIN;
 	snprintf(p->error, sizeof(p->error), "not connected yet");
 	op_init(&p->op, r->env->ready, peer_step);
@@ -94,6 +93,8 @@ static void peer_step(struct op *op)
 		op_wake(&p->repl->op);
 		return; /* wait: for ever */
 	}
+	if (p->state == PEER_IDLE)
+		p->connector = callback_is_caller(p);
 	if (p->state == PEER_IDLE && p->connector && !p->absent &&
 	    clock_now(p->env->clock).v >= p->retry_at.v)
 		peer_connect(p);
@@ -266,6 +267,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	if (!p->hello_sent[k]) {
 		repl_hello(p, (enum frame_conn)k, p->session, &hello);
 		p->hello_sent[k] = true;
+		p->transit = (struct transit){.greeted = clock_now(p->env->clock)};
 		if (p->first_accepted.v == 0)
 			p->first_accepted = clock_now(p->env->clock);
 		if (peer_is_reached(p))
@@ -322,6 +324,7 @@ static void peer_refused(struct repl_peer *p, const struct conn_frame *f)
 	else
 		snprintf(text, sizeof(text), "%.120s", m.text);
 	probe_take_verdict(p, m.rc);
+	callback_take_refusal(p, m.rc);
 	rejection_note_refusal(p, &m);
 	shards_refused(p, &m);
 	if (m.rc == -ERR_BUSY)
@@ -369,7 +372,7 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 	uint32_t k = (uint32_t)hello->conn;
 	uint8_t head[FRAME_HELLO_BYTES];
 	struct frame_hello answer;
-	bool joins = p->state == PEER_CONNECTING && hello->session == p->session &&
+	bool joins = p->state == PEER_CONNECTING && !p->connector && hello->session == p->session &&
 		     p->conns[k] == NULL && uuid_equal(&hello->store, &p->store) &&
 		     hello->incarnation == p->incarnation;
 
@@ -378,17 +381,24 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 	if (!joins && peer_refuses_duplicate(p, c, hello))
 		return;
 	if ((hello->features & REPL_FEATURE_PROBE) != 0) {
-		repl_refuse(p->repl, c, 0, -ERR_AGAIN, "no duplicate is known");
+		repl_refuse(p->repl, c, 0, callback_is_wanted(p) ? -ERR_UNREACHABLE : -ERR_AGAIN,
+			    "no duplicate is known");
 		return;
 	}
-	if (!joins && hello->session <= p->session_seen) { /* P2 */
+	if (!joins && hello->session <= p->session_agreed) { /* P2 */
 		repl_refuse(p->repl, c, p->session_seen, -ERR_STALE, "stale session");
+		return;
+	}
+	if (!joins && !callback_yields(p)) {
+		repl_refuse(p->repl, c, 0, -ERR_AGAIN, "the peer is connecting to this site");
 		return;
 	}
 	if (!joins) {
 		if (p->state != PEER_IDLE)
 			peer_down(p, "the peer reconnected");
-		p->session = p->session_seen = hello->session;
+		p->connector = false;
+		p->session = p->session_agreed = hello->session;
+		p->session_seen = max_u64(p->session_seen, p->session);
 		p->state = PEER_CONNECTING;
 		peer_limit_handshake(p, HANDSHAKE_NS);
 		p->store = hello->store;
@@ -406,6 +416,7 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 	}
 	conn_set_kind(*c, hello->conn);
 	conn_set_owner(*c, &p->op);
+	p->transit = (struct transit){.greeted = clock_now(p->env->clock)};
 	p->conns[k] = *c;
 	*c = NULL;
 	p->reached = clock_now(p->env->clock);
@@ -419,7 +430,8 @@ static void peer_check_up(struct repl_peer *p)
 		if (!p->shaken[k])
 			return;
 	p->state = PEER_UP; /* P1 */
-	p->is_slow = false;
+	p->session_agreed = p->session;
+	p->is_slow = p->call_failed = false;
 	p->repl->link_changes++;
 	dormant_begin(p);
 	path_session_began(p);
@@ -463,6 +475,7 @@ void peer_down(struct repl_peer *p, const char *why)
 	snprintf(text, sizeof(text), "%s", why); /* why may lie in a connection */
 	if (was_up)
 		path_session_ended(p);
+	p->call_failed |= p->connector && !was_up;
 	p->state = PEER_IDLE;
 	p->repl->link_changes++;
 	if (was_up && !p->repl->closing &&
@@ -663,6 +676,7 @@ static int peer_attach(struct repl_peer *p, const struct conn_frame *f)
 				      : (struct epoch){0},
 		.tail = a->body.tail,
 		.commit = a->body.commit,
+		.newest = a->body.newest,
 		.can_ship = (p->features & REPL_FEATURE_SHIP) != 0,
 		.snapshot = a->body.snapshot,
 	};

@@ -11,11 +11,13 @@
 
 #include "engine/base/duplicate.h"
 #include "engine/sched/policy/bucket.h"
+#include "engine/sched/policy/uplink.h"
 #include "engine/port/clock.h"
 #include "engine/repl/conn.h"
 #include "engine/repl/path.h"
 #include "engine/repl/repl.h"
 #include "engine/repl/schedule.h"
+#include "engine/repl/transit.h"
 
 #define PEER_BUCKETS 64u
 #define PEER_INDEX 251u
@@ -58,12 +60,17 @@ struct repl_peer {
 	uint32_t shard;
 	bool absent;	/* the site has fewer shards now */
 	bool retired;	/* removed from the configuration (peer_list.c) */
-	bool connector; /* our site id is the smaller one */
+	bool connector; /* this site opens the current session, or the next one */
+	bool call_failed; /* our last attempt did not lead to a session */
+	/* These two are kept for the whole site, at its first shard. */
+	bool asked_to_call;
+	struct uplink uplink;
 
 	struct op op;
 	struct timer timer;
 	bool timer_running;
 	struct peer_schedule schedule;
+	struct transit transit;
 	struct peer_receipts receipts;
 	struct peer_path path;
 	bool tick_late;
@@ -76,6 +83,7 @@ struct repl_peer {
 	bool hello_sent[FRAME_CONN_COUNT], shaken[FRAME_CONN_COUNT];
 	uint64_t session;      /* of the connections there are */
 	uint64_t session_seen; /* the largest ever used or seen with this peer in this boot */
+	uint64_t session_agreed; /* the largest that was not just an unanswered call of ours */
 	struct mono_ns retry_at, connect_deadline;
 	uint32_t retry_ms;
 	bool is_slow; /* a handshake has timed out since the last session, on a path that was not cut */
@@ -147,6 +155,7 @@ struct repl {
 	uint32_t site_count;		 /* of the cluster, with this one */
 	struct list index[PEER_INDEX]; /* the peers by link number */
 	uint64_t link_changes;
+	bool told_no_bbr;
 	bool attach_arrived; /* since repl_attach_take last found none */
 
 	struct op op;
@@ -178,6 +187,13 @@ void probe_step(struct repl_peer *p);
 void probe_end(struct repl_peer *p);
 void probe_take_verdict(struct repl_peer *p, int rc); /* of a refused HELLO */
 void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_hello *hello);
+
+/* callback.c */
+bool callback_is_caller(const struct repl_peer *p); /* for the next session */
+bool callback_may_call_us(const struct repl_peer *p);
+bool callback_is_wanted(const struct repl_peer *p);
+void callback_take_refusal(struct repl_peer *p, int rc);
+bool callback_yields(struct repl_peer *p); /* to a new session that the peer opens */
 
 /* rejection.c */
 void rejection_note(struct repl_peer *p, const char *why);

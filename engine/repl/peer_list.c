@@ -50,7 +50,8 @@ static void forget_site(struct repl_peer *p)
 	p->store = (struct uuid){{0}};
 	p->features = p->incarnation = p->lineage = p->closed_by = 0;
 	p->duplicates = (struct duplicate_guard){0};
-	p->calls_us_duplicate = false;
+	p->calls_us_duplicate = p->asked_to_call = p->call_failed = false;
+	p->uplink = (struct uplink){0};
 	p->contested_until.v = p->last_heard.v = p->full_at.v = 0;
 	snprintf(p->error, sizeof(p->error), "not connected yet");
 }
@@ -66,7 +67,6 @@ static void configure(struct repl_peer *p, const struct repl_peer_opts *opts)
 	p->opts = *opts;
 	peer_index(p);
 	p->retired = p->absent = false;
-	p->connector = p->repl->opts.site < opts->site;
 	peer_start(p);
 }
 
@@ -96,10 +96,8 @@ void repl_set_peers(struct repl *r, const struct repl_peer_opts *peers, uint32_t
 		struct repl_peer *p = &r->peers[i];
 
 		p->retired = !is_listed(p, peers, count);
-		if (p->retired) {
+		if (p->retired)
 			peer_down(p, "it was removed from the configuration");
-			p->connector = false;
-		}
 	}
 	for (uint32_t i = 0; i < count; i++) {
 		(void)peer_slot(r, &peers[i], 0);

@@ -7,7 +7,8 @@
  * On request, that site therefore sends a HELLO with REPL_FEATURE_PROBE while it has no session.
  * The peer always refuses a probe, and the refusal's code is the answer.
  *
- * A link that stays down is also probed unasked, but only to find a misconfiguration (rejection.c).
+ * A link that stays down is also probed unasked, to find a misconfiguration (rejection.c) or a firewall
+ * (callback.c).
  */
 #include "engine/base/err.h"
 #include "engine/repl/peer.h"
@@ -57,13 +58,15 @@ static void probe_answered(struct repl_peer *p, const struct conn_frame *f)
 
 	if (f->h.kind == FRAME_REFUSE && frame_refuse_decode(f->head, f->h.head_bytes, &m) == 0) {
 		rejection_note_refusal(p, &m);
+		callback_take_refusal(p, m.rc);
 		if (p->probe.wanted)
 			probe_take_verdict(p, m.rc);
 	}
 	probe_end(p);
+	if (p->probe.wanted || p->opts.distant)
+		shards_refused(p, &m);
 	if (!p->probe.wanted)
 		return;
-	shards_refused(p, &m);
 	if (m.rc == -ERR_PERMISSION) {
 		p->probe.due.v += REJECTED_PAUSE_NS;
 		p->rejection.until.v += REJECTED_PAUSE_NS;
@@ -77,8 +80,8 @@ void probe_step(struct repl_peer *p)
 	const struct conn_frame *f;
 	uint64_t now;
 
-	if ((!probe->wanted && p->shard != 0) || p->connector || p->retired || p->absent ||
-	    p->state != PEER_IDLE) {
+	if ((!probe->wanted && p->shard != 0 && !p->opts.distant) || p->connector || p->retired ||
+	    p->absent || p->state != PEER_IDLE) {
 		probe_end(p);
 		return;
 	}

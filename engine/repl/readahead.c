@@ -13,7 +13,7 @@
 
 static bool may_read_ahead(const struct repl_source *s, struct lsn begin)
 {
-	return begin.v < s->received.v + s->window_bytes && !bucket_limits(&s->limit) &&
+	return begin.v < s->received.v + s->window_bytes && !source_is_limited(s) &&
 	       record_pool_free_count(replica_records(s->replica)) >=
 		       JOURNAL_RUN_RECORDS_RESERVE + JOURNAL_RUN_RECORDS_MAX &&
 	       buf_pool_free_count(s->env->bufs, BUF_1M) > JOURNAL_RUN_BUFS_RESERVE;

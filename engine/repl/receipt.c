@@ -114,5 +114,6 @@ void receipt_received(struct repl_peer *p, const struct frame_header *h)
 			send_receipt(p, FRAME_RECEIPT_WORKING);
 		}
 	}
+	p->receipts.confirmed_bytes = h->lsn.v;
 	(void)sched_stream_acknowledge(&p->schedule.copies, h->lsn.v, now);
 }

@@ -183,6 +183,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.session = p->session,
 		.last_heard = p->last_heard,
 		.reached = p->reached,
+		.ping_transit_ns = p->transit.ping_ns,
 		.first_accepted = p->first_accepted,
 		.features = p->features,
 		.store = p->store,
@@ -254,6 +255,7 @@ bool repl_link_take(struct repl *r, struct link_msg *ret_msg)
 		ret_msg->site = p->opts.site;
 		ret_msg->shard = p->shard;
 		ret_msg->session = p->session;
+		transit_note(&p->transit, ret_msg, clock_now(r->env->clock));
 		dormant_note_message(p, ret_msg);
 		list_push_back(&r->link_messages, &p->waiting);
 		return true;
@@ -301,7 +303,7 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 	ret->features |=
 		REPL_FEATURE_STAMP_FLOOR | REPL_FEATURE_UNREADABLE | REPL_FEATURE_VERIFY_DEEP;
 	ret->features |= REPL_FEATURE_HEALTH | REPL_FEATURE_RECEIPTS;
-	ret->features |= REPL_FEATURE_THREE_COPIES | REPL_FEATURE_ROUNDS;
+	ret->features |= REPL_FEATURE_THREE_COPIES | REPL_FEATURE_ROUNDS | REPL_FEATURE_ATTACH_TIME;
 	ret->features |= REPL_FEATURE_UNDELETE | REPL_FEATURE_PURGE;
 	ret->features &= ~r->opts.features_off;
 	memcpy(ret->name, r->opts.name, sizeof(ret->name));
@@ -414,7 +416,7 @@ void repl_greet(struct repl *r, struct conn *c, const struct frame_hello *hello)
 	}
 	p = repl_find_peer(r, hello->site);
 	if (p == NULL || p->retired ||
-	    (p->connector && (hello->features & REPL_FEATURE_PROBE) == 0)) {
+	    (!callback_may_call_us(p) && (hello->features & REPL_FEATURE_PROBE) == 0)) {
 		snprintf(text, sizeof(text),
 			 "site %u (%s) is not configured to connect to site %u (%s)", hello->site,
 			 hello->name, r->opts.site, r->opts.name);

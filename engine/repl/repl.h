@@ -5,7 +5,7 @@
  *
  * Connections of a pair: link (handshake, pings, leases, small questions), data (attach, records,
  * acknowledgements; all groups), bulk (base blocks).  The site with the smaller id connects, the
- * other accepts; all three carry one pair session number, and the loss of any ends the session:
+ * other accepts (but see callback.c); all three carry one pair session number, and the loss of any ends the session:
  * every source and follower of it is then REPL_CLOSED.
  *
  * Everything reported is polled: repl wakes `wake` ops after a change and the owner looks.
@@ -17,6 +17,7 @@
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 #include "engine/port/env.h"
+#include "engine/sched/policy/hours.h"
 #include "engine/sched/store.h"
 #include "engine/store/replica.h"
 #include "engine/store/snapshot.h"
@@ -44,6 +45,8 @@ static inline uint32_t repl_link(uint32_t site, uint32_t shard)
 struct repl_peer_opts {
 	uint32_t site; /* raft id of its quorum member: 1.. */
 	char name[SITE_NAME_BYTES_MAX + 1];
+	bool distant;	    /* it or this site has `async: true` */
+	struct hours limit; /* for all that this site sends to its asynchronous replicas there */
 	char address[128];
 	uint32_t timeout_ms; /* of a distant site: the silence that ends a session, if above drop_ms */
 	bool uncompressed;   /* send it nothing compressed */
@@ -108,6 +111,7 @@ struct repl_peer_status {
 	struct mono_ns last_heard; /* any valid frame */
 	struct mono_ns reached;	   /* its last part in a handshake; 0: never */
 	struct mono_ns first_accepted; /* a connection, which a proxy or a frozen site does too; 0: never */
+	uint64_t ping_transit_ns;  /* for how long its last ping may have traveled */
 	struct uuid store;	   /* as told in the last handshake */
 	uint64_t incarnation;
 	uint64_t lineage;   /* watermark_lineage of its store; 0: it is an earlier version */
@@ -320,7 +324,7 @@ struct repl_follower_status {
 /* The source does not wait for the receipt of small records, so one ACK when they are durable will do. */
 void repl_follower_ack_durable_only(struct repl_follower *f, bool only);
 void repl_follower_status(const struct repl_follower *f, struct repl_follower_status *ret);
-/* Bytes copied or compared by the running resync; both are 0 if there is none. */
+/* Bytes copied or compared by the running resync; both are 0 if there is none, and for a delta. */
 void repl_follower_progress(const struct repl_follower *f, uint64_t *ret_done, uint64_t *ret_total);
 /* If a shipped snapshot's data is in place but its record is not, set *commit back to before it. */
 bool repl_follower_awaits_snapshot(const struct repl_follower *f, struct lsn *commit);
@@ -340,6 +344,7 @@ struct repl_attach {
 	uint64_t ticket;      /* names this request */
 	bool known;	      /* it has a replica of the group: */
 	struct epoch last_epoch;
+	struct wall_ns newest; /* of its last committed record; 0: unknown */
 	struct lsn tail, commit;
 	bool can_ship;	      /* it knows what a shipped snapshot is */
 	struct uuid snapshot; /* EARLIER: which */
@@ -408,6 +413,12 @@ void repl_source_wake(struct repl_source *s);
 
 /* Bytes per second that may go to this follower, records and copies, from now on; 0: no limit (the beginning). */
 void repl_source_limit(struct repl_source *s, uint64_t bytes_s);
+/* Whether repl_peer_opts.limit applies to it, and its claim to that (sched/policy/uplink.h). */
+void repl_source_share(struct repl_source *s, bool limited, uint64_t slack_ns, bool behind);
+uint64_t repl_site_limit(const struct repl *r, uint32_t site); /* at this hour; 0: none */
+/* Divide those limits among the stores.  Call it several times a second. */
+struct uplink_ledgers;
+void repl_exchange_limits(struct repl *r, struct uplink_ledgers *site);
 
 /* While `on`, the follower pins no more of the journal than an asynchronous one may. */
 void repl_source_limit_pin(struct repl_source *s, bool on);
@@ -426,6 +437,10 @@ struct repl_source_status {
 	uint64_t base_bytes_left; /* estimate, of a full copy or a comparison */
 	uint64_t base_left_ns; /* the same in time, at the rate so far; 0: not known, or nothing */
 	uint64_t sent_bytes;   /* in this session, records and base */
+	uint64_t link_bytes;   /* what has arrived of them, after compression; an estimate */
+	uint64_t base_bytes_done;
+	struct mono_ns copy_begun; /* tells one attempt from the next */
+	bool ships;		   /* it sends a snapshot, so later writes do not prolong it */
 	struct mono_ns last_ack; /* when the last acknowledgement came */
 	uint64_t incarnation;	 /* of the follower */
 	uint64_t pair_session;

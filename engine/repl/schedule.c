@@ -321,9 +321,18 @@ void source_copy_sent(struct repl_source *s, uint32_t payload_bytes)
 	struct sched_stream *copies = &s->member.peer->schedule.copies;
 
 	source_sent(s, payload_bytes);
-	if (payload_bytes > 0 && (s->member.peer->features & REPL_FEATURE_RECEIPTS) != 0)
-		sched_stream_charge(copies, SCHED_COPY, payload_bytes, copies->end + payload_bytes,
-				    now_of(s));
+	if (payload_bytes == 0 || (s->member.peer->features & REPL_FEATURE_RECEIPTS) == 0)
+		return;
+	s->schedule.copy_in_flight_bytes = source_copy_in_flight_bytes(s) + payload_bytes;
+	s->schedule.copy_end = copies->end + payload_bytes;
+	sched_stream_charge(copies, SCHED_COPY, payload_bytes, s->schedule.copy_end, now_of(s));
+}
+
+/* Receipts cover all groups, so this is an upper bound while several are copied. */
+uint64_t source_copy_in_flight_bytes(const struct repl_source *s)
+{
+	return min_u64(s->schedule.copy_in_flight_bytes,
+		       sub_or_zero(s->schedule.copy_end, s->member.peer->receipts.confirmed_bytes));
 }
 
 void source_copy_settle(struct repl_source *s, uint64_t unsent_bytes)

@@ -25,11 +25,13 @@ struct peer_receipts {
 	uint64_t taken_bytes, importing_bytes, reported_bytes;
 	uint64_t tick_frames; /* on the data connection, at the last tick */
 	uint32_t tick_payload_bytes;
+	uint64_t confirmed_bytes;  /* of our copies, by the peer */
 	struct mono_ns backlog_at; /* the peer last said that it has a queue */
 };
 
 struct source_schedule {
-	struct sched_stream records; /* by LSN */
+	uint64_t copy_end, copy_in_flight_bytes; /* in the peer's copies, as of its last piece */
+	struct sched_stream records;		 /* by LSN */
 	struct sched_flow writes, replay, copy;
 	struct sched_flow copy_reads; /* has no budget if the store has none */
 	bool required;		      /* writes wait for this follower */
@@ -56,6 +58,7 @@ void source_replay_settle(struct repl_source *s);
 bool source_copy_has_turn(struct repl_source *s);
 uint64_t source_copy_window_bytes(const struct repl_source *s); /* sent and not yet stored */
 void source_copy_started(struct repl_source *s, uint64_t bytes);
+uint64_t source_copy_in_flight_bytes(const struct repl_source *s);
 void source_copy_sent(struct repl_source *s, uint32_t payload_bytes);
 void source_copy_settle(struct repl_source *s, uint64_t unsent_bytes);
 

@@ -71,7 +71,8 @@ struct ship {
 	struct ship_slot slots[SHIP_SLOTS];
 	uint32_t first, used; /* slots in order */
 	uint64_t packs_sent, packs_acked, sent_bytes;
-	uint64_t walked, blocks; /* for the estimate */
+	bool counting; /* a first pass over the delta finds its size */
+	uint64_t blocks, sent_blocks; /* with data */
 	struct timer timer;
 	bool timer_running;
 };
@@ -258,8 +259,8 @@ int ship_open(struct repl_source *s, struct ship **ret_ship)
 		h->slots[i].data = h->memory + (size_t)i * SLOT_BYTES;
 		op_init(&h->slots[i].op, s->env->ready, slot_step);
 	}
-	for (uint32_t i = 0; i < s->full->volume_count; i++)
-		h->blocks += s->full->volumes[i].bytes / BLOCK_BYTES;
+	h->counting = s->from != NULL;
+	h->blocks = h->counting ? 0 : s->full->base_bytes / BLOCK_BYTES;
 	op_wake(&h->op);
 	*ret_ship = h;
 	return 0;
@@ -272,21 +273,11 @@ void ship_acked(struct ship *h, uint64_t packs)
 	op_wake(&h->op);
 }
 
-/* The part that was not walked yet, at the rate of what was sent for the part that was. */
-uint64_t ship_bytes_left(const struct ship *h)
+struct copy_amount ship_amount(const struct ship *h)
 {
-	uint64_t left = h->walked < h->blocks ? h->blocks - h->walked : 0;
+	uint64_t left = h->end_sent || h->sent_blocks > h->blocks ? 0 : h->blocks - h->sent_blocks;
 
-	if (h->end_sent || h->blocks == 0)
-		return 0;
-	if (h->walked < h->blocks / 64)
-		return h->source->from == NULL ? h->source->full->base_bytes : 0;
-	return (uint64_t)((double)h->sent_bytes / (double)h->walked * (double)left);
-}
-
-double ship_part(const struct ship *h)
-{
-	return h->end_sent || h->blocks == 0 ? 1 : (double)h->walked / (double)h->blocks;
+	return (struct copy_amount){h->sent_blocks * BLOCK_BYTES, left * BLOCK_BYTES};
 }
 
 void ship_room(struct ship *h)
@@ -471,10 +462,13 @@ static bool ship_next_delta(struct ship *h)
 	struct snapshot_delta *d = &h->delta;
 
 	if (h->delta_known && d->end) {
-		h->walked += full->volumes[h->volume_index].bytes / BLOCK_BYTES;
 		h->volume_index++;
 		h->delta_known = false;
 		return true;
+	}
+	if (h->counting && h->volume_index == full->volume_count) {
+		h->counting = false;
+		h->volume_index = 0;
 	}
 	if (h->volume_index == full->volume_count)
 		return false;
@@ -507,6 +501,9 @@ static void ship_fill(struct ship *h)
 			return;
 		}
 	}
+	for (; h->counting && h->run < h->delta.run_count; h->run++)
+		if (h->delta.runs[h->run].kind == DELTA_DATA)
+			h->blocks += h->delta.runs[h->run].count;
 	for (;;) {
 		if (h->delta_known && h->run < h->delta.run_count) {
 			if (!ship_take_run(h))
@@ -593,6 +590,7 @@ static bool slot_send(struct ship *h, struct ship_slot *slot)
 	}
 	source_copy_started(h->source, (uint32_t)rc);
 	h->packs_sent++;
+	h->sent_blocks += slot->pack.data_blocks;
 	h->sent_bytes += (uint32_t)rc;
 	return true;
 }

@@ -11,6 +11,7 @@
 
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
+#include "engine/repl/progress.h"
 #include "proto/repl.h"
 
 struct repl_source;
@@ -34,8 +35,7 @@ MUST_CHECK int ship_send_blocks(struct repl_source *s, struct pack *pack,
 /* What differs between the two snapshots, pushed. */
 MUST_CHECK int ship_open(struct repl_source *s, struct ship **ret_ship);
 void ship_acked(struct ship *h, uint64_t packs);
-uint64_t ship_bytes_left(const struct ship *h);
-double ship_part(const struct ship *h); /* of the way that is behind it, 0..1 */
+struct copy_amount ship_amount(const struct ship *h);
 void ship_room(struct ship *h);
 void ship_stop(struct ship *h); /* the source's op is woken when it is idle */
 bool ship_is_idle(const struct ship *h);

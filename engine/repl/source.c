@@ -167,18 +167,6 @@ void repl_source_wake(struct repl_source *s)
 	op_wake(&s->op);
 }
 
-/* At the rate at which the copy has got on so far. */
-static uint64_t source_left_ns(const struct repl_source *s)
-{
-	uint64_t took = clock_now(s->env->clock).v - s->copy_begun.v;
-	double part = s->compare != NULL ? compare_part(s->compare)
-		      : s->ship != NULL	 ? ship_part(s->ship)
-		      : s->base != NULL	 ? base_part(s->base)
-					 : 0;
-
-	return part > 0.01 && part < 1 ? (uint64_t)((double)took * (1 - part) / part) : 0;
-}
-
 void repl_source_status(const struct repl_source *s, struct repl_source_status *ret)
 {
 	*ret = (struct repl_source_status){
@@ -187,11 +175,6 @@ void repl_source_status(const struct repl_source *s, struct repl_source_status *
 		.durable = s->durable,
 		.received = s->received,
 		.sent = s->next,
-		.base_bytes_left = s->base != NULL	? base_bytes_left(s->base)
-				   : s->compare != NULL ? compare_bytes_left(s->compare)
-				   : s->ship != NULL	? ship_bytes_left(s->ship)
-							: 0,
-		.base_left_ns = source_left_ns(s),
 		.rung = s->rung,
 		.record_lost = s->record_lost,
 		.asked = s->asked,
@@ -203,6 +186,7 @@ void repl_source_status(const struct repl_source *s, struct repl_source_status *
 		.incarnation = s->incarnation,
 		.pair_session = s->pair_session,
 	};
+	source_progress(s, ret);
 }
 
 void repl_source_close(struct repl_source **source)

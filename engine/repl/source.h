@@ -95,6 +95,9 @@ struct repl_source {
 	struct mono_ns tell_at; /* commit is told by then; 0: nothing to tell */
 
 	struct bucket limit; /* pace.c */
+	struct uplink *uplink; /* of its site, if that limits it */
+	struct uplink_flow share;
+	uint64_t queued_bytes; /* as sent_bytes, but before compress.c */
 	struct source_schedule schedule;
 
 	/* the base */
@@ -146,7 +149,8 @@ uint32_t source_copy_blocks(const struct repl_source *s,
 			    uint32_t count);		 /* of one piece, at most count */
 void source_sent(struct repl_source *s, uint64_t bytes); /* counted; records and copies */
 void source_shrunk(struct repl_source *s, uint64_t bytes, uint64_t link_bytes); /* after that */
-bool source_may_send(const struct repl_source *s);
+bool source_may_send(struct repl_source *s);
+bool source_is_limited(const struct repl_source *s);
 
 /* compress_source.c */
 bool source_compresses(const struct repl_source *s);
@@ -156,8 +160,7 @@ void source_compress_last(struct repl_source *s, enum frame_conn conn, uint32_t 
 /* base.c */
 MUST_CHECK int base_open(struct repl_source *s, struct base_copy **ret_base);
 void base_acked(struct base_copy *b, uint64_t bytes); /* in all */
-uint64_t base_bytes_left(const struct base_copy *b);
-double base_part(const struct base_copy *b); /* of the way that is behind it, 0..1 */
+struct copy_amount base_amount(const struct base_copy *b);
 void base_room(struct base_copy *b);	     /* something it may wait for has changed */
 /* Issues nothing more; the source's op is woken when it is idle. */
 void base_stop(struct base_copy *b);
@@ -168,8 +171,7 @@ void base_abandon(struct base_copy **b);
 /* compare.c: the same for a follower that compares */
 MUST_CHECK int compare_open(struct repl_source *s, struct compare **ret_compare);
 MUST_CHECK int compare_asked(struct compare *c, const struct conn_frame *f); /* COMPARE_ASK */
-uint64_t compare_bytes_left(const struct compare *c);
-double compare_part(const struct compare *c); /* of the way that is behind it, 0..1 */
+struct copy_amount compare_amount(const struct compare *c);
 void compare_room(struct compare *c);
 void compare_stop(struct compare *c);
 bool compare_is_idle(const struct compare *c);

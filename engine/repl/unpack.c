@@ -93,6 +93,7 @@ int unpack_frame(struct unpack *u, const struct conn_frame *frame)
 	p->block = p->pack.block;
 	u->used++;
 	u->f->base_bytes += bytes;
+	u->f->packed_away_bytes += full - bytes;
 	return 0;
 }
 

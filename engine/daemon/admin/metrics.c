@@ -142,6 +142,10 @@ static void recovery_samples(struct text *t, struct conductor *c, const struct g
 		uint32_t site = id == METRIC_PEER_CONNECTED ? p->site : p->recovery_site;
 		double value = id == METRIC_PEER_CONNECTED ? p->connected : p->recovery_age_seconds;
 
+		if (id == METRIC_SHIP_INTERVAL) {
+			site = p->recovery_site != 0 ? p->site : 0;
+			value = p->ship_every_s;
+		}
 		if (site == 0 || (id == METRIC_RECOVERY_AGE && p->recovery_time.v == 0) ||
 		    (id == METRIC_RPO_OK && g->config.rpo_s == 0))
 			continue;

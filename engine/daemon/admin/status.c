@@ -171,6 +171,22 @@ Adm__Quorum *status_quorum(struct arena *a, const struct admin_server *s)
 		       : NULL;
 }
 
+static Adm__Transfer *status_transfer(struct arena *a, const struct transfer_status *t)
+{
+	Adm__Transfer *m = t->kind != NULL ? arena_message(a, &adm__transfer__descriptor) : NULL;
+
+	if (m == NULL)
+		return NULL;
+	m->kind = arena_text(a, t->kind);
+	m->done_bytes = t->done_bytes;
+	m->total_bytes = t->done_bytes + t->left_bytes;
+	m->eta_seconds = t->left_seconds;
+	m->link_bytes_s = t->link_bytes_s;
+	m->needed_bytes_s = t->needed_bytes_s;
+	m->stalled = t->stalled;
+	return m;
+}
+
 static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 			      const struct group_peer_status *p)
 {
@@ -193,6 +209,8 @@ static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 	m->recovery_age_seconds = p->recovery_age_seconds;
 	m->resync_bytes_left = p->resync_bytes_left;
 	m->resync_eta_seconds = p->resync_eta_seconds;
+	m->transfer = status_transfer(a, &p->transfer);
+	m->site_bandwidth_bytes_s = p->site_limit;
 	m->resync_rung = arena_text(a, p->resync_rung);
 	m->hold_down_ms = p->hold_down_ms;
 	m->last_verified_ns = p->last_verified.v;

@@ -54,3 +54,18 @@ int listen_check(struct reload_step *step)
 	}
 	return 0;
 }
+
+const char *listen_warning(const struct config *c, char text[LISTEN_WARNING_BYTES])
+{
+	const char *const listeners[] = {c->replication_listen, c->quorum_listen};
+	struct address a;
+
+	for (uint32_t i = 0; i < ARRAY_COUNT(listeners); i++) {
+		if (address_parse(listeners[i], &a) < 0 || !address_is_missing(&a))
+			continue;
+		snprintf(text, LISTEN_WARNING_BYTES, "no interface has the address %s of %s.listen",
+			 a.host, i == 0 ? "replication" : "quorum");
+		return text;
+	}
+	return NULL;
+}

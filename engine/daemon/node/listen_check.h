@@ -8,4 +8,9 @@
 /* 0, or -ERR_CONFIG with step->cause if the reload adds an address that cannot be listened on. */
 MUST_CHECK int listen_check(struct reload_step *step);
 
+#define LISTEN_WARNING_BYTES 256U
+
+/* NULL unless this machine lacks the address on which it listens for other sites or members. */
+const char *listen_warning(const struct config *c, char text[LISTEN_WARNING_BYTES]);
+
 #endif

@@ -18,6 +18,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/base/rate_hours.h"
 #include "engine/base/size.h"
 #include "engine/shard/event/event_history.h"
 #include "engine/daemon/node/advertise.h"
@@ -31,6 +32,7 @@
 #include "engine/daemon/node/io_flusher.h"
 #include "engine/daemon/node/reload_reply.h"
 #include "engine/config/socket_access.h"
+#include "engine/daemon/node/listen_check.h"
 #include "engine/daemon/node/memory_limit.h"
 #include "engine/daemon/node/watchdog.h"
 #include "engine/daemon/node/webhook.h"
@@ -298,10 +300,16 @@ static bool is_far(const struct config *c, uint32_t index)
 
 static void describe_peer(const struct config *c, uint32_t index, struct repl_peer_opts *peer)
 {
+	uint16_t minutes[2];
+	uint64_t bytes_s;
+
 	peer->site = config_site_id(c, index);
 	peer->uncompressed = !c->compress;
 	if (is_far(c, index) || is_far(c, c->site_self))
 		peer->timeout_ms = c->timers.async_timeout_ms;
+	peer->distant = c->sites[index].async || c->sites[c->site_self].async;
+	if (peer->distant && rate_hours_parse(c->bandwidth, &bytes_s, minutes) == 0)
+		peer->limit = (struct hours){bytes_s, minutes[0], minutes[1]};
 	snprintf(peer->name, sizeof(peer->name), "%s", c->sites[index].name);
 	snprintf(peer->address, sizeof(peer->address), "%s", c->sites[index].address);
 }
@@ -549,7 +557,7 @@ static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 			   enum cause *ret_cause)
 {
 	struct daemon *d = arg;
-	char memory[MEMORY_WARNING_BYTES];
+	char memory[MEMORY_WARNING_BYTES], address[LISTEN_WARNING_BYTES];
 	const struct cause_arguments faults[] = {
 		{CAUSE_MEMORY_OVER_LIMIT,
 		 .evidence = memory_limit_warning(&d->reload.running, d->memory_limit_bytes, memory)},
@@ -561,6 +569,7 @@ static bool daemon_warning(void *arg, uint32_t index, char *text, size_t bytes,
 		{CAUSE_ACCESS_CLOSED, .evidence = d->allow.unusable},
 		{CAUSE_ACCESS_DIFFERS, .evidence = site_settings_allow_difference(d->settings)},
 		{CAUSE_CRL_FOREIGN, .evidence = d->crl_guard.warning[0] != '\0' ? d->crl_guard.warning : NULL},
+		{CAUSE_NETWORK_ADDRESS_MISSING, .evidence = listen_warning(&d->reload.running, address)},
 		{CAUSE_NETWORK_NOT_LISTENING, .evidence = desk_metrics_fault(d->desk)}};
 
 	if (reload_warning(&d->reload, &index, text, bytes, ret_cause))

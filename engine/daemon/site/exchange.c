@@ -137,6 +137,8 @@ static void synchronize(struct shard *s, bool thorough)
 	s->draining = store_is_draining(l->view.store);
 	s->has_older_peer = conductor_has_older_peer(l->view.conductor);
 	conductor_exchange_rates(l->view.conductor, &set->reports);
+	if (l->repl != NULL)
+		repl_exchange_limits(l->repl, &set->uplinks);
 	placement_claim(s, l->view.store);
 	if (thorough)
 		placement_release(s);

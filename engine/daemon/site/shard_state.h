@@ -9,6 +9,7 @@
 #include "engine/port/clock.h"
 #include "engine/port/mailbox.h"
 #include "engine/quorum/authority/authority_mirror.h"
+#include "engine/sched/policy/uplink.h"
 #include "engine/sched/share.h"
 #include "engine/shard/state/shard_map.h"
 
@@ -115,6 +116,7 @@ struct shard_set {
 	struct nbd_front nbd;
 	struct moves moves;
 	struct sched_reports reports;
+	struct uplink_ledgers uplinks;
 	struct shard_map map;
 	struct shard shards[SHARDS_MAX];
 	struct event_log events;

@@ -47,7 +47,8 @@ static const struct {
 	 " rpo_seconds history_reachable history_time_ns usage demoted split_brain tasks mode problems "},
 	{&adm__peer__descriptor,
 	 " site mode state durable_known lag_bytes lag_seconds lag_unknown resync_bytes_left rpo"
-	 " recovery_site recovery_time_ns recovery_age_seconds "},
+	 " recovery_site recovery_time_ns recovery_age_seconds transfer "},
+	{&adm__transfer__descriptor, " kind done_bytes total_bytes eta_seconds stalled "},
 	{&adm__protect_task__descriptor,
 	 " kind policy target site state last_success_s next_run_s point_s rpo_ms rto_ms "},
 };

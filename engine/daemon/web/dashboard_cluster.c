@@ -102,16 +102,17 @@ static json_t *site_to_json(const Adm__ClusterSite *s)
 
 static json_t *group_to_json(const Adm__ClusterGroup *g)
 {
-	return json_pack("{so so sb sI so so so sI sI sb ss so so sb sb sb so}", "second_peer",
-			 text_to_json(g->second_peer), "problem",
-			 dashboard_message_json((const ProtobufCMessage *)g->problem),
-			 "unavailable", g->unavailable, "bytes", (json_int_t)g->bytes, "name",
-			 text_to_json(g->name), "primary", text_to_json(g->primary), "peer",
-			 text_to_json(g->peer), "in_sync", (json_int_t)g->in_sync, "wanted",
-			 (json_int_t)cluster_group_copies(g), "placed", g->copies != 0, "move",
-			 g->move, "move_from", text_to_json(g->move_from), "move_to",
-			 text_to_json(g->move_to), "move_queued", g->move_queued, "same_zone",
-			 g->same_zone, "blocked", g->blocks, "note", text_to_json(g->note));
+	return json_pack(
+		"{so so sb sI so so so sI sI sb ss so so sb sb sb so so sf}", "second_peer",
+		text_to_json(g->second_peer), "problem",
+		dashboard_message_json((const ProtobufCMessage *)g->problem), "unavailable",
+		g->unavailable, "bytes", (json_int_t)g->bytes, "name", text_to_json(g->name),
+		"primary", text_to_json(g->primary), "peer", text_to_json(g->peer), "in_sync",
+		(json_int_t)g->in_sync, "wanted", (json_int_t)cluster_group_copies(g), "placed",
+		g->copies != 0, "move", g->move, "move_from", text_to_json(g->move_from), "move_to",
+		text_to_json(g->move_to), "move_queued", g->move_queued, "same_zone", g->same_zone,
+		"blocked", g->blocks, "note", text_to_json(g->note), "recovery_site",
+		text_to_json(g->recovery_site), "recovery_age_seconds", g->recovery_age_seconds);
 }
 
 static bool append_site_problems(json_t *list, const Adm__ClusterReply *r)

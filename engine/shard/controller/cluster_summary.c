@@ -18,6 +18,7 @@
 #include "proto/repl.h"
 
 #define OUTSTANDING_MAX 16U
+#define OLDEST_BYTES 12U
 #define ANSWER_NS (500 * MS_NS)
 #define AWAIT_NS SEC_NS
 #define RECENT_NS (500 * MS_NS) /* a younger answer is not asked for again */
@@ -322,6 +323,11 @@ static void send_answer(struct conductor *c, const struct uuid *group,
 		put_u8(&out, s->health.severity);
 		put_bytes(&out, s->health.cause, strlen(s->health.cause) + 1);
 		put_bytes(&out, s->health.text, strnlen(s->health.text, cursor_left(&out)));
+		if (s->health.oldest.site != 0 && cursor_left(&out) > OLDEST_BYTES) {
+			put_u8(&out, 0);
+			put_u32(&out, s->health.oldest.site);
+			put_u64(&out, s->health.oldest.age_ms);
+		}
 	}
 	cluster_message_send(c, &out, link);
 }
@@ -401,6 +407,10 @@ void summary_answered(struct conductor *c, const struct link_msg *m, struct curs
 		s.health.severity = get_u8(in);
 		get_printable(in, s.health.cause, sizeof(s.health.cause));
 		get_printable(in, s.health.text, sizeof(s.health.text));
+		if (cursor_left(in) >= OLDEST_BYTES) {
+			s.health.oldest.site = get_u32(in);
+			s.health.oldest.age_ms = get_u64(in);
+		}
 	}
 	if (!cursor_ok(in))
 		return;

@@ -497,6 +497,25 @@ static void check_placement(const struct group_context *x)
 	check_service(x, &x->o->service_stopped, CAUSE_SERVICE_STOPPED);
 }
 
+static void check_transfer(const struct group_context *x, const struct group_peer_status *p)
+{
+	const struct transfer_status *t = &p->transfer;
+	const char *site = name_of(x, p->site);
+	bool late = (p->rpo_missed || p->rpo_at_risk) && p->fault == ASYNC_OK && p != x->primary;
+	char rates[DETAIL_BYTES] = "";
+
+	if (t->needed_bytes_s != 0)
+		snprintf(rates, sizeof(rates), "it carries %s/s, and about %s/s is needed",
+			 SIZE_SHORT(t->link_bytes_s), SIZE_SHORT(t->needed_bytes_s));
+	REPORT_IF(x, t->stalled, CAUSE_TRANSFER_STALLED, .site = site,
+		  .detail = t->restarts ? "the copy keeps starting over" : "");
+	REPORT_IF(x, t->needed_bytes_s != 0, CAUSE_LINK_TOO_SLOW, .site = site, .detail = rates);
+	late |= t->stalled || t->needed_bytes_s != 0;
+	REPORT_IF(x, late && p->limit_holds, CAUSE_BANDWIDTH_LIMITED, .site = site);
+	REPORT_IF(x, late && p->site_limit != 0, CAUSE_SITE_BANDWIDTH_LIMITED, .site = site,
+		  .size = p->site_limit);
+}
+
 /* `p` is the other end of an asynchronous link. */
 static void check_async_link(const struct group_context *x, const struct group_peer_status *p)
 {
@@ -521,10 +540,7 @@ static void check_async_link(const struct group_context *x, const struct group_p
 		  .evidence = link_error(p));
 	REPORT_IF(x, p->fault == ASYNC_FULL, CAUSE_REPLICA_FULL, .site = replica);
 	REPORT_IF(x, p->fault == ASYNC_INCOMPLETE, CAUSE_REPLICA_INCOMPLETE, .site = site);
-	REPORT_IF(x,
-		  (p->rpo_missed || p->rpo_at_risk) && p->limit_holds && p->fault == ASYNC_OK &&
-			  p != x->primary,
-		  CAUSE_BANDWIDTH_LIMITED, .site = site);
+	check_transfer(x, p);
 	REPORT_IF(x, p->rpo_missed, CAUSE_RPO_MISSED, .site = site, .name = replica,
 		  .n = x->g->config.rpo_s);
 	REPORT_IF(x, p->rpo_at_risk, CAUSE_RPO_AT_RISK, .site = site, .name = replica,

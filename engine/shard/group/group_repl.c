@@ -286,6 +286,8 @@ void group_attach(struct group *g, const struct repl_attach *a)
 		return;
 	}
 	op_wake(&g->op);
+	if (a->purpose == REPL_STREAM)
+		recovery_point_attached(g, a);
 	if (a->purpose == REPL_EARLIER) {
 		earlier_attach(g, a);
 		return;

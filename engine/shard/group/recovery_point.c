@@ -4,6 +4,7 @@
  *
  * A replica's recovery point is the latest time up to which it holds every acknowledged write.  The
  * primary derives it from the oldest write that the replica lacks, or from the last shipped snapshot.
+ * For writes of an earlier primary it has no times, so the replica states that of its newest record.
  * The replica derives it from the commit positions in the primary's pings and from its newest record,
  * so its recovery point ages while the primary is silent.  Where neither is available, as after a
  * restart, the age is only a lower bound: it can prove that the RPO is missed, never that it is met.
@@ -13,11 +14,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/base/saturate.h"
 #include "engine/base/size.h"
 #include "engine/sched/policy/ship.h"
 #include "engine/shard/group/features.h"
 
 #define CHECK_NS (250 * MS_NS)
+/* An idle group's newest record is old, so a replica gets this long to confirm the new epoch. */
+#define CONFIRM_NS (2 * SEC_NS)
 
 static const char *const rpo_words[] = {
 	[RPO_OK] = "ok", [RPO_LATE] = "late", [RPO_MISSED] = "missed", [RPO_UNKNOWN] = "unknown"};
@@ -79,6 +83,7 @@ void recovery_point_heard(struct group *g)
 	struct recovery_point *p = &g->features->recovery;
 	struct mono_ns now = clock_now(g->c->env->clock);
 	struct replica_status st = group_local_status(g);
+	struct repl_peer_status link;
 
 	if (!shares_history(g, &st)) {
 		p->complete_at.v = p->target_at.v = 0;
@@ -86,6 +91,8 @@ void recovery_point_heard(struct group *g)
 	}
 	if (p->target_at.v != 0 && st.durable.v < p->target.v)
 		return;
+	if (is_async_replica(g) && group_link_status(g, g->view.primary, &link) == 0)
+		now.v = sub_or_zero(now.v, link.ping_transit_ns);
 	if (st.durable.v >= g->primary.heard_commit.v)
 		p->complete_at = now;
 	else if (p->target_at.v != 0)
@@ -120,25 +127,66 @@ static struct estimate estimate_here(const struct group *g)
 	return judged(g, e);
 }
 
+void recovery_point_attached(struct group *g, const struct repl_attach *a)
+{
+	struct attached_state *s =
+		&g->features->recovery.attached[vg_site_index(&g->view, a->site)];
+	bool is_prefix =
+		a->known && a->tail.v != 0 && survey_has_history(g, &a->last_epoch, a->tail);
+	struct lsn mark;
+
+	if (vg_is_sync(&g->view, a->site))
+		return;
+	if (group_mark(g, a->site, &mark) && (!is_prefix || a->tail.v < mark.v))
+		group_mark_forget(g, a->site); /* it was emptied, or restored from an image */
+	if (!is_prefix) {
+		s->site = 0;
+	} else if (s->site != a->site || s->tail.v != a->tail.v) {
+		*s = (struct attached_state){a->site, a->tail, clock_now(g->c->env->clock)};
+		if (a->newest.v != 0)
+			s->age_ns = sub_or_zero(clock_wall(g->c->env->clock).v, a->newest.v);
+	}
+}
+
+/* The replica is known to be no older than this. */
+static void improve(struct estimate *e, uint64_t age_ns)
+{
+	e->age_ns = e->known ? min_u64(e->age_ns, age_ns) : age_ns;
+	e->known = true;
+}
+
 static struct estimate estimate_at(const struct group *g, uint32_t site)
 {
 	struct mono_ns now = clock_now(g->c->env->clock);
 	struct estimate e = {.age_ns = g->features->recovery.primary_since.v != 0
 					       ? now.v - g->features->recovery.primary_since.v
 					       : 0};
+	int index = vg_site_index(&g->view, site);
+	const struct attached_state *had = &g->features->recovery.attached[index];
+	struct lsn held = had->tail;
 	struct ship_status ship;
-	struct lsn durable;
 
-	if (ships_status(g, site, &ship)) {
-		e.known = ship.time.v != 0;
-		e.age_ns = e.known ? ship.age_ns : e.age_ns;
+	if (ships_status(g, site, &ship) && ship.time.v != 0)
+		improve(&e, ship.age_ns);
+	if (e.known && g->view.site[index].mode == VG_SITE_SNAPSHOT) {
 		e.rpo = ship.word == SHIP_LATE ? RPO_LATE : RPO_OK;
-	} else if (group_mark(g, site, &durable) && lag_time(&g->meter.lag, durable).v != 0) {
-		e.known = true; /* it lacks nothing from before this primary's samples */
-		e.age_ns = lag_age_ns(&g->meter.lag, durable, now);
-		e.rpo = e.age_ns > g->view.config.rpo_s * SEC_NS / 4 * 3 ? RPO_LATE : RPO_OK;
+		return judged(g, e);
 	}
+	if ((group_mark(g, site, &held) || had->site == site) &&
+	    lag_time(&g->meter.lag, held).v != 0)
+		improve(&e, lag_age_ns(&g->meter.lag, held, now));
+	if (!e.known && had->site == site && had->age_ns != 0 && now.v >= had->at.v + CONFIRM_NS)
+		improve(&e, had->age_ns + (now.v - had->at.v));
+	e.rpo = e.age_ns > g->view.config.rpo_s * SEC_NS / 4 * 3 ? RPO_LATE : RPO_OK;
 	return judged(g, e);
+}
+
+bool recovery_point_age(const struct group *g, uint32_t site, uint64_t *ret_ns)
+{
+	struct estimate e = estimate_at(g, site);
+
+	*ret_ns = e.age_ns;
+	return e.known;
 }
 
 void recovery_point_progress(struct group *g)
@@ -153,10 +201,15 @@ void recovery_point_progress(struct group *g)
 	else if (p->primary_since.v == 0)
 		*p = (struct recovery_point){.primary_since = now,
 					     .opened_at = group_local_status(g).tail};
-	if (g->view.config.rpo_s == 0 || now.v < p->check_at.v || g->known.dropped)
+	if (now.v < p->check_at.v || g->known.dropped)
 		return;
 	p->check_at.v = now.v + CHECK_NS;
-	for (uint32_t i = 0; i < g->view.site_count; i++) {
+	for (uint32_t i = 0; i < SITES_MAX; i++)
+		if (vg_site_index(&g->view, p->attached[i].site) != (int)i)
+			p->attached[i].site = 0;
+	if (g->open_phase == OPEN_DONE)
+		transfer_watch_sample(g);
+	for (uint32_t i = 0; i < g->view.site_count && g->view.config.rpo_s != 0; i++) {
 		const struct vg_site *site = &g->view.site[i];
 		struct estimate e;
 
@@ -182,6 +235,8 @@ static void report(const struct group *g, struct group_peer_status *p, struct es
 	p->recovery_time.v = e.known ? clock_wall(g->c->env->clock).v - e.age_ns : 0;
 	p->recovery_age_seconds = (double)e.age_ns / 1e9;
 	p->rpo_word = g->view.config.rpo_s != 0 ? rpo_words[e.rpo] : "";
+	if (g->view.site[vg_site_index(&g->view, p->recovery_site)].mode == VG_SITE_SNAPSHOT)
+		p->ship_every_s = g->view.config.ship_every_s;
 	p->rpo_missed = e.rpo == RPO_MISSED;
 	p->rpo_at_risk = e.rpo != RPO_OK && !p->rpo_missed;
 }
@@ -262,5 +317,7 @@ void recovery_point_status(struct group *g, struct group_status *s)
 			status_at_primary(g, s, p);
 		else if (p->site == g->view.primary && s->role == GROUP_ROLE_SECONDARY)
 			status_at_replica(g, s, p);
+		if (g->open_phase == OPEN_DONE)
+			transfer_watch_status(g, p);
 	}
 }

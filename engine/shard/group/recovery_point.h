@@ -5,15 +5,23 @@
 
 #include <stdbool.h>
 
-#include "engine/base/types.h"
+#include "engine/shard/group/transfer_watch.h"
 
 struct group;
+struct repl_attach;
 
 enum rpo_state { RPO_OK, RPO_LATE, RPO_MISSED, RPO_UNKNOWN };
 
 struct recovery_point {
 	struct mono_ns primary_since; /* 0: not primary */
 	struct lsn opened_at;	      /* the end of its epoch record */
+	struct attached_state { /* what a replica had when it last attached; by index in the view */
+		uint32_t site;
+		struct lsn tail;
+		struct mono_ns at;
+		uint64_t age_ns; /* of its newest record, then; 0: unknown */
+	} attached[SITES_MAX];
+	struct transfer_watch transfers[SITES_MAX];
 	/* As a replica: */
 	struct mono_ns complete_at; /* it has all that the primary had committed then; 0: unknown */
 	struct mono_ns target_at;   /* when the primary reported `target`; 0: none */
@@ -25,5 +33,8 @@ struct recovery_point {
 /* After the primary's position was noted in the group's heard_ fields. */
 void recovery_point_heard(struct group *g);
 void recovery_point_progress(struct group *g);
+void recovery_point_attached(struct group *g, const struct repl_attach *a); /* for the stream */
+/* At the primary.  False: the age is only a lower bound. */
+bool recovery_point_age(const struct group *g, uint32_t site, uint64_t *ret_ns);
 
 #endif

@@ -43,6 +43,22 @@ bool cluster_health_of_site(Adm__ClusterSite *m)
 	return keep_worst(&d, false, &m->problem);
 }
 
+static void add_recovery_point(const struct conductor *c, const struct vg_view *v,
+			       const struct group_health *reported, Adm__ClusterGroup *m)
+{
+	struct oldest_replica oldest = {.age_ms = UINT64_MAX};
+
+	if (reported != NULL && reported->oldest.site != 0)
+		oldest = reported->oldest;
+	for (uint32_t i = 0; i < v->site_count && oldest.site == 0; i++)
+		if (v->site[i].mode != VG_SITE_SYNC)
+			oldest.site = v->site[i].id;
+	if (oldest.site == 0)
+		return;
+	m->recovery_site = (char *)(uintptr_t)conductor_site_name(c, oldest.site);
+	m->recovery_age_seconds = oldest.age_ms != UINT64_MAX ? (double)oldest.age_ms / 1e3 : -1;
+}
+
 bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const char *zone,
 			     bool asked, bool explain, Adm__ClusterGroup *m)
 {
@@ -85,6 +101,7 @@ bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const
 	} else if (asked) {
 		facts.reported = summary_health(c, v);
 	}
+	add_recovery_point(c, v, facts.reported, m);
 	m->bytes = asked ? summary_bytes(c, v) : 0;
 	m->unavailable = !diagnose_remote_group(&facts, &d);
 	m->blocks |= m->unavailable;

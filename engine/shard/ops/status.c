@@ -490,6 +490,13 @@ void group_health(struct group *g, struct group_health *ret)
 		snprintf(ret->text, sizeof(ret->text), "%s", worst->text);
 	}
 	task_problems_apply(g->c, &g->uuid, ret);
+	for (const struct group_peer_status *p = s.peers; p < s.peers + s.peer_count; p++) {
+		uint64_t age_ms =
+			p->recovery_time.v != 0 ? (uint64_t)(p->recovery_age_seconds * 1e3) : UINT64_MAX;
+
+		if (p->recovery_site != 0 && age_ms >= ret->oldest.age_ms)
+			ret->oldest = (struct oldest_replica){p->recovery_site, age_ms};
+	}
 }
 
 bool group_why(struct group *g, char ret[REQUEST_TEXT_BYTES])

@@ -57,6 +57,16 @@ enum unregistered {
 	UNREGISTERED_NEEDS_CONSENT,
 };
 
+/* What the primary is sending to a replica, apart from a stream that keeps up. */
+struct transfer_status {
+	const char *kind; /* journal | compare | full | delta | snapshot; NULL: nothing */
+	uint64_t done_bytes, left_bytes;
+	double left_seconds;	 /* 0: unknown, or it does not gain on the writers */
+	uint64_t link_bytes_s;	 /* after compression; 0: unknown */
+	uint64_t needed_bytes_s; /* 0 unless the link is too slow */
+	bool stalled, restarts;
+};
+
 struct group_peer_status {
 	uint32_t site;
 	bool is_async;
@@ -82,6 +92,9 @@ struct group_peer_status {
 	struct wall_ns newest; /* the newest write that it has; 0: not known */
 	uint64_t resync_bytes_left;
 	double resync_eta_seconds;
+	struct transfer_status transfer;
+	uint32_t ship_every_s;	 /* at either end of a link in snapshot mode; otherwise 0 */
+	uint64_t site_limit;	 /* replication.bandwidth, while it applies to this link */
 	const char *resync_rung; /* journal | compare | full | delta; "" when none is under way */
 	uint64_t hold_down_ms;	 /* until it may be added again */
 	uint64_t
@@ -276,6 +289,10 @@ struct group_health {
 	bool serves;
 	uint8_t severity; /* enum severity of engine/shard/diagnosis */
 	char cause[32], text[REQUEST_TEXT_BYTES];
+	struct oldest_replica {	 /* of the asynchronous ones */
+		uint32_t site;	 /* 0: there is none */
+		uint64_t age_ms; /* of its recovery point; UINT64_MAX: unknown */
+	} oldest;
 };
 
 struct volume_status {

@@ -75,17 +75,27 @@ void group_sources_mark(struct group *g, struct lsn commit)
 	for (uint32_t i = 0; i < SITES_MAX && g->meter.marks[i].site != 0; i++)
 		if (vg_site_index(&g->view, g->meter.marks[i].site) >= 0)
 			least = lsn_min(least, g->meter.marks[i].durable);
+	/* A replica without a mark may be receiving a copy that ends at any of the samples. */
+	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++)
+		if (s->mode != VG_SITE_SYNC && !group_mark(g, s->id, &(struct lsn){0}))
+			return;
 	lag_forget(&g->meter.lag, least);
 }
 
-void meter_forget_removed_sites(struct group *g)
+void group_mark_forget(struct group *g, uint32_t site)
 {
 	uint32_t kept = 0;
 
 	for (uint32_t i = 0; i < SITES_MAX; i++)
-		if (vg_site_index(&g->view, g->meter.marks[i].site) >= 0)
+		if (g->meter.marks[i].site != site &&
+		    vg_site_index(&g->view, g->meter.marks[i].site) >= 0)
 			g->meter.marks[kept++] = g->meter.marks[i];
 	memset(g->meter.marks + kept, 0, (SITES_MAX - kept) * sizeof(g->meter.marks[0]));
+}
+
+void meter_forget_removed_sites(struct group *g)
+{
+	group_mark_forget(g, 0);
 }
 
 void meter_reset(struct group *g)

@@ -84,6 +84,7 @@ struct repl_source *group_source(const struct group *g, uint32_t site); /* NULL:
 void group_mark_set(struct group *g, uint32_t site, struct lsn durable);
 bool group_mark(const struct group *g, uint32_t site,
 		struct lsn *ret_durable); /* false: not known */
+void group_mark_forget(struct group *g, uint32_t site);
 void meter_forget_removed_sites(struct group *g);
 void meter_reset(struct group *g);
 uint64_t ping_confirmed_mark(const struct group *g); /* by every peer whose lease counts */

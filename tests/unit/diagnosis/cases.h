@@ -159,8 +159,12 @@ static const struct group_case groups[] = {
 	{CAUSE_PAUSED, ASYNC(.fault = ASYNC_PAUSED)},
 	{CAUSE_REPLICA_UNREACHABLE, ASYNC(.fault = ASYNC_UNREACHABLE)},
 	{CAUSE_REPLICA_FULL, ASYNC(.fault = ASYNC_FULL)},
+	{CAUSE_ROUNDS_BLOCKED, ASYNC(.rounds.obstacle = "there is no space")},
+	{CAUSE_TRANSFER_STALLED, ASYNC(.transfer.stalled = true)},
+	{CAUSE_LINK_TOO_SLOW, ASYNC(.transfer.needed_bytes_s = 1 << 20)},
 	{CAUSE_REPLICA_INCOMPLETE, ASYNC(.fault = ASYNC_INCOMPLETE)},
 	{CAUSE_BANDWIDTH_LIMITED, ASYNC(.rpo_missed = true, .limit_holds = true)},
+	{CAUSE_SITE_BANDWIDTH_LIMITED, ASYNC(.rpo_missed = true, .site_limit = 1 << 20)},
 	{CAUSE_RPO_MISSED, ASYNC(.rpo_missed = true)},
 	{CAUSE_RPO_AT_RISK, ASYNC(.rpo_at_risk = true)},
 	{CAUSE_MAP_CORRUPT, GROUP_IN_SYNC, .o.map_corrupt = true},
@@ -199,11 +203,14 @@ static const struct {
 
 /* The daemon names these where it meets them, so they have no facts. */
 static const enum cause named_by_daemon[] = {
-	CAUSE_RESTART_AT_RISK,	     CAUSE_CONFIG_REJECTED,    CAUSE_CONFIG_PENDING,
-	CAUSE_NETWORK_NOT_LISTENING, CAUSE_PROTECTION_STOPPED, CAUSE_STORE_LIMITED,
-	CAUSE_WEBHOOK_FAILING,	     CAUSE_ACCESS_OPEN,	       CAUSE_SETTINGS_FAILING,
-	CAUSE_CRL_FOREIGN,	     CAUSE_ACCESS_CLOSED,      CAUSE_ACCESS_DIFFERS,
-	CAUSE_MEMORY_OVER_LIMIT,     CAUSE_CLIENT_CERTIFICATE, CAUSE_STORE_DELETED};
+	CAUSE_RESTART_AT_RISK,	     CAUSE_CONFIG_REJECTED,
+	CAUSE_CONFIG_PENDING,	     CAUSE_NETWORK_ADDRESS_MISSING,
+	CAUSE_NETWORK_NOT_LISTENING, CAUSE_PROTECTION_STOPPED,
+	CAUSE_STORE_LIMITED,	     CAUSE_WEBHOOK_FAILING,
+	CAUSE_ACCESS_OPEN,	     CAUSE_SETTINGS_FAILING,
+	CAUSE_CRL_FOREIGN,	     CAUSE_ACCESS_CLOSED,
+	CAUSE_ACCESS_DIFFERS,	     CAUSE_MEMORY_OVER_LIMIT,
+	CAUSE_CLIENT_CERTIFICATE,    CAUSE_STORE_DELETED};
 
 /* Fills in `g` and `q` from the other members. */
 static inline void complete_group_case(struct group_case *c)

@@ -4,7 +4,7 @@ repl_test_lib = static_library('repl_under_test', repl_sources, '../../../engine
                                'fake_labels.c', 'fake_space.c', 'fake_store.c', 'sites.c', include_directories: root_inc,
                                dependencies: [base_dep, proto_dep, policy_dep, sched_dep, testlib_dep, dep_check],
                                build_by_default: false)
-foreach name : ['frame', 'raw', 'repl', 'async']
+foreach name : ['frame', 'raw', 'repl', 'async', 'transit']
   test('repl-' + name,
        executable('repl_' + name + '_test', name + '_test.c', link_with: repl_test_lib,
                   dependencies: [base_dep, proto_dep, policy_dep, sched_dep, testlib_dep, dep_check]),

@@ -21,6 +21,7 @@
 #include "tools/lib/cli/json.h"
 #include "tools/lib/cli/problem_show.h"
 #include "tools/lib/cli/service_show.h"
+#include "tools/lib/cli/show.h"
 
 static bool has_better_site(const struct ctl *ctl, const Adm__ClusterRequest *asked,
 			    const Adm__ClusterReply *r)
@@ -180,6 +181,12 @@ static void group_json(struct json *j, const Adm__ClusterGroup *g, size_t proble
 		json_close_object(j);
 	} else {
 		json_null(j, "move");
+	}
+	if (g->recovery_site[0] != '\0') {
+		json_object(j, "recovery_point");
+		json_text(j, "site", g->recovery_site);
+		json_real(j, "age_seconds", g->recovery_age_seconds);
+		json_close_object(j);
 	}
 	json_bool(j, "blocked", g->blocks);
 	json_text_or_null(j, "note", g->note);
@@ -365,8 +372,12 @@ static void print_groups(const Adm__ClusterReply *r, const struct survey *found)
 {
 	struct columns table;
 	FILE *out = columns_begin(&table, stdout);
+	bool with_recovery = false;
 
-	fputs("GROUP\tPRIMARY\tPEER\tIN SYNC\tSITES\tMOVE\n", out);
+	for (size_t i = 0; i < r->n_groups; i++)
+		with_recovery |= r->groups[i]->recovery_site[0] != '\0';
+	fputs("GROUP\tPRIMARY\tPEER\tIN SYNC\tSITES\tMOVE", out);
+	fputs(with_recovery ? "\tRECOVERY POINT\n" : "\n", out);
 	for (size_t i = 0; i < r->n_groups; i++) {
 		const Adm__ClusterGroup *g = r->groups[i];
 
@@ -380,7 +391,12 @@ static void print_groups(const Adm__ClusterReply *r, const struct survey *found)
 			fprintf(out, " from %s", g->move_from);
 		if (g->move_to[0] != '\0')
 			fprintf(out, " to %s", g->move_to);
-		fputs(g->move_queued ? " (queued)\n" : "\n", out);
+		fputs(g->move_queued ? " (queued)" : "", out);
+		if (with_recovery)
+			fprintf(out, "\t%s", or_dash(g->recovery_site));
+		if (g->recovery_site[0] != '\0')
+			show_recovery_age(out, g->recovery_age_seconds);
+		fputc('\n', out);
 		print_remarks(out, g);
 		for (size_t k = g->problem != NULL; k < found->groups[i].count; k++)
 			print_problem(out, found->groups[i].items[k]);

@@ -141,6 +141,13 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 	if (p->resync_rung[0] != '\0')
 		json_text(j, "rung", p->resync_rung);
 	json_close_object(j);
+	if (p->transfer != NULL) {
+		json_object(j, "transfer");
+		json_fields(j, &p->transfer->base,
+			    "kind done_bytes total_bytes link_bytes_s needed_bytes_s stalled");
+		json_real(j, "eta_seconds", p->transfer->eta_seconds > 0 ? p->transfer->eta_seconds : -1);
+		json_close_object(j);
+	}
 	json_time(j, "newest_time", p->newest_time_ns);
 	if (ts_peer_mode(p) == TS_MODE_SNAPSHOT) {
 		json_object(j, "shipped");
@@ -169,6 +176,8 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 		json_close_object(j);
 	}
 	json_fields(j, &p->base, "hold_down_ms reason missing_bytes ack_p99_us");
+	if (p->site_bandwidth_bytes_s != 0)
+		json_fields(j, &p->base, "site_bandwidth_bytes_s");
 	bandwidth_json(j, p);
 	json_time(j, "last_verified", p->last_verified_ns);
 	json_close_object(j);

@@ -22,6 +22,7 @@ void show_replicas(FILE *out, const Adm__Group *g); /* their recovery points */
 /* One line: how far back point-in-time recovery can go. */
 void show_history(FILE *out, const Adm__Group *g);
 void show_groups_json(FILE *out, const struct snapshot *s);
+void show_recovery_age(FILE *out, double seconds); /* " 5 s ago"; negative: " unknown" */
 void show_volumes_json(FILE *out, const struct snapshot *s);
 void show_volumes(FILE *out, const struct snapshot *s);
 void show_quorum_json(FILE *out, const Adm__Quorum *q);

@@ -27,7 +27,74 @@ static void print_names(FILE *out, size_t count, char *const *names)
 		fputc('-', out);
 }
 
-static void group_row(FILE *out, const Adm__Group *g)
+static void print_duration(FILE *out, double seconds)
+{
+	if (seconds < 120)
+		fprintf(out, "%.0f s", seconds);
+	else if (seconds < 7200)
+		fprintf(out, "%.0f min", seconds / 60);
+	else
+		fprintf(out, "%.1f h", seconds / 3600);
+}
+
+void show_recovery_age(FILE *out, double seconds)
+{
+	fputc(' ', out);
+	if (seconds >= 0)
+		print_duration(out, seconds);
+	fputs(seconds >= 0 ? " ago" : "unknown", out);
+}
+
+static bool has_recovery_points(const struct snapshot *s)
+{
+	for (size_t i = 0; i < s->group_count; i++)
+		for (size_t k = 0; k < s->groups[i]->n_peers; k++)
+			if (s->groups[i]->peers[k]->recovery_site[0] != '\0' ||
+			    ts_peer_mode(s->groups[i]->peers[k]) != TS_MODE_SYNC)
+				return true;
+	return false;
+}
+
+static void recovery_cell(FILE *out, const Adm__Group *g)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < g->n_peers; i++) {
+		const Adm__Peer *p = g->peers[i];
+		bool reported = p->recovery_site[0] != '\0';
+
+		if (!reported && ts_peer_mode(p) == TS_MODE_SYNC)
+			continue;
+		fprintf(out, "%s%s", count++ == 0 ? "\t" : ", ", reported ? p->recovery_site : p->site);
+		if (reported)
+			show_recovery_age(out, p->recovery_time_ns != 0 ? p->recovery_age_seconds : -1);
+		else
+			fputs(" (see the primary)", out);
+	}
+	if (count == 0)
+		fputs("\t-", out);
+}
+
+static void transfer_lines(FILE *out, const Adm__Group *g)
+{
+	for (size_t i = 0; i < g->n_peers; i++) {
+		const Adm__Transfer *t = g->peers[i]->transfer;
+
+		if (t == NULL || t->total_bytes == 0)
+			continue;
+		fprintf(out, "  %s: transfer (%s), %s of %s (%u%%)", g->peers[i]->site, t->kind,
+			SIZE_SHORT(t->done_bytes), SIZE_SHORT(t->total_bytes),
+			(unsigned)(100.0 * (double)t->done_bytes / (double)t->total_bytes));
+		if (t->link_bytes_s != 0)
+			fprintf(out, ", %s/s on the link", SIZE_SHORT(t->link_bytes_s));
+		fputs(t->stalled ? ", stalled" : t->eta_seconds > 0 ? ", ETA " : ", ETA unknown", out);
+		if (!t->stalled && t->eta_seconds > 0)
+			print_duration(out, t->eta_seconds);
+		fputc('\n', out);
+	}
+}
+
+static void group_row(FILE *out, const Adm__Group *g, bool with_recovery)
 {
 	uint64_t clients = 0, lag = 0;
 	bool known = !g->is_stale;
@@ -45,8 +112,11 @@ static void group_row(FILE *out, const Adm__Group *g)
 	fprintf(out, "%s\t%s\t%s\t%s\t", g->name, g->role, g->state,
 		g->primary[0] != '\0' ? g->primary : "?");
 	print_names(out, g->n_in_sync, g->in_sync);
-	fprintf(out, "\t%" PRIu64 "\t%zu\t%" PRIu64 "\t%s\n", g->epoch, g->n_volumes, clients,
+	fprintf(out, "\t%" PRIu64 "\t%zu\t%" PRIu64 "\t%s", g->epoch, g->n_volumes, clients,
 		known || lag != 0 ? SIZE_SHORT(lag) : "?");
+	if (with_recovery)
+		recovery_cell(out, g);
+	fputc('\n', out);
 }
 
 static const char *store_word(const Adm__Store *s)
@@ -138,7 +208,7 @@ static void shipped_lines(FILE *out, const Adm__Group *g)
 		else
 			fprintf(out, "  %s: %s, %.0f s old", p->site, p->shipped_name,
 				p->shipped_age_seconds);
-		if (p->resync_bytes_left != 0) {
+		if (p->resync_bytes_left != 0 && p->transfer == NULL) {
 			fprintf(out, "; shipping the next one, %s left",
 				SIZE_SHORT(p->resync_bytes_left));
 		}
@@ -166,6 +236,7 @@ void show_replicas(FILE *out, const Adm__Group *g)
 	recovery_lines(out, g);
 	shipped_lines(out, g);
 	rounds_lines(out, g);
+	transfer_lines(out, g);
 }
 
 /* Whether a distant replica is away, paused or late, or its recovery point is unknown. */
@@ -207,7 +278,7 @@ static void trouble_line(FILE *out, const Adm__Group *g)
 		return;
 	fprintf(out, "  ! %s", g->reason);
 	for (size_t i = 0; i < g->n_peers; i++) {
-		if (g->peers[i]->resync_bytes_left == 0)
+		if (g->peers[i]->resync_bytes_left == 0 || g->peers[i]->transfer != NULL)
 			continue;
 		fprintf(out, "; %s to copy to %s", SIZE_SHORT(g->peers[i]->resync_bytes_left),
 			g->peers[i]->site);
@@ -224,6 +295,7 @@ static void trouble_line(FILE *out, const Adm__Group *g)
 
 void show_status(FILE *out, const struct snapshot *s)
 {
+	bool with_recovery = has_recovery_points(s);
 	struct columns table;
 
 	if (s->head != NULL)
@@ -234,11 +306,14 @@ void show_status(FILE *out, const struct snapshot *s)
 		return;
 	}
 	out = columns_begin(&table, out);
-	fputs("GROUP\tROLE\tSTATE\tPRIMARY\tIN SYNC\tEPOCH\tVOLUMES\tCLIENTS\tLAG\n", out);
+	fputs("GROUP\tROLE\tSTATE\tPRIMARY\tIN SYNC\tEPOCH\tVOLUMES\tCLIENTS\tLAG", out);
+	fputs(with_recovery ? "\tRECOVERY POINT\n" : "\n", out);
 	for (size_t i = 0; i < s->group_count; i++) {
-		group_row(out, s->groups[i]);
+		group_row(out, s->groups[i], with_recovery);
 		if (s->groups[i]->reason[0] != '\0' || replicas_need_attention(s->groups[i]))
 			show_replicas(out, s->groups[i]);
+		else
+			transfer_lines(out, s->groups[i]);
 		if (s->groups[i]->history_short) {
 			fputs("  history: ", out);
 			show_history(out, s->groups[i]);

@@ -63,11 +63,19 @@ function move(row, overview) {
     .filter(Boolean).join(" ") || NONE;
 }
 
-const PLACEMENT = ["Primary", "Peers", "In sync", "At this site", "Data", "Move"];
+// A site that is not an end of the link has only the primary's summary.
+function recoveryPoints(row) {
+  const text = (point, known) => `${point.recovery_site}: ${known ? `${duration(point.recovery_age_seconds)} ago` : "unknown"}`;
+  const own = (row.here?.peers ?? []).filter((peer) => peer.recovery_site).map((peer) => text(peer, peer.recovery_time_ns));
+  return own.join(", ") || (row.recovery_site ? text(row, row.recovery_age_seconds >= 0) : NONE);
+}
+
+const PLACEMENT = ["Primary", "Peers", "In sync", "At this site", "Data", "Move", "Recovery point"];
 const placement = (row, overview) => [
   row.primary || "unknown", [row.peer, row.second_peer].filter(Boolean).join(", ") || NONE,
   row.wanted ? `${row.in_sync} of ${row.wanted}` : NONE,
   row.here ? `${row.here.role}, ${row.here.state}` : NONE, row.bytes || row.here ? bytes(row.bytes || row.here.usage.live) : NONE, move(row, overview),
+  recoveryPoints(row),
 ];
 
 export function groups(data, matches) {

@@ -32,6 +32,12 @@ function lag(peer) {
   return peer.lag_bytes ? `at least ${bytes(peer.lag_bytes)}` : "unknown";
 }
 
+function progress({transfer}) {
+  if (!transfer?.total_bytes) return NONE;
+  const left = transfer.eta_seconds ? `${duration(transfer.eta_seconds)} left` : "time left unknown";
+  return `${bytes(transfer.done_bytes)} of ${bytes(transfer.total_bytes)}, ${transfer.stalled ? "stalled" : left}`;
+}
+
 const linkMode = (group, peer) => group.is_stale ? group.mode : peer.mode;
 
 function recoveryPoint(group, peer) {
@@ -43,12 +49,12 @@ function recoveryPoint(group, peer) {
 export function replicas(data, matches) {
   const row = (group, peer) => [
     group.is_stale ? `${peer.site} → ${data.site}` : `${data.site} → ${peer.site}`, linkMode(group, peer), peer.state, lag(peer),
-    peer.resync_bytes_left ? bytes(peer.resync_bytes_left) : NONE, recoveryPoint(group, peer),
+    progress(peer), recoveryPoint(group, peer),
     peer.rpo ? `${duration(group.rpo_seconds)}: ${peer.rpo}` : NONE,
   ];
   const rows = data.groups.filter((group) => matches(group.name))
     .flatMap((group) => group.peers.filter((peer) => !group.is_stale || peer.site === group.primary).map((peer) => row(group, peer)));
-  return table(["Link", "Mode", "State", "Lag", "Resync left", "Recovery point", "RPO"], rows, "No replicas.");
+  return table(["Link", "Mode", "State", "Lag", "Transfer", "Recovery point", "RPO"], rows, "No replicas.");
 }
 
 function taskResult(task) {

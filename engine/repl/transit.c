@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * How long a peer's pings take to arrive.
+ *
+ * A ping states the primary's position when it was sent, which on a stalled link is long before it
+ * arrives.  The two clocks are unrelated, so we measure how much slower a ping was than the fastest
+ * recent one.  For that one we allow the round trip from our handshake to the peer's first message.
+ */
+#include "engine/repl/transit.h"
+
+#include "engine/base/saturate.h"
+
+#define PERIOD_NS (60 * SEC_NS)	 /* clocks drift, and that of a paused machine stands still */
+#define PATH_NS_MAX (SEC_NS / 2) /* one way by satellite; a longer handshake has met a queue */
+
+void transit_note(struct transit *t, const struct link_msg *received, struct mono_ns now)
+{
+	int64_t offset_ns, *least = t->least_ns;
+
+	if (t->round_trip_ns == 0)
+		t->round_trip_ns = min_u64(now.v - t->greeted.v + 1, PATH_NS_MAX);
+	if (received->kind != LINK_PING)
+		return;
+	offset_ns = (int64_t)(now.v - received->sent.v);
+	if (now.v >= t->period_ends.v) {
+		least[1] = t->period_ends.v != 0 ? least[0] : offset_ns;
+		least[0] = offset_ns;
+		t->period_ends.v = now.v + PERIOD_NS;
+	}
+	if (offset_ns < least[0])
+		least[0] = offset_ns;
+	t->ping_ns = (uint64_t)offset_ns - (uint64_t)least[least[1] < least[0]] + t->round_trip_ns;
+}
