@@ -88,7 +88,11 @@ groups:
           summary: "Group {{ $labels.group }} is not known to meet its RPO at {{ $labels.site }}"
           description: "Run twinshore explain {{ $labels.group }}."
       - alert: TwinshoreReplicaLagging
-        expr: twinshore_peer_lag_seconds > 300 unless on (job, instance, group) twinshore_rpo_ok
+        # In snapshot mode, a write waits one interval for its snapshot, which can take another to arrive.
+        expr: >-
+          twinshore_peer_lag_seconds > 300
+          unless twinshore_peer_lag_seconds <= 300 + 2 * twinshore_ship_interval_seconds
+          unless on (job, instance, group) twinshore_rpo_ok
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -130,6 +130,17 @@ tests:
             exp_annotations: {summary: "Group pg lags by more than 5 minutes on its link to west", description: "If this lag is expected, set an RPO with twinshore group set --rpo."}
   - interval: 1m
     input_series:
+      - {series: 'twinshore_peer_lag_seconds{job="twinshore",instance="east",group="pg",site="west"}', values: 0+60x19 300+60x40}
+      - {series: 'twinshore_ship_interval_seconds{job="twinshore",instance="east",group="pg",site="west"}', values: 900x60}
+    alert_rule_test:
+      - {alertname: TwinshoreReplicaLagging, eval_time: 19m}
+      - alertname: TwinshoreReplicaLagging
+        eval_time: 57m
+        exp_alerts:
+          - exp_labels: {job: twinshore, instance: east, group: pg, site: west, severity: warning}
+            exp_annotations: {summary: "Group pg lags by more than 5 minutes on its link to west", description: "If this lag is expected, set an RPO with twinshore group set --rpo."}
+  - interval: 1m
+    input_series:
       - {series: 'twinshore_store_room{job="twinshore",instance="east"}', values: 0x10 1x10}
     alert_rule_test:
       - {alertname: TwinshoreSpaceLow, eval_time: 15m}
