@@ -208,6 +208,14 @@ def test_a_site_that_does_not_connect_is_removed_again(bed):
     expect("it is distant, also after a replacement", bed.sites()["north"]["state"] == "async")
 
 
+@pytest.mark.full
+def test_a_distant_site_is_added_behind_a_router(bed):
+    bed.start()
+    bed.run(f"""twinshore machine add cluster --release release --site south=203.0.113.9 --async --ssh south={SPARE}
+        twinshore group set pg --async south; twinshore snapshot create pg@s""")
+    bed.on(SPARE, f"twinshore wait pg --for snapshot=s --timeout 1m && grep -q 0.0.0.0:7780 {CONFIG}")
+
+
 def test_a_dead_site_is_replaced_and_its_certificate_revoked(bed):
     bed.start()
     for address, zone in (WEST, "a"), (EAST, "b"):

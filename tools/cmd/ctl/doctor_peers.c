@@ -20,6 +20,7 @@
 #include "engine/os/posix/address.h"
 #include "engine/tls/names.h"
 #include "tools/cmd/ctl/doctor.h"
+#include "tools/cmd/ctl/status_query.h"
 
 #define SYNC_RTT_WARNING_MS 10.0
 #define PADDING_BYTES (80u * 128u) /* more than a jumbo frame */
@@ -29,7 +30,7 @@ struct probe {
 	const char *name, *address, *service;
 	double rtt_limit_ms; /* 0 for no limit */
 	const char *rtt_advice;
-	bool check_tls;
+	bool check_tls, may_call_us;
 	bool repeated; /* the same certificate has been reported already */
 };
 
@@ -122,6 +123,27 @@ static bool large_handshake_succeeds(const struct doctor *d, const struct probe 
 	return succeeded;
 }
 
+/* Whether the daemon has a session with that site or member, whoever has opened it. */
+static bool is_connected(const struct doctor *d, const struct probe *p)
+{
+	struct ctl ctl = {
+		.admin = d->config.admin, .timeout_ms = d->ctl->timeout_ms, .quiet = true};
+	bool replicates = strcmp(p->service, "replication") == 0, connected = false;
+	struct snapshot s;
+
+	if (status_query(&ctl, "", &s) != 0)
+		return false;
+	for (size_t i = 0; replicates && i < s.group_count; i++)
+		for (size_t k = 0; k < s.groups[i]->n_peers; k++)
+			connected |= strcmp(s.groups[i]->peers[k]->site, p->name) == 0 &&
+				     ts_peer_state(s.groups[i]->peers[k]) != TS_PEER_DOWN &&
+				     ts_peer_state(s.groups[i]->peers[k]) != TS_PEER_PAUSED;
+	for (size_t i = 0; !replicates && i < s.head->quorum->n_members; i++)
+		connected |= strcmp(s.head->quorum->members[i]->name, p->name) == 0 &&
+			     s.head->quorum->members[i]->reachable;
+	return connected;
+}
+
 static void check_peer(struct doctor *d, const struct probe *p)
 {
 	struct tcp_info info = {0};
@@ -131,6 +153,13 @@ static void check_peer(struct doctor *d, const struct probe *p)
 	double rtt_ms = 0;
 	bool slow;
 
+	if (fd < 0 && p->may_call_us && is_connected(d, p)) {
+		doctor_report(
+			d, DOCTOR_OK, "network",
+			"%s (%s) accepts no connections at %s, but has connected to this site",
+			p->name, p->service, p->address);
+		return;
+	}
 	if (fd < 0) {
 		doctor_report(d, DOCTOR_ERROR, "network", "cannot reach %s (%s) at %s: %s", p->name,
 			      p->service, p->address, cause);
@@ -172,7 +201,8 @@ void doctor_check_peers(struct doctor *d)
 					.service = "replication",
 					.rtt_limit_ms = async ? 0 : SYNC_RTT_WARNING_MS,
 					.rtt_advice = "; every synchronous write waits this long",
-					.check_tls = true};
+					.check_tls = true,
+					.may_call_us = async};
 
 		if (i != c->site_self && !c->sites[i].retired)
 			check_peer(d, &p);
@@ -187,6 +217,7 @@ void doctor_check_peers(struct doctor *d)
 			.rtt_limit_ms = c->timers.election_ms / ROUND_TRIPS_PER_ELECTION,
 			.rtt_advice = "; raise the timers, for example with the preset 'far'",
 			.check_tls = !is_self, /* it would reject its own certificate */
+			.may_call_us = site != NULL && site->async,
 			.repeated = site != NULL};
 
 		if (site != NULL && site->retired)

@@ -160,6 +160,7 @@ const char *yaml_text(const json_t *tree, const char *section, const char *key);
 struct server_plan {
 	struct machine *machine, *model; /* the model is a running site */
 	const char *zone;
+	bool async;
 	bool moved;   /* a member with a new address */
 	bool revokes; /* the name has earlier certificates */
 	/* The results.  Lists have one item per line. */

@@ -26,7 +26,7 @@
 struct admission {
 	struct server_plan plan;
 	const char *command; /* "add" or "replace" */
-	bool replacing, async;
+	bool replacing;
 	bool finished; /* by an earlier command */
 };
 
@@ -149,6 +149,14 @@ static const char *host_in_hex(struct session *s, const char *host)
 	return hex;
 }
 
+static bool may_be_translated(struct session *s, const struct machine *m)
+{
+	struct address a;
+
+	return address_parse(machine_address(s, m, PORT_REPLICATION), &a) == 0 &&
+	       address_may_be_translated(&a);
+}
+
 static int call_server(struct session *s, const struct admission *a, const char *function,
 		       const char *purpose)
 {
@@ -160,8 +168,8 @@ static int call_server(struct session *s, const struct admission *a, const char 
 	const struct remote_call call = {
 		function, purpose,
 		WORDS("host", m->host, "host_hex", host_in_hex(s, m->host), "ports", p->ports,
-		      "stores", p->stores, "state", p->state, "replacing",
-		      a->replacing || has_leftovers ? "yes" : ""),
+		      "public", may_be_translated(s, m) ? "yes" : "", "stores", p->stores, "state",
+		      p->state, "replacing", a->replacing || has_leftovers ? "yes" : ""),
 		WORDS("own-ca.pem", s->ca_cert, "ca.pem", p->model->ca, "ca-crl.pem",
 		      ca_read(s, "ca-crl", ".pem"), "config.yaml", p->config, "cert.pem",
 		      issued ? ca_read(s, m->name, ".pem") : "", "key.pem",
@@ -283,8 +291,8 @@ static int announce_successor(struct session *s, const struct admission *a)
 		return 0;
 	/* This creates the roster if there is none.  The status of 0.6.0 does not say which sites are distant. */
 	if (session_step(s, m, "record its address in the cluster") &&
-	    record_site(s, a, a->async) == NULL &&
-	    (!ts_error_is(&s->error, "exists") || record_site(s, a, !a->async) == NULL))
+	    record_site(s, a, a->plan.async) == NULL &&
+	    (!ts_error_is(&s->error, "exists") || record_site(s, a, !a->plan.async) == NULL))
 		return -1;
 	for (struct machine *site = s->machines; site != NULL; site = site->next) {
 		if (site == m || !site->is_member || site->kind != MACHINE_SITE)
@@ -340,7 +348,8 @@ static int admit(struct session *s, const struct admission *a)
 
 	if (!session_step(s, m, "admit it, and wait until it is connected"))
 		return 0;
-	if ((!a->replacing && m->kind == MACHINE_SITE && record_site(s, a, a->async) == NULL) ||
+	if ((!a->replacing && m->kind == MACHINE_SITE &&
+	     record_site(s, a, a->plan.async) == NULL) ||
 	    session_wait(s, CONNECT_MS, has_joined, m) < 0)
 		return withdraw(s, a);
 	if (m->kind == MACHINE_WITNESS &&
@@ -366,7 +375,7 @@ static const char *known_zone(struct session *s, const struct machine *m)
 
 static bool lacks_zone(struct session *s, const struct admission *a)
 {
-	if (a->async || a->plan.machine->kind != MACHINE_SITE || a->plan.zone[0] != '\0')
+	if (a->plan.async || a->plan.machine->kind != MACHINE_SITE || a->plan.zone[0] != '\0')
 		return false;
 	EACH(site, json_object_get(s->status, "sites"))
 	{
@@ -518,7 +527,7 @@ static int add_servers(struct session *s, const char *zone, bool async)
 		for (int at = 0; (text = ctl_next(s->ctl, options[kind], &at)) != NULL; end++) {
 			*end = (struct admission){.plan.zone = kind == MACHINE_SITE ? zone : "",
 						  .command = "add",
-						  .async = async};
+						  .plan.async = async};
 			if (cluster_require_quorum(s, "add a member") < 0 ||
 			    plan_addition(s, end, kind, text) < 0)
 				return -1;
@@ -655,7 +664,7 @@ static int replace(struct session *s, const char *text, const char *zone)
 			m->name);
 	a.plan.machine = m;
 	a.plan.zone = zone != NULL ? zone : known_zone(s, m);
-	a.async = member_flag(cluster_site(s, m->name), "async");
+	a.plan.async = member_flag(cluster_site(s, m->name), "async");
 
 	before = machine_address(s, m, 0);
 	old_host = m->host;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
+#include "engine/base/version.h"
 #include "engine/config/config.h"
 #include "engine/config/config_yaml.h"
 #include "engine/os/posix/address_input.h"
@@ -157,7 +158,8 @@ static const char *listener(struct session *s, struct server_plan *plan, const c
 	struct machine place = {.host = host, .port_offset = plan->machine->port_offset};
 	struct address parsed;
 
-	if (address_parse(machine_address(s, &place, port), &parsed) < 0 || !parsed.numeric)
+	if (address_parse(machine_address(s, &place, port), &parsed) < 0 || !parsed.numeric ||
+	    address_may_be_translated(&parsed))
 		place.host = "0.0.0.0";
 	plan->ports = TEXT(s, "%s%d\n", plan->ports, port + place.port_offset);
 	return machine_address(s, &place, port);
@@ -374,6 +376,25 @@ static void keep_moved_sites(const struct machine *m, json_t *config)
 		json_object_del(config, "moved_sites");
 }
 
+/* A distant site may be unable to receive the leader's call.  An older version would reject the key. */
+static void list_contacts(struct session *s, const struct server_plan *plan, json_t *quorum)
+{
+	json_t *contacts = session_keep(s, json_array());
+
+	json_object_del(quorum, "contacts");
+	if (!plan->async || !plan->joins || strverscmp(plan->model->version, TWINSHORE_VERSION) < 0)
+		return;
+	EACH(voter, json_object_get(s->quorum, "members"))
+	{
+		if (!same_text(member_text(voter, "name"), plan->machine->name) &&
+		    member_text(voter, "address")[0] != '\0' &&
+		    json_array_size(contacts) < CONFIG_MEMBERS_MAX)
+			json_array_append(contacts, json_object_get(voter, "address"));
+	}
+	if (json_array_size(contacts) != 0)
+		json_object_set(quorum, "contacts", contacts);
+}
+
 static int build_site(struct session *s, struct server_plan *plan, json_t *config)
 {
 	json_t *inherited = session_keep(s, json_deep_copy(plan->model->config)), *quorum;
@@ -413,6 +434,7 @@ static int build_site(struct session *s, struct server_plan *plan, json_t *confi
 	if (member_text(quorum, "state")[0] == '\0')
 		set_text(quorum, "state", "/var/lib/twinshore/quorum");
 	plan->state = member_text(quorum, "state");
+	list_contacts(s, plan, quorum);
 	set_text(quorum, "listen", listener(s, plan, plan->machine->host, PORT_QUORUM));
 	return 0;
 }

@@ -131,6 +131,7 @@ install_release() {
 }
 
 check_address() {
+	[ -z "$public" ] || return 0 # it may be translated
 	case $host in
 	*:*) grep -qs "^$host_hex " /proc/net/if_inet6 ;;
 	127.*) ;;
