@@ -54,7 +54,8 @@ def run_seed(build, seed, steps, store_count):
         store_count = 2 if seed % 7 in (2, 5) else 0
     stores = {site: [f"store{n or ''}" for n in range(store_count)] for site in sizes if store_count}
     memory = rng.choice(("64MiB", "128MiB"))
-    with topology.TopologyCluster(build, shape, link=link, sizes=sizes, stores=stores, memory=memory) as cluster:
+    far = {"firewall": True, "config": {"replication.bandwidth": "32MiB/s"}} if seed % 3 == 2 else {}
+    with topology.TopologyCluster(build, shape, link=link, sizes=sizes, stores=stores, memory=memory, **far) as cluster:
         run = Run(cluster, seed)
         run.counts.update([f"seeds with {memory} of memory", f"seeds with {max(store_count, 1)} stores per site"])
         group_create(run, None)

@@ -90,9 +90,14 @@ static void list_sites(const struct pool_node *n, struct site_opts *o)
 			continue;
 		}
 		peer->site = x->id;
+		peer->distant = x->distant || n->distant;
 		peer->timeout_ms = x->distant || n->distant ? DISTANT_TIMEOUT_MS : 0;
 		snprintf(peer->name, sizeof(peer->name), "%s", x->name);
 		snprintf(peer->address, sizeof(peer->address), "%s", x->address);
+		if (x->distant && n->pool->spec.has_firewall) {
+			snprintf(peer->address, sizeof(peer->address), "%s:1", x->name);
+			peer->limit.bytes_s = 8U << 20;
+		}
 		o->peer_count++;
 	}
 }

@@ -25,6 +25,7 @@ struct pool_spec {
 	const char *const *zones; /* for each site */
 	uint32_t groups_max;	  /* of a store */
 	bool has_distant;	  /* the last site is outside the quorum; not with POOL_FIXED */
+	bool has_firewall;	  /* that site only calls out, and its link has a limit */
 	uint32_t probe_ms;	  /* as in struct site_opts */
 	uint64_t large_bytes; /* of stores for saturating load, which also get more memory; or 0 */
 	bool has_hosts;	      /* each node has a host ID */

@@ -453,6 +453,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 				       .site_count = NEAR_SITES + 1,
 				       .groups_max = 16,
 				       .has_distant = true,
+				       .has_firewall = seed % 3 == 2,
 				       .probe_ms = 2000};
 	struct cluster_run *r = run_open_spec(
 		seed, spec, opts->mutant != 0 ? HEALTH_MUTANT_FIRST + opts->mutant - 1 : 0);

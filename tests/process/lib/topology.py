@@ -28,10 +28,15 @@ ETCD_DISTANT = Topology(SYNC_DISTANT.sites, etcd=True)
 
 
 class TopologyCluster(Cluster):
-    def __init__(self, build, topology, **options):
+    def __init__(self, build, topology, firewall=False, **options):
         super().__init__(build, **options)
+        self.firewall = firewall
         self.reinstalls = 0
         self._assume(topology)
+
+    def advertised_address(self, site):
+        """With `firewall`, nothing listens where the others call south."""
+        return self.address(site, 4) if self.firewall and site == "south" else super().advertised_address(site)
 
     def _assume(self, topology):
         self.topology = topology
