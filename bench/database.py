@@ -36,13 +36,22 @@ def postgres(program: str, *args: str) -> str:
     return run("runuser", "-u", "postgres", "--", f"{os.path.dirname(max(glob.glob(SERVERS)))}/{program}", *args)
 
 
+def end_client(client: "subprocess.Popen[bytes]") -> None:
+    """It exits once its file is unused, but another mount namespace can keep the filesystem."""
+    try:
+        client.wait(5)
+    except subprocess.TimeoutExpired:
+        client.terminate()
+
+
 @contextlib.contextmanager
 def server(uri: str, create: bool = True) -> Iterator[str]:
     """The socket directory of a server with the tables of pgbench: new ones, or those on the export."""
     with contextlib.ExitStack() as stack:
         fuse, mount = (stack.enter_context(tempfile.TemporaryDirectory()) for _ in range(2))
         device = f"{fuse}/nbd"
-        stack.enter_context(subprocess.Popen(["nbdfuse", "-C", "1", device, uri]))
+        client = stack.enter_context(subprocess.Popen(["nbdfuse", "-C", "1", device, uri]))
+        stack.callback(end_client, client)
         stack.callback(run, "fusermount3", "-uz", fuse)
         wait_for("nbdfuse serves", 30, lambda: os.path.exists(device))
         if create:
