@@ -482,7 +482,7 @@ void pool_open(struct pool *p, uint64_t seed, const struct pool_spec *spec)
 		configure(&p->nodes[i]);
 	for (uint32_t i = 0; i < p->node_count; i++)
 		pool_boot(&p->nodes[i]);
-	if (fixed || p->site_count == FOUNDERS)
+	if (fixed || p->site_count - spec->has_distant == FOUNDERS)
 		return;
 	for (uint32_t i = FOUNDERS; i < p->site_count - spec->has_distant; i++)
 		change_sites(&p->nodes[i], MEMBERS_SITE_ADD);
