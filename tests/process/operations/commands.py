@@ -4,6 +4,7 @@
 To cover a new command, add a function with @operation. Names come from small sets so that they are reused.
 """
 import shutil
+import time
 
 from cluster import Failed
 
@@ -346,6 +347,25 @@ def pause_and_resume(run, group):
         run.command(group, "pause", group.name, "south")
         snapshot_create(run, group)
         run.command(group, "resume", group.name, "south")
+
+
+@operation(3)
+def overload_link(run, group):
+    """Other operations meet a distant replica in rounds, unless a fault or a lack of space prevents those."""
+    if "south" not in run.cluster.sites or not group.image:
+        return
+    run.command(group, "group", "set", group.name, "--bandwidth", "128KiB")
+    deadline = time.monotonic() + 20
+    for _ in run.attempts(f"rounds of {group.name}"):
+        status = run.cluster.group(run.primary(group), group.name)
+        in_rounds = bool(status) and any("rounds" in peer for peer in status["peers"])
+        if in_rounds or time.monotonic() > deadline:
+            break
+    run.counts["overloads with rounds"] += in_rounds
+    for other in run.rng.sample((volume_create, volume_resize, volume_delete, snapshot_create, snapshot_delete,
+                                 rollback), 3):
+        other(run, group)
+    run.command(group, "group", "set", group.name, "--bandwidth", "off")
 
 
 def grow(run, site, mib):
