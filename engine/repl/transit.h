@@ -7,7 +7,7 @@
 
 struct transit {
 	struct mono_ns greeted; /* our last frame of the handshake; the rest starts zeroed */
-	uint64_t round_trip_ns;
+	uint64_t round_trip_ns, detour_ns;
 	int64_t least_ns[2]; /* arrival minus timestamp, in this period and the one before */
 	struct mono_ns period_ends;
 	uint64_t ping_ns; /* the result for the last ping, rounded up */

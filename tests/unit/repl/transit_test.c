@@ -33,6 +33,19 @@ START_TEST(a_clock_that_stood_still_is_forgotten)
 }
 END_TEST
 
+START_TEST(a_longer_route_counts_while_it_lasts)
+{
+	struct transit t = {0};
+
+	ping_ms(&t, 10, 20);
+	for (uint64_t ms = 1000; ms < 300000; ms += 1000)
+		ck_assert_uint_eq(ping_ms(&t, ms, ms + 300), 310);
+	for (uint64_t ms = 300000; ms < 430000; ms += 1000)
+		ping_ms(&t, ms, ms + 10);
+	ck_assert_uint_eq(t.ping_ns / MS_NS, 20);
+}
+END_TEST
+
 Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("transit");
@@ -40,6 +53,7 @@ Suite *make_suite(SRunner *r)
 
 	tcase_add_test(t, a_ping_that_was_held_up_is_old);
 	tcase_add_test(t, a_clock_that_stood_still_is_forgotten);
+	tcase_add_test(t, a_longer_route_counts_while_it_lasts);
 	suite_add_tcase(s, t);
 	return s;
 }
