@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Firewalls, address translation and lossy paths between the namespaces of a cluster. They need root.
 
-Unlike wan_relay, the lossy path forwards IP packets, so the congestion control of the sites' own sockets meets its loss.
+Unlike wan_relay, the lossy path forwards IP packets, so the congestion control of the sites' sockets meets its loss.
 """
 import collections
 import fcntl
@@ -37,7 +37,7 @@ def translate(c, member, public):
 
 
 class LossyPath:
-    """Routes the packets between two members through TUN devices. Their sockets use CUBIC unless they choose otherwise."""
+    """Routes the packets between two members through TUN devices. Their sockets default to CUBIC."""
 
     def __init__(self, c, ends, bytes_s, round_trip_s, loss):
         self.bytes_s, self.round_trip_s, self.loss = bytes_s, round_trip_s, loss

@@ -29,7 +29,8 @@ def south(c, group="pg", at="east"):
 
 
 def arrives(c, group="pg", at="east", seconds=90):
-    wait_for(f"south has all of {group}", seconds, lambda: (p := south(c, group, at))["lag_known"] and p["lag_bytes"] == 0)
+    wait_for(f"south has all of {group}", seconds,
+             lambda: (p := south(c, group, at))["lag_known"] and p["lag_bytes"] == 0)
 
 
 def fill(c, mib, group="pg"):
@@ -42,7 +43,8 @@ def replicates(c, pattern, at="east"):
     c.wait_serving(at)
     c.do_io(at, f"write -P {pattern} 0 64k")
     c.snapshot(at, f"s{pattern}")
-    wait_for("south has the snapshot", 90, lambda: c.try_io("south", f"read -P {pattern} 0 64k", volume=f"pg/db@s{pattern}"))
+    wait_for("south has the snapshot", 90,
+             lambda: c.try_io("south", f"read -P {pattern} 0 64k", volume=f"pg/db@s{pattern}"))
 
 
 def doctor(c, site):
@@ -88,7 +90,7 @@ def test_a_site_that_only_calls_out_joins():
         c.create("8MiB")
         c.ctl("east", "site", "add", "south", c.address("south", 0), "--async")
         wait_for("south is admitted", 90, lambda: "joined the cluster" in c.log("south"))
-        wait_for("south can have a replica", 60, lambda: c.run("east", "group", "set", "pg", "--async", "south")[0] == 0)
+        wait_for("south gets a replica", 60, lambda: c.run("east", "group", "set", "pg", "--async", "south")[0] == 0)
         replicates(c, 1)
 
 
@@ -158,7 +160,8 @@ def test_a_lossy_path_is_used(cluster, mode):
     LossyPath(c, c.sites, rate, round_trip_s=0.15, loss=0.005)
     c.start("south")
     c.create_local("64MiB")
-    c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", mode, *(["--every", "2s"] if mode == "snapshot" else []))
+    c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", mode,
+          *(["--every", "2s"] if mode == "snapshot" else []))
     arrives(c)
     began = time.monotonic()
     fill(c, mib)

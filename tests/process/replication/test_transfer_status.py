@@ -41,7 +41,8 @@ def test_the_recovery_point_outlasts_silence_and_a_failover(cluster):
     c.create("8MiB")
     add_south(c, "--rpo", "10m")
     assert re.search(r"RECOVERY POINT\npg .* south \d+ s ago", text(c, "status"))
-    wait_for("the cluster's table has it", 30, lambda: re.search(r"south \d+ s ago", text(c, "status", "--cluster", at="west")))
+    wait_for("the cluster's table has it", 30,
+             lambda: re.search(r"south \d+ s ago", text(c, "status", "--cluster", at="west")))
     c.freeze("south")
     c.ctl("east", "pause", "pg", "south")
     write_noise(c, 2048)
