@@ -95,6 +95,15 @@ bool path_has_mild_loss(const struct repl_peer *p)
 	       l->lost <= l->sent / MILD_ONE_IN + MILD_BURST;
 }
 
+/* The window would otherwise take the wait for a repeated packet for a queue, and keep shrinking. */
+static void allow_for_repairs(struct repl_peer *p, uint32_t retransmitted, struct mono_ns now)
+{
+	if (retransmitted > p->path.retransmitted)
+		p->path.repairs_until.v = now.v + RECENT_LOSS_NS;
+	p->path.retransmitted = retransmitted;
+	p->schedule.budget.window.lossy = p->opts.distant && now.v < p->path.repairs_until.v;
+}
+
 void path_tick(struct repl_peer *p)
 {
 	struct peer_path *path = &p->path;
@@ -114,6 +123,7 @@ void path_tick(struct repl_peer *p)
 	}
 	loss_sample(&path->loss, &link);
 	count_losses(&path->recent, &link, now);
+	allow_for_repairs(p, data.retransmitted + bulk.retransmitted, now);
 	path->sampled_at = now;
 	path->payload_bytes = data.bytes + bulk.bytes;
 	path->large_packet_is_stuck =

@@ -18,6 +18,8 @@ struct link_losses {
 };
 
 struct peer_path {
+	uint32_t retransmitted; /* packets of the data and bulk connections */
+	struct mono_ns repairs_until;
 	struct link_losses recent;
 	struct loss_meter loss;
 	struct mono_ns sampled_at;

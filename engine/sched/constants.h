@@ -30,6 +30,8 @@
 #define SCHED_RATE_TOLERANCE 1.125
 /* Beyond this round trip, the queue grows by only half of the base latency. */
 #define SCHED_LONG_PATH_NS (20 * MS_NS)
+/* On a lossy path, all data waits while TCP repeats a packet, which takes up to this many round trips. */
+#define SCHED_REPAIR_ROUND_TRIPS 2u
 /* Added to each window, so that those on one link converge to equal shares. */
 #define SCHED_EXTRA_BYTES (32ull << 10)
 /* Two writes of 64 KiB are not split, and keep a slow link busy... */

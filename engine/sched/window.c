@@ -43,7 +43,7 @@ uint64_t sched_window_target_ns(const struct sched_window *w, bool contended)
 {
 	const struct sched_path_parameters *p = &sched_paths[w->path];
 
-	return w->base_ns + w->return_ns +
+	return w->base_ns + w->return_ns + (w->lossy ? SCHED_REPAIR_ROUND_TRIPS * w->base_ns : 0) +
 	       min_u64(p->base_times * w->base_ns, SCHED_LONG_PATH_NS + w->base_ns / 2) +
 	       (contended ? p->slack_ns : uncontended_slack_ns(w));
 }

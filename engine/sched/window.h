@@ -20,6 +20,7 @@ struct sched_window {
 		uint32_t samples;
 		uint64_t min_ns, previous_ns;
 	} probe;
+	bool lossy; /* set by the owner: a distant path that keeps retransmitting */
 };
 
 /* One completed request. */
