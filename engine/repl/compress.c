@@ -28,7 +28,6 @@
 #define SKIP_BYTES_MAX (16u << 20)
 
 struct window {
-	struct pack_encoder encoder;
 	struct uuid group;
 	struct mono_ns kept_until;
 	uint64_t incompressible_bytes, skip_bytes;
@@ -36,7 +35,7 @@ struct window {
 
 struct compress_batch {
 	struct offload_req request;
-	struct window *windows;
+	struct pack_encoder *encoders;
 	struct list jobs; /* not taken yet */
 	uint32_t unreleased;
 	struct mono_ns began;
@@ -52,7 +51,8 @@ struct compressor {
 	uint64_t started, finished;			 /* counts of batches */
 	struct mono_ns finished_at;
 	struct bypass bypass;
-	struct window windows[FRAME_WINDOWS]; /* belong to the helper thread */
+	struct window windows[FRAME_WINDOWS];
+	struct pack_encoder encoders[FRAME_WINDOWS]; /* belong to the helper thread */
 	uint8_t output[];
 };
 
@@ -64,37 +64,15 @@ struct expander {
 
 /* --- the helper thread --- */
 
-static struct window *choose_window(struct compress_batch *b, const struct uuid *group)
-{
-	struct window *w = b->windows;
-
-	for (uint32_t i = 0; i < FRAME_WINDOWS; i++)
-		if (uuid_equal(&w[i].group, group))
-			return &w[i];
-	while (w < b->windows + FRAME_WINDOWS - 1 && b->began.v < w->kept_until.v)
-		w++;
-	*w = (struct window){.encoder.context = w->encoder.context, .group = *group};
-	return w;
-}
-
 static void compress_one(struct compress_batch *b, struct compress_job *job, uint8_t *output)
 {
-	struct window *w = choose_window(b, &job->group);
+	struct pack_encoder *e = &b->encoders[job->window];
 
-	w->kept_until.v = b->began.v + WINDOW_IDLE_NS;
-	w->incompressible_bytes += job->bytes;
-	if (w->skip_bytes >= job->bytes) {
-		w->skip_bytes -= job->bytes;
-		return;
-	}
-	job->flags = frame_compressed_flags((uint32_t)(w - b->windows), w->encoder.has_history,
-					    job->bytes);
+	e->has_history = e->has_history && !job->takes_window;
+	job->flags = frame_compressed_flags(job->window, e->has_history, job->bytes);
 	job->packed.iov_base = output;
 	job->packed.iov_len =
-		pack_encode(&w->encoder, job->iov, job->iov_count, output, pack_bound(job->bytes));
-	if (job->packed.iov_len > 0)
-		w->incompressible_bytes = 0;
-	w->skip_bytes = min_u64(w->incompressible_bytes / SKIP_DIVISOR, SKIP_BYTES_MAX);
+		pack_encode(e, job->iov, job->iov_count, output, pack_bound(job->bytes));
 }
 
 static int compress_batch(struct offload_req *request)
@@ -124,7 +102,7 @@ struct compressor *compressor_open(struct env *env, struct op *owner, uint32_t f
 	list_init(&c->waiting);
 	for (size_t i = 0; i < COMPRESS_BATCHES; i++) {
 		c->batches[i].request.work = compress_batch;
-		c->batches[i].windows = c->windows;
+		c->batches[i].encoders = c->encoders;
 		c->batches[i].output = c->output + i * FRAME_PAYLOAD_BYTES_MAX;
 		list_init(&c->batches[i].jobs);
 	}
@@ -134,16 +112,61 @@ struct compressor *compressor_open(struct env *env, struct op *owner, uint32_t f
 void compressor_close(struct compressor **c)
 {
 	for (uint32_t i = 0; *c != NULL && i < FRAME_WINDOWS; i++)
-		pack_encoder_fini(&(*c)->windows[i].encoder);
+		pack_encoder_fini(&(*c)->encoders[i]);
 	free(*c);
 	*c = NULL;
 }
 
+static struct window *choose_window(struct compressor *c, struct compress_job *job,
+				    struct mono_ns now)
+{
+	struct window *w = c->windows;
+
+	for (uint32_t i = 0; i < FRAME_WINDOWS; i++)
+		if (uuid_equal(&w[i].group, &job->group))
+			return &w[i];
+	while (w < c->windows + FRAME_WINDOWS - 1 && now.v < w->kept_until.v)
+		w++;
+	*w = (struct window){.group = job->group};
+	job->takes_window = true;
+	return w;
+}
+
+/* This thread decides, because even an idle trip to the helper slows a fast link. */
+static bool skips(struct window *w, uint32_t bytes)
+{
+	if (w->skip_bytes < bytes) {
+		w->skip_bytes = min_u64(w->incompressible_bytes / SKIP_DIVISOR, SKIP_BYTES_MAX);
+		return false;
+	}
+	w->skip_bytes -= bytes;
+	w->incompressible_bytes += bytes;
+	return true;
+}
+
+static void note_result(struct window *w, const struct compress_job *job)
+{
+	if (!uuid_equal(&w->group, &job->group))
+		return;
+	if (job->packed.iov_len > 0)
+		w->incompressible_bytes = w->skip_bytes = 0;
+	else
+		w->incompressible_bytes += job->bytes;
+}
+
 bool compressor_submit(struct compressor *c, struct compress_job *job)
 {
+	struct mono_ns now = clock_now(c->env->clock);
+	struct window *w;
+
 	assert(job->bytes > 0 && job->bytes <= FRAME_PAYLOAD_BYTES_MAX);
 	assert(job->bytes % BLOCK_BYTES == 0);
-	if (bypass_decide(&c->bypass, clock_now(c->env->clock)))
+	if (bypass_decide(&c->bypass, now))
+		return false;
+	w = choose_window(c, job, now);
+	w->kept_until.v = now.v + WINDOW_IDLE_NS;
+	job->window = (uint8_t)(w - c->windows);
+	if (skips(w, job->bytes))
 		return false;
 	list_push_back(&c->waiting, &job->link);
 	return true;
@@ -177,13 +200,14 @@ static bool start_batch(struct compressor *c)
 struct compress_job *compressor_take(struct compressor *c)
 {
 	struct compress_batch *b = &c->batches[c->finished % COMPRESS_BATCHES];
-	struct list_link *link;
+	struct compress_job *job;
 
 	while (start_batch(c))
 		;
 	if (c->finished == c->started || completion_armed(&b->request.done))
 		return NULL;
-	link = list_pop_front(&b->jobs);
+	job = container_of(list_pop_front(&b->jobs), struct compress_job, link);
+	note_result(&c->windows[job->window], job);
 	if (list_empty(&b->jobs)) {
 		struct mono_ns now = clock_now(c->env->clock);
 
@@ -191,7 +215,7 @@ struct compress_job *compressor_take(struct compressor *c)
 		c->finished_at = now;
 		c->finished++;
 	}
-	return container_of(link, struct compress_job, link);
+	return job;
 }
 
 void compressor_release(struct compressor *c, struct compress_job *job)

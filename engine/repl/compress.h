@@ -22,6 +22,8 @@ struct compress_job {
 	struct iovec packed; /* empty: send the payload as it is */
 	uint16_t flags;	     /* for the frame's header */
 	/* fields below are private */
+	uint8_t window;
+	bool takes_window; /* from another group */
 	struct list_link link;
 	struct compress_batch *batch;
 };

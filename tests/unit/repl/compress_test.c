@@ -21,6 +21,7 @@ static struct duo duo;
 static struct op owner;
 static struct compressor *compressor;
 static struct expander *expander;
+static uint32_t skipped;
 static uint8_t data[MIB], expanded[MIB];
 
 static void ignore(struct op *op)
@@ -60,10 +61,13 @@ static struct frame_header compress(uint32_t group, uint32_t bytes)
 	struct frame_header h = {.payload_bytes = bytes};
 
 	memcpy(job.group.b, &group, sizeof(group));
-	ck_assert(compressor_submit(compressor, &job));
-	ck_assert_ptr_null(compressor_take(compressor)); /* this thread does not do the work */
-	run(&duo, 1);
-	ck_assert_ptr_eq(compressor_take(compressor), &job);
+	if (compressor_submit(compressor, &job)) {
+		ck_assert_ptr_null(compressor_take(compressor)); /* another thread does the work */
+		run(&duo, 1);
+		ck_assert_ptr_eq(compressor_take(compressor), &job);
+	} else {
+		skipped++;
+	}
 	if (job.packed.iov_len > 0) {
 		h = (struct frame_header){.flags = job.flags,
 					  .group = job.group,
@@ -115,6 +119,7 @@ START_TEST(incompressible_data_goes_as_it_is_and_compression_resumes)
 		fill(i, MIB);
 		ck_assert_uint_eq(link_bytes(1, MIB), MIB);
 	}
+	ck_assert_uint_gt(skipped, 0);
 	fill(1, 100);
 	for (uint32_t i = 0; i < 16; i++)
 		sent += link_bytes(1, MIB);
