@@ -77,8 +77,9 @@ void source_progress(const struct repl_source *s, struct repl_source_status *sta
 	else if (s->ship != NULL)
 		a = ship_amount(s->ship);
 	in_flight = min_u64(source_copy_in_flight_bytes(s), a.done);
-	status->link_bytes = scaled(bucket_taken(&s->limit),
-				    sub_or_zero(s->queued_bytes, in_flight + records), s->queued_bytes);
+	status->link_bytes =
+		scaled(bucket_taken(&s->limit), sub_or_zero(s->queued_bytes, in_flight + records),
+		       s->queued_bytes);
 	if (s->state != REPL_STAGING)
 		return;
 	if (s->ship != NULL) /* it counts packed bytes */

@@ -111,7 +111,7 @@ struct group_peer_status {
 		uint32_t lacking_snapshots;
 		char newest_lacking[NAME_BYTES_MAX + 1];
 	} rounds;
-	bool ships;			       /* it gets snapshots; said by the primary: */
+	bool ships; /* it gets snapshots; said by the primary: */
 	char shipped[NAME_BYTES_MAX +
 		     1];	     /* the newest that is complete there; "": not known, or none */
 	struct wall_ns shipped_time; /* when it was taken */
