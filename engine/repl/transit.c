@@ -23,6 +23,8 @@ static void start_period(struct transit *t, int64_t offset_ns, struct mono_ns no
 		t->detour_ns = min_u64(t->detour_ns + growth_ns, PATH_NS_MAX - t->round_trip_ns);
 	else if (least[0] < least[1])
 		t->detour_ns = sub_or_zero(t->detour_ns, -growth_ns);
+	if (t->period_ends.v == 0) /* the first ping may have waited behind data already */
+		t->detour_ns = min_u64(now.v - t->greeted.v + 1, PATH_NS_MAX) - t->round_trip_ns;
 	least[1] = t->period_ends.v != 0 ? least[0] : offset_ns;
 	least[0] = offset_ns;
 	t->period_ends.v = now.v + PERIOD_NS;

@@ -46,6 +46,15 @@ START_TEST(a_longer_route_counts_while_it_lasts)
 }
 END_TEST
 
+START_TEST(the_first_ping_may_be_as_old_as_the_session)
+{
+	struct transit t = {0};
+
+	transit_note(&t, &(struct link_msg){.kind = LINK_PONG}, (struct mono_ns){20 * MS_NS});
+	ck_assert_uint_eq(ping_ms(&t, 100, 400), 400);
+}
+END_TEST
+
 Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("transit");
@@ -54,6 +63,7 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(t, a_ping_that_was_held_up_is_old);
 	tcase_add_test(t, a_clock_that_stood_still_is_forgotten);
 	tcase_add_test(t, a_longer_route_counts_while_it_lasts);
+	tcase_add_test(t, the_first_ping_may_be_as_old_as_the_session);
 	suite_add_tcase(s, t);
 	return s;
 }
