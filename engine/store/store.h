@@ -44,6 +44,7 @@ enum store_spill {
 
 struct store_opts {
 	uint64_t memory_bytes;	  /* bound for index, leaf cache and tables together */
+	uint64_t map_growth_bytes; /* by which the map cache may grow beyond that */
 	uint32_t journal_percent; /* of the store; 0: as formatted */
 	uint64_t journal_bytes_max; /* a cap on that; 0: none */
 	uint64_t overcommit_bytes; /* a limit on the sizes of all volumes; both 0: none */

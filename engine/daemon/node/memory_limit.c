@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
@@ -101,6 +102,18 @@ bool memory_limit_apply(struct config *config, uint64_t limit_bytes)
 		return false;
 	config->memory_bytes = bytes;
 	return true;
+}
+
+/* Half of what the limit has to spare is left for a store that is added later. */
+uint64_t memory_limit_growth_bytes(const struct config *config, uint64_t limit_bytes)
+{
+	long pages = sysconf(_SC_PHYS_PAGES);
+	uint64_t share = (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) / 8 / store_count(config);
+
+	if (config->memory_is_set || pages < 0)
+		return 0;
+	return min_u64(sub_or_zero(share, config->memory_bytes),
+		       sub_or_zero(fitting_bytes(config, limit_bytes), config->memory_bytes) / 2);
 }
 
 /* A deliberate setting may use some of the headroom. */

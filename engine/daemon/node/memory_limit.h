@@ -11,6 +11,8 @@
 uint64_t memory_limit_read(void);
 /* Lowers a default that the limit cannot hold.  Returns whether it did. */
 bool memory_limit_apply(struct config *config, uint64_t limit_bytes);
+/* By how much each store's map cache may grow beyond a default `memory`. */
+uint64_t memory_limit_growth_bytes(const struct config *config, uint64_t limit_bytes);
 /* Returns `ret` with a sentence if the stores can outgrow the limit, and otherwise NULL. */
 const char *memory_limit_warning(const struct config *config, uint64_t limit_bytes,
 				 char ret[MEMORY_WARNING_BYTES]);

@@ -349,6 +349,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 					      c->timers.peer_slow_ms, c->timers.peer_wait_ms,
 					      c->timers.peer_wait_reboot_ms};
 	o->store.memory_bytes = store_memory_bytes(c->memory_bytes);
+	o->store.map_growth_bytes = memory_limit_growth_bytes(c, memory_limit_read());
 	o->scrub_bytes_s = c->scrub_bytes_s;
 	o->keep_crc32c = !c->xxh3;
 	o->keep_sick_primary = !c->auto_switchover;

@@ -157,6 +157,7 @@ int store_create_parts(struct store *s)
 	co.store = s->uuid;
 	co.disk_bytes = super_disk_bytes(super);
 	co.memory_bytes = s->budget.map_bytes;
+	co.growth_bytes = s->budget.map_growth_bytes;
 	rc = map_cache_open(&co, &s->cache);
 	if (rc == 0)
 		rc = write_cache_open(s->budget.write_bytes, &s->write_cache);

@@ -46,6 +46,7 @@ int map_create(struct map_cache *c, const struct volume_root *root, struct map *
 	m->root.crc = root->root_crc;
 	m->root.digest = root->root == CHUNK_NONE ? 0 : root->root_digest;
 	m->used_blocks = root->root == CHUNK_NONE ? 0 : root->volume.used_bytes / BLOCK_BYTES;
+	list_init(&m->cached);
 	m->usage = root->root == CHUNK_NONE ? (struct map_usage){.merged = true} : root->usage;
 	*ret_map = m;
 	return 0;
@@ -70,21 +71,19 @@ bool map_is_quiet(const struct map *m)
 
 bool map_is_pinned(const struct map *m)
 {
-	const struct map_cache *c = m->cache;
+	LIST_FOR_EACH(link, &m->cached) {
+		const struct cpage *p = container_of(link, struct cpage, of_map);
 
-	for (uint32_t i = 0; i < c->page_count && m->pages > 0; i++)
-		if (c->pages[i].page.map == m &&
-		    (c->pages[i].page.pins > 0 || c->pages[i].page.loading))
+		if (p->pins > 0 || p->loading)
 			return true;
+	}
 	return false;
 }
 
 bool map_is_dirty(const struct map *m)
 {
-	const struct map_cache *c = m->cache;
-
-	for (uint32_t i = 0; i < c->page_count && m->pages > 0; i++)
-		if (c->pages[i].page.map == m && c->pages[i].page.dirty)
+	LIST_FOR_EACH(link, &m->cached)
+		if (container_of(link, struct cpage, of_map)->dirty)
 			return true;
 	return false;
 }

@@ -28,6 +28,7 @@
 #include "engine/store/map/map_edit.h"
 
 #define PAGES_MIN 256u
+#define SLOT_BYTES (PAGE_BYTES + sizeof(struct leaf) + 2 * sizeof(void *))
 #define UNLOCK_WAITERS_STEP 32u
 #define SLOTS_PER_LOAD 16u
 #define BACKGROUND_LOADS_MIN 12u
@@ -59,11 +60,20 @@ static uint32_t hash_of(const struct map_cache *c, const struct map *m, uint32_t
 			uint64_t index);
 static void hash_remove(struct map_cache *c, struct cpage *p);
 
+static void slot_add(struct map_cache *c)
+{
+	struct cpage *p = &c->pages[c->page_count].page;
+
+	assert(c->page_count < c->page_count_max);
+	p->image = c->arena + (uint64_t)c->page_count++ * PAGE_BYTES;
+	p->on = ON_FREE;
+	list_push_back(&c->free, &p->link);
+}
+
 int map_cache_open(const struct map_cache_opts *opts, struct map_cache **ret_cache)
 {
 	struct map_cache *c = calloc(1, sizeof(*c));
-	uint64_t count =
-		opts->memory_bytes / (PAGE_BYTES + sizeof(struct leaf) + 2 * sizeof(void *));
+	uint64_t count = opts->memory_bytes / SLOT_BYTES;
 
 	if (c == NULL)
 		return -ERR_NOMEM;
@@ -71,11 +81,17 @@ int map_cache_open(const struct map_cache_opts *opts, struct map_cache **ret_cac
 	count = count > 1u << 26 ? 1u << 26 : count;
 	c->opts = *opts;
 	c->seq = 1;
-	c->page_count = c->usable_count = (uint32_t)count;
-	c->hash_size = 1;
-	while (c->hash_size < c->page_count)
-		c->hash_size *= 2;
+	c->usable_count = (uint32_t)count;
+	count = min_u64(count + opts->growth_bytes / SLOT_BYTES, 1u << 26);
 	c->arena = aligned_alloc(PAGE_BYTES, count * PAGE_BYTES);
+	if (c->arena == NULL && count > c->usable_count) { /* the kernel does not overcommit */
+		count = c->usable_count;
+		c->arena = aligned_alloc(PAGE_BYTES, count * PAGE_BYTES);
+	}
+	c->page_count_max = (uint32_t)count;
+	c->hash_size = 1;
+	while (c->hash_size < c->page_count_max)
+		c->hash_size *= 2;
 	c->pages = calloc(count, sizeof(*c->pages));
 	c->hash = calloc(c->hash_size, sizeof(struct cpage *));
 	c->loads = calloc(CACHE_LOADS_MAX, sizeof(*c->loads));
@@ -97,13 +113,8 @@ int map_cache_open(const struct map_cache_opts *opts, struct map_cache **ret_cac
 		list_push_back(&c->free_loads, &c->loads[i].link);
 		list_init(&c->loads[i].waiters);
 	}
-	for (uint32_t i = 0; i < c->page_count; i++) {
-		struct cpage *p = &c->pages[i].page;
-
-		p->image = c->arena + (uint64_t)i * PAGE_BYTES;
-		p->on = ON_FREE;
-		list_push_back(&c->free, &p->link);
-	}
+	while (c->page_count < c->usable_count)
+		slot_add(c);
 	*ret_cache = c;
 	return 0;
 }
@@ -161,8 +172,11 @@ static struct cpage *slot_evict(struct map_cache *c)
 
 struct cpage *cache_slot_take(struct map_cache *c)
 {
-	struct cpage *p = slot_evict(c);
+	struct cpage *p;
 
+	if (list_empty(&c->free) && c->page_count < c->page_count_max)
+		slot_add(c);
+	p = slot_evict(c);
 	if (p != NULL)
 		memset(p->image, 0, PAGE_BYTES);
 	return p;
@@ -175,8 +189,10 @@ void map_cache_shrink(struct map_cache *c, uint32_t count)
 
 		if (p == NULL)
 			return;
-		if (c->usable_count-- == c->page_count)
-			memory_advise_small(c->arena, (size_t)c->page_count * PAGE_BYTES);
+		if (!c->has_shrunk)
+			memory_advise_small(c->arena, (size_t)c->page_count_max * PAGE_BYTES);
+		c->has_shrunk = true;
+		c->usable_count--;
 		memory_release(p->image, PAGE_BYTES);
 	}
 }
@@ -231,6 +247,8 @@ struct cpage *cache_create(struct map_cache *c, struct map *m, struct cpage *par
 	p->hash_next = c->hash[h];
 	c->hash[h] = p;
 	m->pages++;
+	list_link_init(&p->of_map);
+	list_push_back(&m->cached, &p->of_map);
 	if (parent != NULL) {
 		parent->children++; /* C1 */
 		cpage_settle(parent);
@@ -248,6 +266,7 @@ void cache_forget(struct map_cache *c, struct cpage *p)
 	cpage_unlist(p);
 	hash_remove(c, p);
 	p->map->pages--;
+	list_remove(&p->of_map);
 	if (p->map->root_page == p)
 		p->map->root_page = NULL;
 	addresses_detach(p);
@@ -261,11 +280,9 @@ void cache_forget(struct map_cache *c, struct cpage *p)
 
 void cache_forget_map(struct map_cache *c, struct map *m)
 {
-	for (uint32_t i = 0; i < c->page_count && m->pages > 0; i++) {
-		struct cpage *p = &c->pages[i].page;
+	for (struct list_link *link; (link = list_pop_front(&m->cached)) != NULL;) {
+		struct cpage *p = container_of(link, struct cpage, of_map);
 
-		if (p->map != m)
-			continue;
 		assert(c->closing || (p->pins == 0 && !p->loading));
 		cpage_unlist(p);
 		c->dirty_count -= p->dirty;

@@ -31,6 +31,7 @@ struct map_cache_opts {
 	struct uuid store;
 	uint64_t disk_bytes; /* of the store's geometry */
 	uint64_t memory_bytes;
+	uint64_t growth_bytes; /* further slots, which become resident only in place of an eviction */
 	/* For maps of a store: the first copy of a page was bad, and the second one was read instead. */
 	void (*page_suspect)(struct store *s, uint64_t address);
 	/* Both copies of a page of m are bad; the first block below it. */
@@ -47,6 +48,7 @@ struct cpage {
 	struct cpage *hash_next;
 	struct cpage *addresses; /* of a leaf: the slot with its address page (map_addresses.c) */
 	struct list_link link;
+	struct list_link of_map; /* in map.cached, unless it is an address page */
 	uint64_t index, address, birth; /* address DISK_NONE: not on disk */
 	uint32_t children;		/* in memory */
 	uint32_t pins;
@@ -73,7 +75,9 @@ struct map_cache {
 	struct leaf *pages;
 	uint8_t *arena;
 	uint32_t page_count, dirty_count, address_count;
-	uint32_t usable_count; /* page_count, less the slots that map_cache_shrink has retired */
+	uint32_t usable_count; /* the slots of memory_bytes that map_cache_shrink has not retired */
+	uint32_t page_count_max;
+	bool has_shrunk;
 	struct cpage **hash;
 	uint32_t hash_size; /* power of two */
 	bool closing;	    /* all maps go; nothing is asserted about pins any more */
@@ -113,6 +117,7 @@ struct map {
 	bool reads_pairs;  /* the last leaf that was read lay just after its address page */
 	bool is_new_clone; /* it has owned no block yet, and is recounted even if it is thin */
 	bool borrowed;	   /* its tree can be freed while its pages are still cached */
+	struct list cached;
 	struct cpage *root_page;
 	struct disk_inner_entry root; /* as of the last write-out */
 	uint64_t used_blocks;

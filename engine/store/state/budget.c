@@ -8,6 +8,8 @@
  * to the fixed cost of each group.  The caches do not grow back until the store is reopened, because
  * the allocator keeps freed memory.
  *
+ * Without a setting, the map cache may also grow beyond the budget instead of evicting a page.
+ *
  * Each cache retains a minimum.  If the tables need more, the store exceeds the budget and warns:
  * refusing to open it or to destage would make its data unavailable.
  */
@@ -40,6 +42,9 @@ void budget_divide(struct store *s, uint64_t disk_bytes)
 
 	b->index_bytes = memory / 8;
 	b->map_bytes = maps - counts;
+	/* Address pages double a map, and the map of an open snapshot is cached apart. */
+	b->map_growth_bytes = min_u64(s->opts.map_growth_bytes,
+				      sub_or_zero(disk_bytes / DATA_PER_MAP_BYTE * 4, b->map_bytes));
 	b->write_bytes = min_u64(memory / 4 * 3 - maps, write_cache_bytes_max());
 	b->table_bytes = total - memory / 4 - b->map_bytes - b->write_bytes;
 }

@@ -9,6 +9,7 @@ struct store;
 
 struct store_budget {
 	uint64_t index_bytes, map_bytes, write_bytes; /* initial sizes */
+	uint64_t map_growth_bytes;
 	uint64_t table_bytes;	/* what groups and space tables can take before the caches shrink */
 	uint64_t advised_bytes; /* the budget that the last warning named */
 	uint64_t released_pages; /* by both caches */

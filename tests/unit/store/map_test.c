@@ -75,6 +75,37 @@ START_TEST(written_map_is_read_back_from_its_root)
 }
 END_TEST
 
+/* Without growth, with too little of it, and with plenty. */
+START_TEST(a_cache_grows_with_the_map_up_to_its_limit)
+{
+	static const uint32_t growth_pages[] = {0, 100, 10000};
+	struct map_cache_opts opts;
+	static struct bench b;
+	struct map *m;
+	uint64_t reads;
+
+	bench_open(&b);
+	opts = b.c->opts;
+	opts.growth_bytes = (uint64_t)growth_pages[_i] * PAGE_BYTES;
+	map_cache_close(&b.c, false);
+	ck_assert_int_eq(map_cache_open(&opts, &b.c), 0);
+	m = empty_map(&b);
+	for (uint32_t i = 0; i < 600; i++) {
+		put(&b, m, (uint64_t)i * LEAF_BLOCKS, i + 1);
+		if (i % 50 == 49)
+			write_out(&b);
+	}
+	reads = b.f->sim_disk->counts.reads;
+	for (uint32_t i = 0; i < 600; i++)
+		ck_assert_uint_eq(place(&b, m, (uint64_t)i * LEAF_BLOCKS).crc, i + 1);
+	ck_assert((b.f->sim_disk->counts.reads == reads) == (_i == 2));
+	ck_assert_uint_le(b.c->page_count, b.c->usable_count + growth_pages[_i]);
+	ck_assert_uint_le(b.c->page_count, 2 * m->pages + 1);
+	map_destroy(&m);
+	bench_close(&b);
+}
+END_TEST
+
 START_TEST(emptied_leaves_and_trees_give_their_pages_back)
 {
 	static struct bench b;
@@ -200,6 +231,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(c, empty_map_is_holes);
 	tcase_add_test(c, tree_grows_at_the_root_and_keeps_what_it_had);
 	tcase_add_test(c, written_map_is_read_back_from_its_root);
+	tcase_add_loop_test(c, a_cache_grows_with_the_map_up_to_its_limit, 0, 3);
 	tcase_add_test(c, emptied_leaves_and_trees_give_their_pages_back);
 	tcase_add_test(c, equal_content_has_equal_digests_wherever_it_lies);
 	tcase_add_test(c, damaged_page_is_corrupt_for_all_who_wait_for_it);

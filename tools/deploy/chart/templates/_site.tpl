@@ -178,3 +178,13 @@ spec:
               - secret: {name: {{ required "each of sites.members needs a secret" .secret | quote }}}
 {{- end }}
 {{- end }}
+
+{{/* sites.config. Without a memory limit, the default would let a site outgrow its request. */}}
+{{- define "twinshore.siteConfig" -}}
+{{- $config := deepCopy (.Values.sites.config | default dict) }}
+{{- $limits := (.Values.sites.resources | default dict).limits | default dict }}
+{{- if not (or $limits.memory $config.memory) }}
+{{- $_ := set $config "memory" "512MiB" }}
+{{- end }}
+{{- toYaml $config }}
+{{- end }}

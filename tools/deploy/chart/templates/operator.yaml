@@ -42,7 +42,7 @@
   {{- $_ := set $settings "evacuate" (.Values.sites.evacuate | default "auto") }}
   {{- $_ := set $settings "tolerateTaints" (include "twinshore.addsTolerations" . | empty | not) }}
   {{- $_ := set $settings "zoneLabel" (include "twinshore.zoneLabel" .) }}
-  {{- $_ := set $settings "config" (.Values.sites.config | default dict) }}
+  {{- $_ := set $settings "config" (include "twinshore.siteConfig" . | fromYaml) }}
   {{- $_ := set $settings "devices" (.Values.sites.devices | default list) }}
 {{- else }}
   {{- if .Values.sites.devices }}{{ fail "sites.devices needs sites.nodeSelector; give each of sites.members its own devices" }}{{ end }}

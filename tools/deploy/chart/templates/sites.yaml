@@ -40,7 +40,7 @@ data:
         async: {{ .async | default false }}
       {{- end }}
       {{- end }}
-    {{- with $pool.config }}
+    {{- with include "twinshore.siteConfig" $ | fromYaml }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
     {{- end }}
