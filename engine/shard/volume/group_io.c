@@ -310,12 +310,22 @@ static bool group_may_seal(const struct group *g)
 	       g->io.flight_count < FLIGHTS_MAX - 3; /* the rest is for group_append_control */
 }
 
+/* The local journal is idle and only the link is in the way, so waiting would cost a round trip. */
+static bool flights_wait_for_link(const struct group *g)
+{
+	const struct flight *newest = container_of(list_last(&g->io.flights), struct flight, link);
+
+	return g->io.flight_count < SEAL_LINK_FLIGHTS && newest->durable_at.v != 0 &&
+	       g->io.flight_blocks + g->io.queued_blocks < SEAL_EAGER_BLOCKS &&
+	       newest->durable_at.v - newest->at.v < g->lease.round_trip_ns / 2;
+}
+
 /* Small writes wait for a record in flight, so that they share the next one. */
 static bool group_wants_turn(const struct group *g)
 {
 	uint32_t flights = g->io.flight_count - (g->io.queued_deep > 0 ? g->io.sparse_flights : 0);
 
-	return flights < SEAL_EAGER_FLIGHTS ||
+	return flights < SEAL_EAGER_FLIGHTS || flights_wait_for_link(g) ||
 	       ((g->io.queued_blocks >= SEAL_EAGER_BLOCKS || g->io.split != NULL) &&
 		g->io.flight_blocks < SEAL_EAGER_FLIGHT_BLOCKS);
 }

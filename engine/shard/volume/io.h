@@ -89,6 +89,7 @@ bool extents_next(struct volume_io *io);
 
 #define SEAL_EAGER_BLOCKS 64u /* a batch this large goes out although others are in flight */
 #define SEAL_EAGER_FLIGHTS 2u
+#define SEAL_LINK_FLIGHTS 16u /* while all of them are small and durable here */
 /* Trims and zeroes of one record: its commit takes an entry of the index for each 2 MiB, in one step, at every site. */
 #define SEAL_RANGE_BLOCKS_MAX (8u << 20)
 #define SEAL_EAGER_FLIGHT_BLOCKS \
