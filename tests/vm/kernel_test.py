@@ -56,6 +56,10 @@ class Bed:
         self.sh(*(f"twinshore attach pg/v{i} --device /dev/nbd{i} --timeout 2m --no-busy-poll {options} {sites}"
                   for i, (_, options) in enumerate(DEVICES)))
 
+    def check_queues(self):
+        self.sh(*(f"{EACH} {until(f'grep -qx 1024 /sys/block/nbd$i/queue/{name}')}; done"
+                  for name in ("max_sectors_kb", "read_ahead_kb")))
+
     def await_writes(self):
         """Twice, because the first write may have been synced earlier."""
         self.sh(*[f"rm -f /tmp/wrote*; {EACH} {until('[ -e /tmp/wrote$i ]')}; done"] * 2)
@@ -71,6 +75,7 @@ def mount(b):
          *(f"mkdir /mnt/{i} && mount -t {kind} /dev/nbd{i} /mnt/{i}" for i, (kind, _) in enumerate(DEVICES)),
          f"{EACH} ({WRITER}) & done")
     b.await_writes()
+    b.check_queues()
 
 
 def failover(b):
@@ -93,6 +98,7 @@ def growth(b):
         b.sh(until(f"grep -qx {(MIB[kind] + GROWTH_MIB) << 11} /sys/block/nbd{i}/size"),
              f"blocks=$(stat -fc %b /mnt/{i}); {grow} > /dev/null && [ $(stat -fc %b /mnt/{i}) -gt $blocks ]")
     b.await_writes()
+    b.check_queues()
 
 
 def killed_helper(b):

@@ -114,6 +114,7 @@ int boot_unit_plan(const struct ctl *ctl, const struct attachment *a, const char
 	add_option(&w, "--read-only", flag(a->read_only));
 	add_option(&w, "--no-follow", flag(a->no_follow));
 	add_option(&w, "--no-local-path", flag(a->no_local_path));
+	add_option(&w, "--read-ahead", o->read_ahead);
 	add_option(&w, "--no-busy-poll", flag(o->no_busy_poll));
 	format_into(ret->text + strlen(ret->text), sizeof(ret->text) - strlen(ret->text), "\n");
 	if (w.rejected != NULL)

@@ -19,6 +19,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/quantity.h"
 #include "engine/config/socket_access.h"
 #include "engine/os/posix/address.h"
 #include "engine/os/posix/address_input.h"
@@ -27,6 +28,7 @@
 #include "tools/lib/attach/background.h"
 #include "tools/lib/attach/device.h"
 #include "tools/lib/attach/device_link.h"
+#include "tools/lib/attach/device_queue.h"
 #include "tools/lib/attach/driver.h"
 #include "tools/lib/attach/helper.h"
 #include "tools/cmd/ctl/attach_sites.h"
@@ -50,6 +52,8 @@ struct start {
 	struct attachment a;
 	struct attach_sites known;
 	const char *socket_group, *socket_mode; /* NULL: not given */
+	const char *read_ahead;			/* the same */
+	uint64_t read_ahead_bytes;
 	int told;     /* where the helper says how it went, or -1: here */
 	char link[DEVICE_LINK_BYTES]; /* to the device, or "" */
 	pid_t worker; /* in the foreground: connects the device; 0: none */
@@ -465,6 +469,24 @@ static int explain(const struct ctl *ctl, const struct attachment *a, int rc)
 			a->reason[0] != '\0' ? a->reason : err_text(rc));
 }
 
+static int take_read_ahead(struct start *s)
+{
+	s->read_ahead_bytes = DEVICE_READ_AHEAD_BYTES;
+	if (s->read_ahead == NULL || (size_parse(s->read_ahead, &s->read_ahead_bytes) == 0 &&
+				      s->read_ahead_bytes % BLOCK_BYTES == 0 &&
+				      s->read_ahead_bytes <= DEVICE_READ_AHEAD_BYTES_MAX))
+		return 0;
+	return ctl_usage(s->ctl, "--read-ahead takes a multiple of 4KiB from 0 to 1GiB");
+}
+
+static void configure_queue(const struct start *s, bool in_helper)
+{
+	struct attachment a = s->a;
+
+	learn_device(s->opts.folder, &a);
+	device_queue_configure(device_index(a.device), s->read_ahead_bytes, in_helper ? 0 : 5000);
+}
+
 static void await_link(struct start *s)
 {
 	struct attachment a = s->a;
@@ -550,6 +572,7 @@ static void finish_foreground(struct start *s)
 	}
 	rc = use_device(s);
 	if (rc == 0) {
+		configure_queue(s, !needs_device(s));
 		if (needs_device(s)) /* only then is this not the helper */
 			await_link(s);
 		uring_notify("READY=1");
@@ -718,6 +741,7 @@ static int attach_in_background(struct start *s, const struct boot_unit *unit)
 	}
 	if (rc < 0)
 		return explain(s->ctl, &s->a, rc);
+	configure_queue(s, false);
 	await_link(s);
 	return unit != NULL && (rc = hand_over(s, unit)) != 0 ? rc : say_attached(s);
 }
@@ -737,7 +761,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		{"--direct", NULL, &direct, false},	 {"--read-only", NULL, &read_only, false},
 		{"--holder-token", &token, NULL, false}, {"--site-cache", &cache, NULL, false},
 		{"--no-busy-poll", NULL, &no_busy_poll}, {"--at-boot", NULL, &at_boot},
-		{"--no-local-path", NULL, &s.a.no_local_path}, {NULL, NULL, NULL, false}};
+		{"--no-local-path", NULL, &s.a.no_local_path}, {"--read-ahead", &s.read_ahead}, {NULL}};
 	char full[PATH_MAX], full_cache[PATH_MAX], full_socket[PATH_MAX];
 	struct boot_options boot;
 	struct boot_unit unit;
@@ -745,7 +769,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &volume);
 
 	if (rc != 0 || (rc = take_volume(ctl, volume, token, &s.a)) != 0 ||
-	    (rc = check_socket_access(&s, socket)) != 0)
+	    (rc = check_socket_access(&s, socket)) != 0 || (rc = take_read_ahead(&s)) != 0)
 		return rc;
 	s.a.direct = direct;
 	s.a.no_follow = ctl->no_follow;
@@ -755,7 +779,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	if (at_boot && (foreground || cache != NULL || strcmp(folder, ATTACHMENT_FOLDER) != 0))
 		return ctl_usage(ctl, "--at-boot cannot be combined with --foreground, --state or --site-cache");
 	boot = (struct boot_options){at_boot && socket == NULL && device == NULL ? DEVICE_AUTO : device,
-				     s.socket_group, s.socket_mode, no_busy_poll};
+				     s.socket_group, s.socket_mode, s.read_ahead, no_busy_poll};
 	attach_sites_init(&s.known, ctl);
 	if (site == NULL &&
 	    (rc = take_config(ctl, socket != NULL || device != NULL, &certs, &s.a, &boot)) != 0)
