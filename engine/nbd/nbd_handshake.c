@@ -41,9 +41,10 @@
 #define INFOS_HANDOFF (1u << 29)
 #define INFOS_READ_ONLY (1u << 28)
 #define INFOS_SENDS_DISC (1u << 27)
+#define INFOS_FREE_FUA (1u << 26)
 
-/* H4: five infos and the ACK, each with its header. */
-_Static_assert(6 * (NBD_REP_BYTES + 2) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
+/* H4: six infos and the ACK, each with its header. */
+_Static_assert(7 * (NBD_REP_BYTES + 2) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
 			       NBD_BLOCK_INFO_BYTES + sizeof(((struct volume_info *)0)->name) +
 			       DESCRIPTION_BYTES <=
 		       NBD_HANDSHAKE_OUT_BYTES,
@@ -366,6 +367,8 @@ static enum nbd_handshake_effect option_info(struct nbd_handshake *h, const uint
 			h->infos |= INFOS_READ_ONLY;
 		else if (info == NBD_INFO_TWINSHORE_SENDS_DISC)
 			h->infos |= INFOS_SENDS_DISC;
+		else if (info == NBD_INFO_TWINSHORE_FREE_FUA)
+			h->infos |= INFOS_FREE_FUA;
 		else if (info <= NBD_INFO_BLOCK_SIZE)
 			h->infos |= 1u << info; /* unknown ones are ignored */
 	}
@@ -580,6 +583,10 @@ static void put_infos(struct nbd_handshake *h, const struct volume_info *info, s
 		nbd_put_rep(out, h->option, NBD_REP_INFO, 2 + n);
 		put_u16_be(out, NBD_INFO_DESCRIPTION);
 		put_bytes(out, text, n);
+	}
+	if ((h->infos & INFOS_FREE_FUA) != 0 && info->fua_is_free) {
+		nbd_put_rep(out, h->option, NBD_REP_INFO, 2);
+		put_u16_be(out, NBD_INFO_TWINSHORE_FREE_FUA);
 	}
 	if ((h->infos & INFOS_GROUP) != 0) {
 		nbd_put_rep(out, h->option, NBD_REP_INFO, NBD_GROUP_INFO_BYTES);

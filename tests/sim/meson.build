@@ -100,6 +100,9 @@ test('sim-catchup', executable('catchup_test', 'catchup_test.c', link_with: sims
 test('sim-idle-groups', executable('idle_groups_test', 'idle_groups_test.c', link_with: simsite,
                                    dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)
+test('sim-commit', executable('commit_test', 'commit_test.c', link_with: simsite,
+                              dependencies: [node_dep, attach_dep, testlib_dep, dep_check], include_directories: root_inc),
+     suite: ['sim', 'ci'], timeout: 300)
 test('sim-startup', executable('startup_test', 'startup_test.c', link_with: simsite,
                                dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)

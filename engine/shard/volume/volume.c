@@ -231,6 +231,7 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	ret->block_bytes = v->block_bytes;
 	ret->read_only = v->export != NULL;
 	ret->exclusive = v->options.exclusive;
+	ret->fua_is_free = v->g->view.config.ack == VG_ACK_JOURNALED;
 	currency_access(v->g, ret);
 	r = v->export == NULL ? replica_find(v->g->c->store, &v->g->uuid) : NULL;
 	if (r != NULL)

@@ -468,6 +468,7 @@ static int helper_begin(struct helper *h)
 				.learned = &a->learned,
 				.local_path = !a->no_local_path,
 				.silent_ns = a->silent_ms * MS_NS,
+				.write_through = a->direct ? WRITE_THROUGH_NEVER : WRITE_THROUGH_IF_FREE,
 				.session = a->session,
 				.gen = ++a->starts << 32, /* above all that earlier helpers had */
 				.export = a->export};

@@ -135,6 +135,7 @@ void line_serve(struct line *l, struct errands *errands)
 	l->errands = errands;
 	l->fill = NULL;
 	l->answers = 0;
+	write_through_begin(&l->write_through, l->talk.fua_is_free);
 	line_move(l, LINE_SERVE);
 	op_wake(&l->op);
 }
@@ -405,7 +406,7 @@ static void step_talk(struct line *l)
 
 /* --- requests --- */
 
-static void put_head(uint8_t *at, struct errand *e)
+static void put_head(const struct line *l, uint8_t *at, struct errand *e)
 {
 	static const uint16_t types[] = {
 		[VOLUME_READ] = NBD_CMD_READ,	      [VOLUME_WRITE] = NBD_CMD_WRITE,
@@ -418,7 +419,7 @@ static void put_head(uint8_t *at, struct errand *e)
 				.offset = io->kind == VOLUME_FLUSH ? 0 : io->off,
 				.length = io->kind == VOLUME_FLUSH ? 0 : io->bytes};
 
-	if ((io->flags & VOLUME_IO_FUA) != 0)
+	if ((io->flags & VOLUME_IO_FUA) != 0 || write_through_adds_fua(&l->write_through, io))
 		r.flags |= NBD_CMD_FLAG_FUA;
 	if ((io->flags & VOLUME_IO_NO_HOLE) != 0 && io->kind == VOLUME_ZERO)
 		r.flags |= NBD_CMD_FLAG_NO_HOLE;
@@ -436,6 +437,19 @@ static uint8_t *errand_data(struct errand *e)
 	return io->buf->data + io->off % BLOCK_BYTES;
 }
 
+/* The next one that the site must answer, or NULL. */
+static struct errand *next_errand(struct line *l, struct mono_ns now)
+{
+	struct errand *e;
+
+	while ((e = errands_send(l->errands, now)) != NULL &&
+	       write_through_answers(&l->write_through, errand_io(e), now)) {
+		errands_remove(l->errands, e);
+		completion_fire(&errand_io(e)->done, 0);
+	}
+	return e;
+}
+
 static void send_errands(struct line *l)
 {
 	struct mono_ns now = clock_now(l->env->clock);
@@ -444,11 +458,11 @@ static void send_errands(struct line *l)
 	if (l->send_busy)
 		return;
 	for (uint32_t i = 0; i < LINE_SEND_MAX; i++) {
-		struct errand *e = errands_send(l->errands, now);
+		struct errand *e = next_errand(l, now);
 
 		if (e == NULL)
 			break;
-		put_head(l->heads[i], e);
+		put_head(l, l->heads[i], e);
 		l->send_iov[iovs++] = (struct iovec){l->heads[i], NBD_EXT_REQUEST_BYTES};
 		if (errand_io(e)->kind == VOLUME_WRITE)
 			l->send_iov[iovs++] = (struct iovec){errand_data(e), errand_io(e)->bytes};
@@ -482,8 +496,10 @@ static bool finish(struct line *l, struct errand *e)
 	    e->covered != io->bytes)
 		return false;
 	l->answers += e->rc == 0;
-	if (e->rc == 0)
+	if (e->rc == 0) {
 		l->answered = clock_now(l->env->clock);
+		write_through_note(&l->write_through, io, l->answered);
+	}
 	errands_remove(l->errands, e);
 	completion_fire(&io->done, e->rc);
 	return true;

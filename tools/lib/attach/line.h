@@ -27,6 +27,7 @@
 #include "proto/nbd.h"
 #include "tools/lib/attach/errand.h"
 #include "tools/lib/attach/talk.h"
+#include "tools/lib/attach/write_through.h"
 
 struct tls;
 
@@ -82,6 +83,7 @@ struct line {
 	uint32_t fill_bytes; /* missing */
 	bool fill_last;
 	struct mono_ns answered; /* the last of: */
+	struct write_through write_through;
 	uint64_t answers; /* since it serves, but for errors */
 };
 

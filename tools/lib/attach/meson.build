@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The part that does no I/O of its own is a library of its own: its tests bring their own volumes and network.
-attach_lib = static_library('ts_attach', files('answer.c', 'direct.c', 'discovery.c', 'errand.c', 'line.c', 'remote.c', 'talk.c'),
+attach_lib = static_library('ts_attach', files('answer.c', 'direct.c', 'discovery.c', 'errand.c', 'line.c', 'remote.c', 'talk.c', 'write_through.c'),
                             include_directories: root_inc, dependencies: [base_dep, endpoints_dep, tls_dep])
 attach_dep = declare_dependency(link_with: attach_lib, include_directories: root_inc, dependencies: [base_dep, endpoints_dep, tls_dep])
 dep_mnl = dependency('libmnl', include_type: 'system')

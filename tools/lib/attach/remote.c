@@ -155,6 +155,7 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 			  address);
 		r->lines[i].purpose = o->follow ? TALK_FOR_VOLUME_AND_SITES : TALK_FOR_VOLUME;
 		r->lines[i].reuse = true;
+		r->lines[i].write_through.mode = o->write_through;
 		r->lines[i].local_path = o->local_path;
 		if (strncmp(address, "unix:", 5) != 0)
 			r->lines[i].tls = o->tls;

@@ -18,6 +18,7 @@
 #include "engine/port/env.h"
 #include "engine/port/bdev.h"
 #include "tools/lib/attach/talk.h"
+#include "tools/lib/attach/write_through.h"
 
 #define REMOTE_SITES_MAX 8u
 #define REMOTE_HELD \
@@ -39,6 +40,7 @@ struct remote_opts {
 	const struct endpoint_list *learned; /* what an earlier helper knew of those; may be NULL */
 	struct tls *tls;    /* for all sites that are not on this machine; NULL: in clear */
 	bool local_path;    /* leave TLS for a Unix socket where a site offers that */
+	enum write_through_mode write_through;
 	uint64_t silent_ns; /* a site that answers no request for so long is given up */
 	struct uuid session;
 	uint64_t gen;		   /* greater than all that this session has used */

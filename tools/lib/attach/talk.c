@@ -109,7 +109,7 @@ static void ask_go(const struct talk *t, struct cursor *out)
 {
 	char name[NAME_BYTES], session[UUID_TEXT_BYTES];
 	bool hands_off = t->handoff.slot != 0, sends_disc = !t->tls && !t->for_kernel;
-	uint16_t infos = (uint16_t)(3 + t->resumes + hands_off + t->handoff.read_only + sends_disc);
+	uint16_t infos = (uint16_t)(4 + t->resumes + hands_off + t->handoff.read_only + sends_disc);
 	int bytes;
 
 	uuid_format(&t->session, session);
@@ -128,6 +128,7 @@ static void ask_go(const struct talk *t, struct cursor *out)
 		put_u16_be(out, NBD_INFO_TWINSHORE_READ_ONLY);
 	if (sends_disc)
 		put_u16_be(out, NBD_INFO_TWINSHORE_SENDS_DISC);
+	put_u16_be(out, NBD_INFO_TWINSHORE_FREE_FUA);
 	put_u16_be(out, NBD_INFO_TWINSHORE_GROUP);
 	put_u16_be(out, NBD_INFO_DESCRIPTION);
 	put_u16_be(out, NBD_INFO_BLOCK_SIZE);
@@ -237,6 +238,8 @@ static void take_info(struct talk *t, const uint8_t *at, uint32_t bytes)
 	} else if (kind == NBD_INFO_TWINSHORE_GROUP && bytes == NBD_GROUP_INFO_BYTES) {
 		get_bytes(&c, t->export.group.b, sizeof(t->export.group.b));
 		t->export.epoch = get_u64_be(&c);
+	} else if (kind == NBD_INFO_TWINSHORE_FREE_FUA) {
+		t->fua_is_free = true;
 	} else if (kind == NBD_INFO_DESCRIPTION && bytes > 2) {
 		take_description(t, at + 2, bytes - 2);
 	}

@@ -74,7 +74,7 @@ struct talk {
 	bool has_sites;
 	struct endpoint_list sites;
 	bool structured, extended, described;
-	bool has_map;
+	bool has_map, fua_is_free;
 	uint32_t map_id; /* context of BLOCK_STATUS answers */
 	struct talk_export export;
 	uint16_t flags;	  /* NBD_FLAG_... of the transmission */
