@@ -108,7 +108,8 @@ bool memory_limit_apply(struct config *config, uint64_t limit_bytes)
 uint64_t memory_limit_growth_bytes(const struct config *config, uint64_t limit_bytes)
 {
 	long pages = sysconf(_SC_PHYS_PAGES);
-	uint64_t share = (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) / 8 / store_count(config);
+	uint64_t share =
+		(uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) / 8 / store_count(config);
 
 	if (config->memory_is_set || pages < 0)
 		return 0;

@@ -43,8 +43,9 @@ void budget_divide(struct store *s, uint64_t disk_bytes)
 	b->index_bytes = memory / 8;
 	b->map_bytes = maps - counts;
 	/* Address pages double a map, and the map of an open snapshot is cached apart. */
-	b->map_growth_bytes = min_u64(s->opts.map_growth_bytes,
-				      sub_or_zero(disk_bytes / DATA_PER_MAP_BYTE * 4, b->map_bytes));
+	b->map_growth_bytes =
+		min_u64(s->opts.map_growth_bytes,
+			sub_or_zero(disk_bytes / DATA_PER_MAP_BYTE * 4, b->map_bytes));
 	b->write_bytes = min_u64(memory / 4 * 3 - maps, write_cache_bytes_max());
 	b->table_bytes = total - memory / 4 - b->map_bytes - b->write_bytes;
 }

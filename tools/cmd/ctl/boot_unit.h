@@ -15,7 +15,7 @@ struct boot_unit {
 
 /* How the attachment was asked for, where `struct attachment` does not say. */
 struct boot_options {
-	const char *device;			/* as typed, or NULL */
+	const char *device;				     /* as typed, or NULL */
 	const char *socket_group, *socket_mode, *read_ahead; /* or NULL */
 	bool no_busy_poll;
 	bool sites_are_configured, certs_are_configured; /* in the machine's client configuration */
