@@ -14,6 +14,7 @@
 #define SERVICE_MACHINES_MAX 8U
 #define SERVICE_INSTANCE_BYTES 12U /* hexadecimal digits */
 #define SERVICE_FAILURE_BYTES_MAX 255U
+#define SERVICE_OPTIONS_BYTES_MAX 63U
 #define SERVICE_AFTER_MS_MIN 5000U
 #define SERVICE_AFTER_MS_MAX 3600000U
 
@@ -28,6 +29,7 @@ struct service_record {
 	uint64_t since_s;    /* when the owner last changed */
 	uint32_t after_ms;   /* the owner's lease */
 	uint32_t failures;   /* in a row */
+	uint64_t maintenance_due_s; /* 0: it is not in maintenance */
 	bool stopped;
 	char owner[NAME_BYTES_MAX + 1], instance[SERVICE_INSTANCE_BYTES + 1]; /* "": nobody */
 	char target[NAME_BYTES_MAX + 1];				      /* of a move, or "" */

@@ -292,6 +292,7 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 			    REPL_FEATURE_RELAY | (r->opts.local != NULL ? REPL_FEATURE_REPAIR : 0),
 	};
 	ret->features |= REPL_FEATURE_ENDPOINTS | REPL_FEATURE_SETTINGS | REPL_FEATURE_SERVICES;
+	ret->features |= REPL_FEATURE_SERVICE_MAINTENANCE;
 	ret->features |=
 		REPL_FEATURE_ROUTES | (r->opts.shard_count != NULL ? REPL_FEATURE_SHARDED : 0);
 	ret->features |= REPL_FEATURE_HOLDERS | REPL_FEATURE_COPIES | REPL_FEATURE_WRITER;

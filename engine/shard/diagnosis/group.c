@@ -493,6 +493,9 @@ static void check_placement(const struct group_context *x)
 	REPORT_IF(x, x->o->same_zone[0] != '\0', CAUSE_SAME_ZONE, .name = x->o->same_zone);
 	check_service(x, &x->o->service_down, CAUSE_SERVICE_DOWN);
 	check_service(x, &x->o->service_failing, CAUSE_SERVICE_FAILING);
+	check_service(x, &x->o->service_unfit, CAUSE_SERVICE_UNFIT);
+	check_service(x, &x->o->service_overdue, CAUSE_SERVICE_OVERDUE);
+	check_service(x, &x->o->service_maintenance, CAUSE_SERVICE_MAINTENANCE);
 	check_service(x, &x->o->service_alone, CAUSE_SERVICE_NO_STANDBY);
 	check_service(x, &x->o->service_stopped, CAUSE_SERVICE_STOPPED);
 }

@@ -40,8 +40,9 @@ static const struct label_set *labels_of(const struct group *g)
 PRINTF_LIKE(3, 4)
 static int refuse(struct change *c, int rc, const char *fmt, ...)
 {
-	static const char *const verbs[] = {"find",   "report on", "take", "release", "add",
-					    "remove", "move",	   "stop", "start"};
+	static const char *const verbs[] = {
+		"find",	  "report on", "take", "release", "add",
+		"remove", "move",      "stop", "start",	  "change the maintenance of"};
 	char cause[REQUEST_TEXT_BYTES];
 	va_list ap;
 
@@ -149,10 +150,14 @@ static int release(struct change *c)
 static int report(struct change *c)
 {
 	struct service_record *s = &c->service;
+	const struct service_runner *target = service_live_runner(c->g, s, s->target);
 
-	if (s->target[0] != '\0' && service_runners_are_known(c->g) &&
-	    service_live_runner(c->g, s, s->target) == NULL) {
+	if (s->target[0] != '\0' && service_runners_are_known(c->g) && target == NULL) {
 		announce(c, "does not move to %s, which is silent", s->target);
+		s->target[0] = '\0';
+	} else if (target != NULL && target->unfit &&
+		   target->phase == ADM__SERVICE_REQUEST__PHASE__BACKOFF) {
+		announce(c, "does not move to %s, which has a fault", s->target);
 		s->target[0] = '\0';
 	} else if (c->args->stable && s->failures != 0 && service_is_owner(s, &c->args->runner)) {
 		announce(c, "has recovered from its failures");
@@ -179,6 +184,16 @@ static int check_volume(struct change *c, uint32_t index)
 		       : refuse(c, -ERR_IN_USE, "volume %s belongs to Kubernetes", name);
 }
 
+static int require_feature(struct change *c, uint64_t feature)
+{
+	for (uint32_t i = 0; i < c->g->view.site_count; i++)
+		if (site_lacks_feature(c->g->c, c->g->view.site[i].id, feature))
+			return refuse(c, -ERR_VERSION,
+				      "site %s runs an older version; upgrade it first",
+				      conductor_site_name(c->g->c, c->g->view.site[i].id));
+	return 0;
+}
+
 static int create(struct change *c)
 {
 	struct service_record *s = &c->service;
@@ -193,12 +208,8 @@ static int create(struct change *c)
 		return rc;
 	if (service_obstacle(c->g, s, obstacle))
 		return refuse(c, -ERR_IN_USE, "%s", obstacle);
-	for (uint32_t i = 0; i < c->g->view.site_count; i++)
-		if (site_lacks_feature(c->g->c, c->g->view.site[i].id, REPL_FEATURE_SERVICES))
-			return refuse(c, -ERR_VERSION,
-				      "site %s runs an older version; upgrade it first",
-				      conductor_site_name(c->g->c, c->g->view.site[i].id));
-	return service_restart_clock(c->g, s, true);
+	rc = require_feature(c, REPL_FEATURE_SERVICES);
+	return rc < 0 ? rc : service_restart_clock(c->g, s, true);
 }
 
 static int add(struct change *c)
@@ -266,6 +277,10 @@ static int move(struct change *c)
 	if (runner == NULL)
 		return refuse(c, service_runners_are_known(c->g) ? -ERR_FAILED : -ERR_AGAIN,
 			      "%s is silent", machine);
+	if (s->maintenance_due_s != 0)
+		return refuse(c, -ERR_IN_USE, "it is in maintenance");
+	if (runner->unfit && target[0] != '\0')
+		return refuse(c, -ERR_FAILED, "%s is unfit: %s", machine, runner->reason);
 	if (strcmp(s->target, target) == 0)
 		return 0;
 	snprintf(s->target, sizeof(s->target), "%s", target);
@@ -299,6 +314,34 @@ static int start(struct change *c)
 	s->failures = 0;
 	announce(c, "is to start");
 	return was_stopped && s->owner[0] == '\0' ? service_restart_clock(c->g, s, true) : 0;
+}
+
+/* An older site would drop the maintenance from the record, and an older runner would ignore it. */
+static int maintain(struct change *c)
+{
+	struct service_record *s = &c->service;
+	int rc;
+
+	if (c->args->maintenance_s == 0) {
+		rc = s->maintenance_due_s != 0 ? announce(c, "leaves maintenance") : 0;
+		s->maintenance_due_s = 0;
+		return rc;
+	}
+	for (uint32_t i = 0; i < s->machines.count; i++) {
+		const struct service_runner *runner =
+			service_live_runner(c->g, s, s->machines.items[i]);
+
+		if (runner == NULL && !service_runners_are_known(c->g))
+			return -ERR_AGAIN;
+		if (runner != NULL && runner->options[0] == '\0')
+			return refuse(
+				c, -ERR_VERSION,
+				"the runner on %s has an older version; upgrade and restart it first",
+				runner->machine);
+	}
+	rc = require_feature(c, REPL_FEATURE_SERVICE_MAINTENANCE);
+	s->maintenance_due_s = clock_wall(c->g->c->env->clock).v / SEC_NS + c->args->maintenance_s;
+	return rc < 0 ? rc : announce(c, "is in maintenance");
 }
 
 static int check_caller(struct change *c)
@@ -337,6 +380,7 @@ static const struct {
 	[ACTION(MOVE)] = {move},
 	[ACTION(STOP)] = {stop},
 	[ACTION(START)] = {start},
+	[ACTION(MAINTAIN)] = {maintain},
 };
 
 static int decide(struct change *c)
@@ -344,6 +388,9 @@ static int decide(struct change *c)
 	Adm__ServiceRequest__Action action = c->args->action;
 	int rc = check_caller(c);
 
+	if (rc < 0 && action == ACTION(REPORT) &&
+	    service_record_get(labels_of(c->g), &c->g->uuid, c->r->name, &c->service))
+		service_exclude(c->g, &c->service, &c->args->runner);
 	if (rc < 0 || action == ACTION(QUERY))
 		return rc;
 	if (!service_record_get(labels_of(c->g), &c->g->uuid, c->r->name, &c->service)) {
@@ -382,6 +429,18 @@ static bool is_from_runner(const struct service_args *a)
 	return a->action >= ACTION(REPORT) && a->action <= ACTION(RELEASE);
 }
 
+/* From these the runner sees that its application waits for the storage.  Overwrites can pass a write that waits for space. */
+static void add_activity(const struct volume *v, Adm__ServiceReply *m)
+{
+	LIST_FOR_EACH(link, &v->clients) {
+		const struct volume_client *client = container_of(link, struct volume_client, link);
+
+		m->io_pending |= client->in_flight != 0 || client->awaits_server;
+		if (list_empty(&v->g->io.held))
+			m->written_bytes += client->done[VOLUME_WRITE].bytes;
+	}
+}
+
 static void grant_lease(const struct group *g, const struct service_record *s,
 			struct service_args *a)
 {
@@ -393,6 +452,7 @@ static void grant_lease(const struct group *g, const struct service_record *s,
 	m->lease_ms = s->after_ms;
 	for (uint32_t i = 0; i < s->volumes.count; i++) {
 		memcpy(a->tokens[i], holds[i].token, sizeof(a->tokens[i]));
+		add_activity(service_volume(g, s, i), m);
 		m->silent_ms = max_u64(m->silent_ms,
 				       silence_ns(service_volume(g, s, i), holds[i].token) / MS_NS);
 	}
@@ -482,8 +542,17 @@ static bool take_runner(struct conductor_request *r, const Adm__ServiceRequest *
 
 	snprintf(a->runner.instance, sizeof(a->runner.instance), "%s", m->instance);
 	a->runner.phase = m->phase;
+	a->runner.unfit = m->unfit;
+	a->runner.in_maintenance = m->in_maintenance;
+	a->runner.off_site = m->off_site;
+	snprintf(a->runner.reason, sizeof(a->runner.reason), "%s", m->reason);
+	snprintf(a->runner.options, sizeof(a->runner.options), "%s", m->options);
 	a->after_ms = m->after_ms;
 	return request_require(r,
+			       label_value_is_valid(a->runner.reason) &&
+				       label_value_is_valid(a->runner.options),
+			       "invalid reason or options: expected one line of text") &&
+	       request_require(r,
 			       strlen(m->instance) == SERVICE_INSTANCE_BYTES &&
 				       strspn(m->instance, "0123456789abcdef") ==
 					       SERVICE_INSTANCE_BYTES,
@@ -521,8 +590,9 @@ bool command_service_change(struct conductor_request *r, const Adm__ServiceReque
 	a->generation = m->generation;
 	a->restart = m->restart;
 	a->stable = m->stable;
+	a->maintenance_s = m->maintenance_s;
 	snprintf(a->failure, sizeof(a->failure), "%s", m->failure);
-	return request_require(r, (uint32_t)m->action <= ACTION(START),
+	return request_require(r, (uint32_t)m->action <= ACTION(MAINTAIN),
 			       "this action on a service is not available in this version") &&
 	       request_require(r,
 			       strlen(m->failure) <= SERVICE_FAILURE_BYTES_MAX &&

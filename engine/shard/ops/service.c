@@ -41,7 +41,8 @@ struct service_memory {
 	struct heard_runner {
 		struct service_runner runner;
 		uint64_t heard_ns;
-		uint64_t live_ns; /* since when it has reported without a gap */
+		uint64_t live_ns;    /* since when it has reported without a gap */
+		uint64_t refused_ns; /* when a later report was refused; 0: none was */
 	} runners[SERVICE_MACHINES_MAX];
 };
 
@@ -259,6 +260,29 @@ static void note_runner(const struct group *g, struct service_memory *m,
 		return;
 	place->runner = *runner;
 	place->heard_ns = now_ns;
+	place->refused_ns = 0;
+}
+
+void service_exclude(struct group *g, const struct service_record *s,
+		     const struct service_runner *runner)
+{
+	struct service_memory *m = memory_find(g, s);
+
+	for (uint32_t i = 0; m != NULL && i < SERVICE_MACHINES_MAX; i++)
+		if (strcmp(m->runners[i].runner.machine, runner->machine) == 0 &&
+		    strcmp(m->runners[i].runner.instance, runner->instance) == 0)
+			m->runners[i].refused_ns = silence_clock_ns(g->c);
+}
+
+static bool is_excluded(const struct group *g, const struct service_record *s, const char *machine)
+{
+	const struct service_memory *m = is_serving(g) ? memory_find(g, s) : NULL;
+
+	for (uint32_t i = 0; m != NULL && i < SERVICE_MACHINES_MAX; i++)
+		if (strcmp(m->runners[i].runner.machine, machine) == 0)
+			return m->runners[i].refused_ns != 0 &&
+			       silence_clock_ns(g->c) - m->runners[i].refused_ns < LIVE_NS;
+	return false;
 }
 
 int service_hear(struct group *g, const struct service_record *s,
@@ -355,6 +379,11 @@ static const char *machine_word(const struct group *g, const struct service_reco
 		return absent_word(g);
 	if (runner->phase == PHASE(STOPPING))
 		return "stopping";
+	if (runner->unfit)
+		return service_is_owner(s, runner) ? "failing" : "unfit";
+	if (service_is_owner(s, runner) && runner->in_maintenance &&
+	    runner->phase == PHASE(RUNNING))
+		return "maintenance";
 	if (service_is_owner(s, runner))
 		return runner->phase == PHASE(RUNNING) ? "running" : "starting";
 	if (runner->phase == PHASE(STARTING) || runner->phase == PHASE(RUNNING))
@@ -374,6 +403,28 @@ static const char *service_word(const struct group *g, const struct service_reco
 							   : absent_word(g);
 }
 
+static void describe_machine(const struct group *g, struct service_report *report, size_t index)
+{
+	struct service_record *s = &report->record;
+	Adm__ServiceMachine *m = &report->machines[index];
+	struct service_runner *copy = &report->runners[index];
+	const struct service_runner *runner = service_live_runner(g, s, s->machines.items[index]);
+
+	*copy = runner != NULL ? *runner : (struct service_runner){0};
+	adm__service_machine__init(m);
+	m->name = s->machines.items[index];
+	m->state = (char *)(uintptr_t)machine_word(g, s, runner);
+	m->reason = copy->reason;
+	m->options = copy->options;
+	if (!copy->off_site)
+		m->site = copy->near;
+	if (is_excluded(g, s, m->name)) {
+		m->state = (char *)(uintptr_t) "excluded";
+		copy->unfit = true;
+		snprintf(copy->reason, sizeof(copy->reason), "an allow or deny list excludes it");
+	}
+}
+
 void service_report_fill(const struct group *g, struct service_report *ret)
 {
 	struct service_record *s = &ret->record;
@@ -386,6 +437,7 @@ void service_report_fill(const struct group *g, struct service_report *ret)
 	m->machine = s->owner;
 	m->since_ns = s->since_s * SEC_NS;
 	m->stopped = s->stopped;
+	m->maintenance_due_ns = s->maintenance_due_s * SEC_NS;
 	if (service_live_runner(g, s, s->target) != NULL)
 		m->target = s->target;
 	if (is_serving(g) && service_obstacle(g, s, ret->obstacle))
@@ -400,13 +452,12 @@ void service_report_fill(const struct group *g, struct service_report *ret)
 	m->machines = ret->pointers;
 	for (; m->n_machines < s->machines.count; m->n_machines++) {
 		Adm__ServiceMachine *machine = &ret->machines[m->n_machines];
-		char *name = s->machines.items[m->n_machines];
-		const char *word = machine_word(g, s, service_live_runner(g, s, name));
 
-		adm__service_machine__init(machine);
-		machine->name = name;
-		machine->state = (char *)(uintptr_t)word;
-		m->standbys += strcmp(word, "standby") == 0 || strcmp(word, "backoff") == 0;
+		describe_machine(g, ret, m->n_machines);
+		if (strcmp(machine->name, s->owner) == 0)
+			m->reason = machine->reason;
+		m->standbys += strcmp(machine->state, "standby") == 0 ||
+			       strcmp(machine->state, "backoff") == 0;
 		ret->pointers[m->n_machines] = machine;
 	}
 }
@@ -436,10 +487,22 @@ static void explain_outage(const Adm__Service *m, char ret[FACT_TEXT_BYTES])
 	if (m->obstacle[0] != '\0')
 		snprintf(ret, FACT_TEXT_BYTES, "%s", m->obstacle);
 	else if (m->machine[0] != '\0')
-		snprintf(ret, FACT_TEXT_BYTES, "%s is %s", m->machine, m->state);
+		snprintf(ret, FACT_TEXT_BYTES, "%s is %s%s%s", m->machine, m->state,
+			 m->reason[0] != '\0' ? ": " : "", m->reason);
 	else
 		snprintf(ret, FACT_TEXT_BYTES, "%s",
 			 m->standbys == 0 ? "no machine stands by" : "it fails on every machine");
+}
+
+static void note_faults(const struct service_report *report, struct group_outlook *o)
+{
+	char why[FACT_TEXT_BYTES];
+
+	for (uint32_t i = 0; i < report->record.machines.count; i++) {
+		snprintf(why, sizeof(why), "%s: %s", report->machines[i].name,
+			 report->machines[i].reason);
+		note_fact(&o->service_unfit, report->runners[i].unfit, report->message.name, why);
+	}
 }
 
 void service_outlook(const struct group *g, struct group_outlook *o)
@@ -457,8 +520,13 @@ void service_outlook(const struct group *g, struct group_outlook *o)
 		service_report_fill(g, &report);
 		explain_outage(m, why);
 		note_fact(&o->service_stopped, s->stopped, m->name, "");
+		note_fact(clock_wall(g->c->env->clock).v < m->maintenance_due_ns
+				  ? &o->service_maintenance
+				  : &o->service_overdue,
+			  m->maintenance_due_ns != 0, m->name, "");
 		if (s->stopped)
 			continue;
+		note_faults(&report, o);
 		note_fact(&o->service_down, down_ns >= s->after_ms * MS_NS + DOWN_GRACE_NS, m->name,
 			  why);
 		note_fact(&o->service_failing, s->failures >= FAILURES_WARN, m->name, m->failure);

@@ -18,6 +18,9 @@ struct service_runner {
 	char machine[NAME_BYTES_MAX + 1], instance[SERVICE_INSTANCE_BYTES + 1];
 	char near[SITE_NAME_BYTES_MAX + 1];
 	Adm__ServiceRequest__Phase phase;
+	bool unfit, in_maintenance, off_site;
+	char reason[SERVICE_FAILURE_BYTES_MAX + 1];
+	char options[SERVICE_OPTIONS_BYTES_MAX + 1]; /* "": its version has no verdicts */
 };
 
 /* A message together with all that it points to.  It cannot be copied. */
@@ -26,6 +29,7 @@ struct service_report {
 	struct service_record record;
 	struct service_failure failure;
 	char obstacle[FACT_TEXT_BYTES], *volumes[SERVICE_VOLUMES_MAX];
+	struct service_runner runners[SERVICE_MACHINES_MAX];
 	Adm__ServiceMachine machines[SERVICE_MACHINES_MAX], *pointers[SERVICE_MACHINES_MAX];
 };
 
@@ -43,6 +47,9 @@ bool service_find_by_volume(const struct group *g, const char *volume, struct se
 /* Notes a report, and renews the lease of the owner if it has all holds.  0 or -ERR_NOMEM. */
 MUST_CHECK int service_hear(struct group *g, const struct service_record *s,
 			    const struct service_runner *runner);
+/* Notes that the report of a known runner was refused.  Its next accepted report undoes that. */
+void service_exclude(struct group *g, const struct service_record *s,
+		     const struct service_runner *runner);
 /* The owner is about to change.  With `is_new`, the time so far was no outage.  0 or -ERR_NOMEM. */
 MUST_CHECK int service_restart_clock(struct group *g, const struct service_record *s, bool is_new);
 
@@ -81,7 +88,7 @@ struct service_args {
 	struct service_runner runner;
 	struct service_names volumes;
 	uint64_t generation;
-	uint32_t after_ms;
+	uint32_t after_ms, maintenance_s;
 	bool restart, stable;
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1];
 	/* The event that follows the commit. */

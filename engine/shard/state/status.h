@@ -168,6 +168,7 @@ struct group_outlook {
 	char excluded_client[FACT_TEXT_BYTES]; /* one that the allow list would now refuse */
 	char silent_holder[FACT_TEXT_BYTES];   /* the first that has been silent for a minute */
 	struct service_fact service_down, service_failing, service_alone, service_stopped;
+	struct service_fact service_unfit, service_maintenance, service_overdue;
 	bool branch_failed, beyond_hole, map_corrupt;
 	char corrupt_snapshot[NAME_BYTES_MAX + 1];
 	uint64_t stale_bytes; /* committed writes that the store lacks */
