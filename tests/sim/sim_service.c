@@ -4,7 +4,8 @@
  *
  * Three machines follow the real decisions of tools/lib/service against real sites.  Their addresses are only times: until
  * when the kernel would keep them.  No two of those may overlap, also if a release arrives late.  A machine may lose the
- * service only after a command, or after the primary has not heard it for the whole lease.
+ * service only after a command, or after the primary has not heard it for the whole lease, or when its own link
+ * to the clients stays down while that of another machine is up.
  */
 #include <stdio.h>
 
@@ -34,6 +35,8 @@ struct machine {
 	struct reply reply;
 	struct service_runner runner;
 	struct service_facts facts;
+	struct service_history history;
+	uint64_t unplugged_until_ns;
 	uint64_t asked_ns, cut_until_ns, address_until_ns;
 	uint64_t released; /* the generation of its last release, which the network may repeat */
 };
@@ -97,6 +100,20 @@ static void act(struct service_run *w, struct machine *m, bool is_cut)
 	}
 }
 
+static void judge(struct machine *m)
+{
+	struct service_facts *f = &m->facts;
+	struct service_symptoms symptoms = {.now_ns = f->now_ns,
+					    .in_maintenance = f->view.maintenance};
+
+	symptoms.machine_fault[0] = f->now_ns < m->unplugged_until_ns ? 'x' : '\0';
+	f->verdict = service_judge(&symptoms, &m->history);
+	f->verdict.reason = "";
+	m->runner.unfit = f->verdict.health == SERVICE_UNFIT;
+	if (f->view.standbys == 0 || f->standby_ns == 0)
+		f->standby_ns = f->view.standbys != 0 ? f->now_ns : 0;
+}
+
 static void step_machine(struct service_run *w, struct machine *m)
 {
 	struct service_facts *f = &m->facts;
@@ -106,6 +123,7 @@ static void step_machine(struct service_run *w, struct machine *m)
 		report(w, m);
 	f->now_ns = w->r->pool.w->now;
 	f->must_release &= f->view.owner;
+	judge(m);
 	act(w, m, is_cut);
 	f->now_ns = w->r->pool.w->now;
 	if (f->phase != SERVICE_RUNNING || service_lease_s(f) == 0 || is_cut)
@@ -157,6 +175,8 @@ static void disturb_service(struct service_run *w, uint32_t kind)
 		(void)submit(w, m, run_draw(w->r, 4) == 0 ? ACTION(STOP) : ACTION(START), 0);
 	else if (kind < 9 && m->released != 0)
 		kinds[LATE_RELEASES].count += submit(w, m, ACTION(RELEASE), m->released) == 0;
+	else if (kind == 9)
+		m->unplugged_until_ns = w->r->pool.w->now + run_draw(w->r, 20) * SEC_NS;
 }
 
 static void step_all(struct service_run *w)
@@ -203,6 +223,35 @@ static void expect_only_pauses(struct service_run *w)
 	}
 }
 
+static void step_for(struct service_run *w, uint64_t ns)
+{
+	for (uint64_t end_ns = w->r->pool.w->now + ns;
+	     w->r->pool.w->now < end_ns && !w->r->pool.failed;)
+		step_all(w);
+}
+
+static void expect_only_useful_moves(struct service_run *w)
+{
+	const struct machine *owner = sole_owner(w), *fit;
+	uint64_t generation;
+
+	if (owner == NULL || !run_heal(w->r))
+		return;
+	generation = owner->facts.view.generation;
+	for (struct machine *m = w->machines; m < w->machines + MACHINES; m++)
+		m->unplugged_until_ns = w->r->pool.w->now + (30 + run_draw(w->r, 4)) * SEC_NS;
+	step_for(w, 40 * SEC_NS);
+	if (sole_owner(w) != owner || owner->facts.view.generation != generation)
+		pool_fail(&w->r->pool, "a fault of all machines has restarted the service");
+	fit = &w->machines[(owner - w->machines + 1 + run_draw(w->r, MACHINES - 1)) % MACHINES];
+	for (struct machine *m = w->machines; m < w->machines + MACHINES; m++)
+		m->unplugged_until_ns = m == fit ? 0 : UINT64_MAX;
+	step_for(w, 20 * SEC_NS);
+	if (sole_owner(w) != fit || fit->facts.view.generation != generation + 1)
+		pool_fail(&w->r->pool,
+			  "the service has not moved straight to the only fit machine");
+}
+
 static void add_machines(struct service_run *w)
 {
 	for (uint32_t i = 0; i < MACHINES; i++) {
@@ -232,6 +281,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 			step_all(&w);
 		}
 		expect_only_pauses(&w);
+		expect_only_useful_moves(&w);
 	}
 	*ret = (struct runner_result){
 		.failed = r->pool.failed, .hash = r->pool.w->hash, .sim_ns = r->pool.w->now};

@@ -10,6 +10,7 @@
 #include "engine/config/config_access.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/excluded_clients.h"
+#include "tools/cmd/ctl/service_survey.h"
 #include "tools/lib/cli/columns.h"
 #include "tools/lib/cli/json.h"
 #include "tools/lib/cli/name_list.h"
@@ -53,8 +54,10 @@ static int change(struct ctl *ctl, int argc, char **argv, bool add)
 	if (rc != 0)
 		return rc;
 	warn_of_excluded_clients(ctl, ""); /* the first entry excludes everyone else */
-	if (!add)
+	if (!add) {
+		warn_of_excluded_machines(ctl);
 		warn_of_own_allow_lists(ctl);
+	}
 	rc = check_in_use(ctl);
 	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
 }

@@ -16,6 +16,7 @@
 #include "proto/cluster_group.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/excluded_clients.h"
+#include "tools/cmd/ctl/service_survey.h"
 #include "tools/lib/cli/cluster_mode.h"
 #include "tools/lib/cli/columns.h"
 #include "tools/lib/cli/json.h"
@@ -524,15 +525,22 @@ static void print_stop_warnings(const char *site, const Adm__ClusterReply *r,
 static int report_stop(const struct ctl *ctl, const char *site, const Adm__ClusterReply *r)
 {
 	struct excluded_clients excluded;
+	struct name_list services;
 	size_t blocking = 0;
-	char message[160];
+	char message[160 + sizeof(services.text)];
 	struct json j;
 
+	services_needing_site(ctl, site, &services);
 	excluded_clients_find(ctl, site, "", &excluded);
 	for (size_t i = 0; i < r->n_groups; i++)
 		blocking += r->groups[i]->blocks != 0;
 	snprintf(message, sizeof(message), "cannot stop %s now: that would interrupt %zu group%s",
 		 site, blocking, plural(blocking));
+	if (blocking == 0)
+		snprintf(message, sizeof(message),
+			 "cannot stop the machine of %s now: that would interrupt service%s %s",
+			 site, plural(services.count), services.text);
+	blocking += services.count;
 	if (ctl->json) {
 		json_document(&j, stdout);
 		if (blocking != 0)
@@ -543,6 +551,7 @@ static int report_stop(const struct ctl *ctl, const char *site, const Adm__Clust
 		json_text_or_null(&j, "voter_fault", r->voter_fault);
 		json_text_or_null(&j, "restart_fault", restart_fault_of(r, site));
 		json_text_or_null(&j, "excluded_clients", excluded.clients.text);
+		json_text_or_null(&j, "interrupted_services", services.text);
 		json_array(&j, "groups");
 		for (size_t i = 0; i < r->n_groups; i++)
 			cluster_group_json(&j, r->groups[i]);

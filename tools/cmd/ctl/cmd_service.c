@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `service list`, `move`, `stop` and `start`.
+ * `service list`, `move`, `stop`, `start` and `maintenance`.
  *
  * A command only records at the primary what is wanted.  The runners do it, also if the command is interrupted.  The
  * command then waits, so that its success means that it has happened.
@@ -8,15 +8,18 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "engine/base/quantity.h"
 #include "tools/cmd/ctl/cluster_listing.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/service_session.h"
+#include "tools/cmd/ctl/service_survey.h"
 #include "tools/cmd/ctl/status_query.h"
 #include "tools/lib/cli/client_config.h"
 #include "tools/lib/cli/columns.h"
 #include "tools/lib/cli/service_show.h"
 
-#define LIST_CALL_MS 3000U
+#define MAINTENANCE_NS_DEFAULT (3600 * SEC_NS)
+#define MAINTENANCE_NS_MAX (SEC_NS * 3600 * 24 * 30)
 
 struct goal {
 	const char *verb, *machine; /* NULL: any machine */
@@ -31,7 +34,9 @@ static int judge_running(struct service_session *s, void *arg)
 	bool is_there = goal->machine == NULL || strcmp(m->machine, goal->machine) == 0;
 	bool is_vacant = m->machine[0] == '\0';
 
-	if (is_there && strcmp(m->state, "running") == 0 && !m->stopped)
+	if (is_there &&
+	    strcmp(m->state, m->maintenance_due_ns != 0 ? "maintenance" : "running") == 0 &&
+	    !m->stopped)
 		return 0;
 	if (m->stopped)
 		return FAIL(&s->error, "failed",
@@ -39,7 +44,7 @@ static int judge_running(struct service_session *s, void *arg)
 			    name);
 	if (m->failures > goal->failures &&
 	    (goal->machine != NULL ? strcmp(m->failure_machine, goal->machine) == 0
-				   : m->failures >= m->standbys && is_vacant))
+				   : m->failures >= m->standbys + !is_vacant))
 		return FAIL_HINT(&s->error, "failed",
 				 "See the journal there. The service's machines keep trying.",
 				 "cannot %s service %s: it has failed on %s: %s", goal->verb, name,
@@ -110,6 +115,52 @@ int cmd_service_start(struct ctl *ctl, int argc, char **argv)
 	return rc != 0 ? rc : change(ctl, name, SERVICE_ACTION(START), (struct goal){"start"});
 }
 
+/* An owner that reports a fault has seen the maintenance by its next report. */
+static int judge_maintained(struct service_session *s, void *asked_ms)
+{
+	const Adm__Service *m = s->service;
+
+	if (m->maintenance_due_ns == 0)
+		return FAIL(
+			&s->error, "failed",
+			"cannot begin the maintenance of service %s: another command has ended it",
+			SERVICE_NAME(&s->definition));
+	if (strcmp(m->state, "failing") == 0)
+		return ctl_now_ms() - *(uint64_t *)asked_ms < SERVICE_REPORTED_MS;
+	return m->machine[0] != '\0' && strcmp(m->state, "maintenance") != 0;
+}
+
+int cmd_service_maintenance(struct ctl *ctl, int argc, char **argv)
+{
+	const char *name, *period = NULL;
+	bool cancel = false;
+	const struct opt opts[] = {{"--for", &period}, {"--cancel", NULL, &cancel}, {NULL}};
+	Adm__ServiceRequest m = ADM__SERVICE_REQUEST__INIT;
+	uint64_t ns = MAINTENANCE_NS_DEFAULT;
+	struct service_session s = {ctl};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
+
+	if (rc != 0 || (rc = service_parse_name(ctl, name, &s.definition)) != 0)
+		return rc;
+	if (period != NULL && cancel)
+		return ctl_usage(ctl, "--for cannot be combined with --cancel");
+	if (period != NULL &&
+	    (duration_parse(period, &ns) < 0 || ns < SEC_NS || ns > MAINTENANCE_NS_MAX))
+		return ctl_usage(ctl, "invalid --for '%s': expected a duration from 1s to 30d",
+				 period);
+	m.action = SERVICE_ACTION(MAINTAIN);
+	m.maintenance_s = cancel ? 0 : (uint32_t)(ns / SEC_NS);
+	if (service_session_open(&s) < 0 || service_session_call(&s, &m, ctl->timeout_ms) < 0)
+		return service_session_finish(&s, -1);
+	if (!cancel)
+		rc = service_session_await(&s, SERVICE_ACTION(QUERY), judge_maintained,
+					   &(uint64_t){ctl_now_ms()});
+	else if (s.service != NULL && !s.service->stopped)
+		rc = service_session_await(&s, SERVICE_ACTION(QUERY), judge_running,
+					   &(struct goal){"resume", NULL, s.service->failures});
+	return service_session_finish(&s, rc);
+}
+
 /* --- list --- */
 
 struct listing {
@@ -119,50 +170,14 @@ struct listing {
 	FILE *rows;
 };
 
-static void add_row(struct listing *l, const char *group, const Adm__Service *service)
+static void add_row(void *listing, const char *group, const Adm__Service *service)
 {
+	struct listing *l = listing;
+
 	if (l->ctl->json)
 		service_json(&l->json, NULL, group, service);
 	else
 		service_print_row(l->rows, group, service);
-}
-
-static bool is_known(const struct snapshot *all, const struct service_definition *d)
-{
-	for (size_t i = 0; i < all->group_count; i++)
-		for (size_t k = 0; k < all->groups[i]->n_services; k++)
-			if (strcmp(all->groups[i]->name, d->group) == 0 &&
-			    strcmp(all->groups[i]->services[k]->name, d->volumes.items[0]) == 0)
-				return strcmp(all->groups[i]->services[k]->state, "unknown") != 0;
-	return false;
-}
-
-static bool is_local(const char *group, const char *volume)
-{
-	struct service_definition d;
-	struct ts_error ignored;
-
-	return service_definition_load(group, volume, &d, &ignored) == 0;
-}
-
-static void add_local(struct listing *l, const struct service_definition *d)
-{
-	struct service_session s = {l->ctl, *d};
-	Adm__ServiceRequest query = ADM__SERVICE_REQUEST__INIT;
-	Adm__Service unknown = ADM__SERVICE__INIT;
-	const char *name = SERVICE_NAME(d);
-
-	if (service_session_open(&s) < 0 ||
-	    service_session_call(&s, &query,
-				 l->ctl->timeout_given ? l->ctl->timeout_ms : LIST_CALL_MS) < 0)
-		ctl_note("the state of %s is unknown: %s", name, s.error.message);
-	else if (s.service == NULL)
-		ctl_note("group %s no longer has the service %s; add it again, or remove it",
-			 d->group, name);
-	unknown.name = (char *)d->volumes.items[0];
-	unknown.state = (char *)"unknown";
-	add_row(l, d->group, s.service != NULL ? s.service : &unknown);
-	service_session_close(&s);
 }
 
 /* A machine with services of its own need not be able to ask for the status. */
@@ -201,14 +216,7 @@ int cmd_service_list(struct ctl *ctl, int argc, char **argv)
 		l.rows = columns_begin(&l.table, stdout);
 		fputs(SERVICE_HEADINGS, l.rows);
 	}
-	for (const Adm__Group *const *g = all.groups; g < all.groups + all.group_count; g++)
-		for (size_t i = 0; i < (*g)->n_services; i++)
-			if (!has_local || strcmp((*g)->services[i]->state, "unknown") != 0 ||
-			    !is_local((*g)->name, (*g)->services[i]->name))
-				add_row(&l, (*g)->name, (*g)->services[i]);
-	for (size_t at = 0; has_local && service_definition_next(&at, &d);)
-		if ((group[0] == '\0' || strcmp(group, d.group) == 0) && !is_known(&all, &d))
-			add_local(&l, &d);
+	services_visit(&(struct service_visitor){ctl, add_row, &l}, &all, group, has_local);
 	if (ctl->json)
 		json_end(&l.json);
 	else

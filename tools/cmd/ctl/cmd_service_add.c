@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "engine/base/quantity.h"
+#include "engine/config/socket_access.h"
 #include "engine/os/posix/address_input.h"
 #include "engine/tls/names.h"
 #include "tools/cmd/ctl/commands.h"
@@ -16,7 +17,9 @@
 #include "tools/cmd/ctl/nbd_module.h"
 #include "tools/cmd/ctl/service_session.h"
 #include "tools/lib/cli/client_config.h"
+#include "tools/lib/cli/name_list.h"
 #include "tools/lib/common/util.h"
+#include "tools/lib/service/address.h"
 #include "tools/lib/service/install.h"
 #include "tools/lib/service/runner.h"
 
@@ -24,6 +27,8 @@
 
 struct add_options {
 	const char *mount, *socket, *after, *machine, *near, *certs;
+	const char *check, *check_timeout, *start_timeout, *health_listen, *socket_group;
+	bool address_last;
 };
 
 /* --- the command line --- */
@@ -158,6 +163,34 @@ static int take_access(const struct ctl *ctl, const struct add_options *o,
 			  error);
 }
 
+static int take_timeout(const char *option, const char *text, uint32_t default_ms, uint32_t *ret_ms,
+			struct ts_error *error)
+{
+	uint64_t ns = default_ms * MS_NS;
+
+	if (text != NULL && (duration_parse(text, &ns) < 0 || ns / MS_NS < SERVICE_TIMEOUT_MS_MIN ||
+			     ns / MS_NS > SERVICE_TIMEOUT_MS_MAX))
+		return FAIL(error, "usage", "invalid %s '%s': expected a duration from 1s to 24h",
+			    option, text);
+	*ret_ms = (uint32_t)(ns / MS_NS);
+	return 0;
+}
+
+static int take_monitoring(const struct add_options *o, struct service_definition *d,
+			   struct ts_error *error)
+{
+	if (o->check == NULL && o->check_timeout != NULL)
+		return FAIL(error, "usage", "--check-timeout requires --check");
+	if (copy_value("--check", o->check, d->check, sizeof(d->check), error) < 0 ||
+	    take_timeout("--check-timeout", o->check_timeout, SERVICE_CHECK_TIMEOUT_MS_DEFAULT,
+			 &d->check_timeout_ms, error) < 0 ||
+	    take_timeout("--start-timeout", o->start_timeout, SERVICE_START_TIMEOUT_MS_DEFAULT,
+			 &d->start_timeout_ms, error) < 0)
+		return -1;
+	return copy_value("--health-listen", o->health_listen, d->health_listen,
+			  sizeof(d->health_listen), error);
+}
+
 static int take_options(const struct ctl *ctl, const struct add_options *o,
 			struct service_definition *d, struct ts_error *error)
 {
@@ -172,7 +205,15 @@ static int take_options(const struct ctl *ctl, const struct add_options *o,
 		return FAIL(error, "usage",
 			    "invalid --after '%s': expected a duration from 5s to 1h", o->after);
 	d->after_ms = (uint32_t)(after_ns / MS_NS);
-	if (copy_value("--mount", o->mount, d->mounts.items[0], SERVICE_TEXT_BYTES, error) < 0 ||
+	d->address_last = o->address_last;
+	if (o->socket_group != NULL && !socket_access_group_exists(o->socket_group))
+		return FAIL(error, "usage",
+			    "invalid --socket-group '%s': this machine has no such group",
+			    o->socket_group);
+	if (take_monitoring(o, d, error) < 0 ||
+	    copy_value("--socket-group", o->socket_group, d->socket_group, sizeof(d->socket_group),
+		       error) < 0 ||
+	    copy_value("--mount", o->mount, d->mounts.items[0], SERVICE_TEXT_BYTES, error) < 0 ||
 	    copy_value("--socket", o->socket, d->socket, sizeof(d->socket), error) < 0 ||
 	    copy_value("--machine", o->machine, d->machine, sizeof(d->machine), error) < 0 ||
 	    copy_value("--near", o->near, d->near, sizeof(d->near), error) < 0 ||
@@ -289,6 +330,46 @@ static int check_nbd_ports(struct service_session *s)
 			 "cannot reach the NBD port at %s: %s", address, cause);
 }
 
+/* Once the service exists, the answer may come from one of its own machines. */
+static int check_addresses(struct service_session *s)
+{
+	const struct service_list *list = &s->definition.addresses;
+	struct service_address address;
+	struct ts_error conflict;
+
+	for (uint32_t i = 0; i < list->count; i++) {
+		if (service_address_parse(list->items[i], &address, &conflict) == 0 &&
+		    service_address_check_unused(&address, &conflict) == 0)
+			continue;
+		if (service_session_act(s, SERVICE_ACTION(QUERY), "") < 0)
+			return -1;
+		if (s->service != NULL)
+			return 0;
+		s->error = conflict;
+		return -1;
+	}
+	return 0;
+}
+
+/* A difference can be intended, such as the address in another data center. */
+static void warn_of_machines(const struct service_session *s)
+{
+	for (size_t i = 0; i < s->service->n_machines; i++) {
+		const Adm__ServiceMachine *m = s->service->machines[i];
+		struct name_list options = {0};
+		const char *option;
+
+		for (size_t at = 0; (option = service_options_next_difference(
+					     &s->definition, m->options, &at)) != NULL;)
+			name_list_add(&options, option);
+		if (options.count != 0)
+			ctl_note("warning: the definition on %s differs in %s", m->name,
+				 options.text);
+		if (strcmp(m->state, "unfit") == 0)
+			ctl_note("warning: %s is unfit: %s", m->name, m->reason);
+	}
+}
+
 static int register_machine(struct service_session *s)
 {
 	Adm__ServiceRequest m = ADM__SERVICE_REQUEST__INIT;
@@ -314,6 +395,8 @@ static int judge_added(struct service_session *s, void *failures_before)
 
 		if (strcmp(m->machines[i]->name, own) == 0 &&
 		    (strcmp(state, "running") == 0 || strcmp(state, "distant") == 0 ||
+		     strcmp(state, "maintenance") == 0 || strcmp(state, "unfit") == 0 ||
+		     (strcmp(state, "backoff") == 0 && !is_due) ||
 		     (strcmp(state, "standby") == 0 && !is_due)))
 			return 0;
 	}
@@ -373,6 +456,12 @@ int cmd_service_add(struct ctl *ctl, int argc, char **argv)
 				   {"--volume", &repeated},
 				   {"--after", &o.after},
 				   {"--socket", &o.socket},
+				   {"--socket-group", &o.socket_group},
+				   {"--address-last", NULL, &o.address_last},
+				   {"--check", &o.check},
+				   {"--check-timeout", &o.check_timeout},
+				   {"--start-timeout", &o.start_timeout},
+				   {"--health-listen", &o.health_listen},
 				   {"--machine", &o.machine},
 				   {"--near", &o.near},
 				   {"--site", &repeated},
@@ -391,8 +480,10 @@ int cmd_service_add(struct ctl *ctl, int argc, char **argv)
 		return report(&s, "add");
 	rc = check_local(d, &s.error);
 	if (rc < 0 || service_session_open_local(&s, &known) < 0 || check_near(&s) < 0 ||
-	    check_nbd_ports(&s) < 0 || register_machine(&s) < 0 || install(&s, rc == 0) < 0)
+	    check_nbd_ports(&s) < 0 || check_addresses(&s) < 0 || register_machine(&s) < 0 ||
+	    install(&s, rc == 0) < 0)
 		return report(&s, "add");
+	warn_of_machines(&s);
 	if (s.service->standbys == 0)
 		ctl_note("no machine stands by yet; run the same command on another");
 	return service_session_finish(&s, 0);

@@ -55,23 +55,33 @@ static int is_healthy(struct session *s, struct machine *m)
 	return 1;
 }
 
+/* Only the daemon restarts, which is a pause even for a service that has no other machine. */
 static int is_safe_to_stop(struct session *s, struct machine *m)
 {
 	const json_t *answer = cluster_run(s, NULL, WORDS("site", "safe-to-stop", m->name), NULL);
+	const char *services;
 
-	if (member_flag(answer, "safe") && member_text(answer, "restart_fault")[0] != '\0')
-		return FAIL(&s->error, "failed", "it may not start again: %s",
-			    member_text(answer, "restart_fault"));
-	if (member_flag(answer, "safe") && member_flag(answer, "loses_quorum"))
-		return in_the_way(s, "the quorum needs", m->name, "for its majority");
-	EACH(g, json_object_get(s->refusal, "groups"))
+	answer = answer != NULL ? answer : s->refusal;
+	services = member_text(answer, "interrupted_services");
+	EACH(g, json_object_get(answer, "groups"))
 	{
 		if (member_flag(g, "blocked"))
 			return in_the_way(s, "it would interrupt group",
 					  TEXT(s, "%s:", member_text(g, "name")),
 					  member_text(g, "note"));
 	}
-	return member_flag(answer, "safe");
+	if (!member_flag(answer, "safe") && services[0] == '\0')
+		return 0;
+	if (member_text(answer, "restart_fault")[0] != '\0')
+		return FAIL(&s->error, "failed", "it may not start again: %s",
+			    member_text(answer, "restart_fault"));
+	if (member_flag(answer, "loses_quorum"))
+		return in_the_way(s, "the quorum needs", m->name, "for its majority");
+	if (services[0] != '\0')
+		session_warn(s,
+			     "do not reboot %s or restart its runners yet: that would interrupt %s",
+			     m->name, services);
+	return 1;
 }
 
 static int check(struct session *s, struct machine *m, bool *ret_outdated)

@@ -136,10 +136,12 @@ int service_session_await(struct service_session *s, Adm__ServiceRequest__Action
 		answered = service_session_call(s, &m, AWAIT_CALL_MS) == 0;
 	}
 	error_set(&s->error, "timeout", "The change stays in effect. See 'twinshore service list'.",
-		  "timed out waiting for service %s: %s%s%s%s", name, answered ? "it is " : "",
+		  "timed out waiting for service %s: %s%s%s%s%s%s", name, answered ? "it is " : "",
 		  answered ? s->service->state : s->error.message,
 		  answered && s->service->machine[0] != '\0' ? " on " : "",
-		  answered ? s->service->machine : "");
+		  answered ? s->service->machine : "",
+		  answered && s->service->reason[0] != '\0' ? ": " : "",
+		  answered ? s->service->reason : "");
 	s->error.exit_code = CTL_TIMEOUT;
 	return -1;
 }

@@ -307,8 +307,9 @@ static void check_services(struct assessment *a)
 		bool runs = strcmp(s->state, "running") == 0;
 
 		add_check(a, "service", runs && s->standbys != 0 ? OK : WARNING,
-			  "%s is %s%s%s; machines that stand by: %u", s->name, s->state,
-			  s->machine[0] != '\0' ? " on " : "", s->machine, s->standbys);
+			  "%s is %s%s%s%s%s; machines that stand by: %u", s->name, s->state,
+			  s->machine[0] != '\0' ? " on " : "", s->machine,
+			  s->reason[0] != '\0' ? ": " : "", s->reason, s->standbys);
 	}
 }
 

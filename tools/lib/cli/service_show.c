@@ -18,10 +18,13 @@ void service_json(struct json *j, const char *key, const char *group, const Adm_
 	json_time(j, "since", s->since_ns);
 	json_text_or_null(j, "target", s->target);
 	json_text_or_null(j, "obstacle", s->obstacle);
+	json_text_or_null(j, "reason", s->reason);
+	json_time(j, "maintenance_due", s->maintenance_due_ns);
 	json_array(j, "machines");
 	for (size_t i = 0; i < s->n_machines; i++) {
 		json_object(j, NULL);
 		json_fields(j, &s->machines[i]->base, "name state");
+		json_text_or_null(j, "reason", s->machines[i]->reason);
 		json_close_object(j);
 	}
 	json_close_array(j);
@@ -115,6 +118,14 @@ void service_print_row(FILE *rows, const char *group, const Adm__Service *s)
 	fputc('\n', rows);
 	if (s->target[0] != '\0')
 		fprintf(rows, "  moving to %s\n", s->target);
+	if (s->maintenance_due_ns != 0)
+		fprintf(rows, "  in maintenance, which is due to end at %.19sZ\n",
+			TIME_TEXT(s->maintenance_due_ns));
+	for (size_t i = 0; i < s->n_machines; i++) {
+		utf8_escape(s->machines[i]->reason, text, sizeof(text));
+		if (text[0] != '\0')
+			fprintf(rows, "  ! %s: %s\n", s->machines[i]->name, text);
+	}
 	utf8_escape(s->obstacle, text, sizeof(text));
 	if (text[0] != '\0' && !s->stopped)
 		fprintf(rows, "  ! %s\n", text);

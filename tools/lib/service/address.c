@@ -26,12 +26,17 @@
 #include "engine/tls/names.h"
 
 #define NETLINK_BYTES 8192
+#define ARP_PROBES 3
+#define ARP_WAIT_NS (100 * MS_NS)
 
 /* One address of an interface. */
 struct interface {
 	unsigned index;
 	char name[IF_NAMESIZE];
 	uint32_t prefix;
+	uint32_t
+		position; /* in the kernel's list, which has an interface's primary addresses first */
+	bool has_carrier;
 };
 
 static size_t length_of(int family)
@@ -88,15 +93,70 @@ int service_address_parse(const char *text, struct service_address *ret, struct 
 	return 0;
 }
 
+/* 0 or an errno.  `each` gets the messages of a dump, and may be NULL. */
+static int netlink_call(struct nlmsghdr *request, mnl_cb_t each, void *arg)
+{
+	struct mnl_socket *s = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC);
+	_Alignas(struct nlmsghdr) char answer[NETLINK_BYTES];
+	int rc = MNL_CB_ERROR, cause;
+
+	if (s != NULL && mnl_socket_bind(s, 0, MNL_SOCKET_AUTOPID) == 0 &&
+	    mnl_socket_sendto(s, request, request->nlmsg_len) >= 0)
+		rc = MNL_CB_OK;
+	while (rc == MNL_CB_OK) {
+		ssize_t bytes = mnl_socket_recvfrom(s, answer, sizeof(answer));
+
+		rc = bytes >= 0 ? mnl_cb_run(answer, (size_t)bytes, 0, 0, each, arg) : MNL_CB_ERROR;
+	}
+	cause = rc == MNL_CB_STOP ? 0 : errno;
+	if (s != NULL)
+		mnl_socket_close(s);
+	return cause;
+}
+
+struct flags_query {
+	const struct sockaddr *address;
+	uint32_t flags;
+};
+
+static int note_flags(const struct nlmsghdr *message, void *query)
+{
+	const struct ifaddrmsg *m = mnl_nlmsg_get_payload(message);
+	const struct nlattr *a = mnl_nlmsg_get_payload_offset(message, sizeof(*m));
+	const char *end = mnl_nlmsg_get_payload_tail(message);
+	struct flags_query *q = query;
+
+	for (; mnl_attr_ok(a, (int)(end - (const char *)a)); a = mnl_attr_next(a))
+		if (mnl_attr_get_type(a) == IFA_LOCAL &&
+		    memcmp(mnl_attr_get_payload(a), bytes_of(q->address), length_of(AF_INET)) == 0)
+			q->flags = m->ifa_flags;
+	return MNL_CB_OK;
+}
+
+/* The IPv4 address of any service is deprecated.  It has no route, and so is no sign of a network. */
+static bool is_of_a_service(const struct sockaddr *address)
+{
+	struct {
+		struct nlmsghdr head;
+		struct ifaddrmsg body;
+	} request = {{sizeof(request), RTM_GETADDR, NLM_F_REQUEST | NLM_F_DUMP}, {AF_INET}};
+	struct flags_query query = {address};
+
+	if (address->sa_family == AF_INET)
+		(void)netlink_call(&request.head, note_flags, &query);
+	return (query.flags & (IFA_F_DEPRECATED | IFA_F_PERMANENT)) == IFA_F_DEPRECATED;
+}
+
 /* With `exact`, an interface that has the address, and otherwise the smallest network around it. */
 static bool find_interface(const struct service_address *a, bool exact, struct interface *ret)
 {
 	struct ifaddrs *all = NULL;
+	uint32_t position = 0;
 
 	*ret = (struct interface){0};
 	if (getifaddrs(&all) < 0)
 		return false;
-	for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
+	for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next, position++) {
 		uint32_t shared, prefix;
 
 		if (i->ifa_addr == NULL || i->ifa_netmask == NULL ||
@@ -105,11 +165,15 @@ static bool find_interface(const struct service_address *a, bool exact, struct i
 		shared = common_bits(bytes_of(i->ifa_addr), a->bytes, a->family);
 		prefix = prefix_of(i);
 		if (exact != (shared == 8 * length_of(a->family)) || shared < prefix ||
-		    prefix <= ret->prefix || (!exact && (i->ifa_flags & IFF_LOOPBACK) != 0))
+		    prefix <= ret->prefix ||
+		    (!exact &&
+		     ((i->ifa_flags & IFF_LOOPBACK) != 0 || is_of_a_service(i->ifa_addr))))
 			continue;
 		FORMAT(ret->name, "%.*s", (int)strcspn(i->ifa_name, ":"), i->ifa_name);
 		ret->index = if_nametoindex(ret->name);
 		ret->prefix = prefix;
+		ret->position = position;
+		ret->has_carrier = (i->ifa_flags & IFF_RUNNING) != 0;
 	}
 	freeifaddrs(all);
 	return ret->index != 0;
@@ -120,11 +184,11 @@ static int find_network(const struct service_address *a, struct interface *ret,
 {
 	return find_interface(a, false, ret)
 		       ? 0
-		       : FAIL_HINT(error, "invalid",
-				   "Across subnets, omit --address and let a load balancer check "
-				   "the service's port.",
-				   "the address %s is outside every network of this machine",
-				   a->text);
+		       : FAIL_HINT(
+				 error, "invalid",
+				 "Across subnets, omit --address and give a load balancer --health-listen.",
+				 "the address %s is outside every network of this machine",
+				 a->text);
 }
 
 int service_address_check(const struct service_address *a, struct ts_error *error)
@@ -145,21 +209,18 @@ int service_address_check(const struct service_address *a, struct ts_error *erro
 	return 0;
 }
 
-/* 0 or an errno. */
-static int netlink_call(struct nlmsghdr *request)
+/* networkd and NetworkManager remove the addresses of an interface that has lost its carrier. */
+int service_address_check_link(const struct service_address *a, bool is_own, struct ts_error *error)
 {
-	struct mnl_socket *s = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC);
-	_Alignas(struct nlmsghdr) char answer[NETLINK_BYTES];
-	ssize_t bytes = -1;
-	int cause;
+	struct interface i;
 
-	if (s != NULL && mnl_socket_bind(s, 0, MNL_SOCKET_AUTOPID) == 0 &&
-	    mnl_socket_sendto(s, request, request->nlmsg_len) >= 0)
-		bytes = mnl_socket_recvfrom(s, answer, sizeof(answer));
-	cause = bytes >= 0 && mnl_cb_run(answer, (size_t)bytes, 0, 0, NULL, NULL) >= 0 ? 0 : errno;
-	if (s != NULL)
-		mnl_socket_close(s);
-	return cause;
+	if (is_own && memcmp(a->bytes, &in6addr_any, sizeof(a->bytes)) == 0)
+		return 0;
+	if (!find_interface(a, is_own, &i))
+		return FAIL(error, "invalid", "the link for %s is down or not configured", a->text);
+	return i.has_carrier ? 0
+			     : FAIL(error, "invalid", "the link for %s is down: %s has no carrier",
+				    a->text, i.name);
 }
 
 /* A lifetime of 0 removes the address. */
@@ -182,7 +243,22 @@ static int change(const struct service_address *a, const struct interface *i, ui
 		mnl_attr_put_u32(request, IFA_FLAGS,
 				 IFA_F_NOPREFIXROUTE | (a->family == AF_INET6 ? IFA_F_NODAD : 0));
 	}
-	return netlink_call(request);
+	return netlink_call(request, NULL, NULL);
+}
+
+/*
+ * When the machine's own IPv4 address goes away, as under networkd without a carrier, the kernel promotes ours.  The
+ * machine's then returns as a secondary one, and the network has no route.  Removing ours puts that right.
+ */
+static void undo_promotion(const struct service_address *a)
+{
+	struct interface ours, own;
+
+	if (a->family == AF_INET && find_interface(a, true, &ours) &&
+	    (!find_interface(a, false, &own) ||
+	     (own.index == ours.index && own.prefix == ours.prefix &&
+	      own.position > ours.position)))
+		(void)change(a, &ours, 0);
 }
 
 int service_address_renew(const struct service_address *a, uint32_t lifetime_s,
@@ -191,6 +267,7 @@ int service_address_renew(const struct service_address *a, uint32_t lifetime_s,
 	struct interface i;
 	int cause;
 
+	undo_promotion(a);
 	if (find_network(a, &i, error) < 0)
 		return -1;
 	if (a->prefix != 0)
@@ -255,6 +332,40 @@ static void send_arp(const struct service_address *a, unsigned index, const uint
 	memcpy(packet.arp_tha, mac, ETH_ALEN);
 	(void)sendto(fd, &packet, sizeof(packet), 0, (struct sockaddr *)&to, sizeof(to));
 	close(fd);
+}
+
+/* A probe as in RFC 5227 has no sender's address, and so changes no neighbor's cache. */
+int service_address_check_unused(const struct service_address *a, struct ts_error *error)
+{
+	struct sockaddr_ll to = {
+		.sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ARP), .sll_halen = ETH_ALEN};
+	struct ether_arp answer, probe = {.ea_hdr = {htons(ARPHRD_ETHER), htons(ETH_P_IP), ETH_ALEN,
+						     sizeof(struct in_addr), htons(ARPOP_REQUEST)}};
+	bool is_used = false;
+	struct interface i;
+	int fd;
+
+	if (a->family != AF_INET || !find_interface(a, false, &i) ||
+	    !find_hardware_address(i.index, probe.arp_sha))
+		return 0;
+	fd = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0)
+		return FAIL(error, "io", "cannot probe the address %s: %s", a->text,
+			    strerror(errno));
+	to.sll_ifindex = (int)i.index;
+	memset(to.sll_addr, 0xff, ETH_ALEN);
+	memcpy(probe.arp_tpa, a->bytes, sizeof(probe.arp_tpa));
+	(void)!bind(fd, (struct sockaddr *)&to, sizeof(to));
+	for (int round = 0; round < ARP_PROBES && !is_used; round++) {
+		(void)sendto(fd, &probe, sizeof(probe), 0, (struct sockaddr *)&to, sizeof(to));
+		sleep_ns(ARP_WAIT_NS);
+		while (!is_used && recv(fd, &answer, sizeof(answer), 0) == sizeof(answer))
+			is_used = memcmp(answer.arp_spa, a->bytes, sizeof(answer.arp_spa)) == 0;
+	}
+	close(fd);
+	return is_used ? FAIL_HINT(error, "in_use", "Choose an address that no machine has.",
+				   "another machine on %s has the address %s", i.name, a->text)
+		       : 0;
 }
 
 /* An unsolicited neighbor advertisement, as in RFC 4861, 7.2.6.  The kernel adds the checksum. */

@@ -19,6 +19,12 @@ MUST_CHECK int service_address_parse(const char *text, struct service_address *r
 				     struct ts_error *error);
 /* Whether the address lies in a local network, and this machine does not have it yet. */
 MUST_CHECK int service_address_check(const struct service_address *a, struct ts_error *error);
+/* Whether its interface has a carrier.  `is_own`: it is an address of the machine, or the wildcard. */
+MUST_CHECK int service_address_check_link(const struct service_address *a, bool is_own,
+					  struct ts_error *error);
+/* Whether no neighbor answers for it within a moment.  Only IPv4 is probed. */
+MUST_CHECK int service_address_check_unused(const struct service_address *a,
+					    struct ts_error *error);
 
 /* Adds the address, or renews it.  The kernel removes it after `lifetime_s`. */
 MUST_CHECK int service_address_renew(const struct service_address *a, uint32_t lifetime_s,

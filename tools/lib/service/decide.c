@@ -5,6 +5,9 @@
  * The service runs where the hold is, not where the primary is.  A runner that hears nothing therefore changes
  * nothing: its I/O waits, its addresses lapse, and it continues if a primary later confirms its holds.  It stops
  * only when it is told to, or knows that its volumes are lost.
+ *
+ * A lasting fault moves the service only to a machine that is fit and has not failed itself.  Otherwise it is repaired
+ * or waited out in place, so that a fault which all machines share causes no rotation.
  */
 #include "tools/lib/service/decide.h"
 
@@ -15,6 +18,9 @@
 
 #define FRESH_NS (3 * SEC_NS)
 #define YIELD_MS 2000U
+#define BACKOFF_YIELD_MS 3000U
+/* The ports of a switch do not all return at the same moment. */
+#define STANDBY_MS 5000U
 /* The kernel looks for expired addresses at most once a second. */
 #define LEASE_MARGIN_NS (1250 * MS_NS)
 /* After a cut, `attach` may need its own timeout to notice that its connection is dead. */
@@ -45,6 +51,13 @@ void service_view_from_reply(const Adm__ServiceReply *reply, const char *machine
 	ret->yields = reply->yields;
 	ret->moves_here = strcmp(s->target, machine) == 0;
 	ret->moves_away = s->target[0] != '\0' && !ret->moves_here;
+	ret->is_running = strcmp(s->state, "running") == 0;
+	ret->maintenance = s->maintenance_due_ns != 0;
+	ret->io_pending = reply->io_pending;
+	ret->written_bytes = reply->written_bytes;
+	for (size_t i = 0; i < s->n_machines; i++)
+		ret->fit_standbys += strcmp(s->machines[i]->state, "standby") == 0 &&
+				     strcmp(s->machines[i]->name, machine) != 0;
 	for (size_t i = 0; i < reply->n_tokens && i < SERVICE_VOLUMES_MAX; i++)
 		snprintf(ret->tokens.items[ret->tokens.count++], sizeof(ret->tokens.items[0]), "%s",
 			 reply->tokens[i]);
@@ -78,9 +91,15 @@ static bool is_wanted_here(const struct service_facts *f)
 	return f->exit_ns == 0 && f->view.member && !f->view.stopped && !f->view.moves_away;
 }
 
+bool service_stays(const struct service_facts *f)
+{
+	return is_wanted_here(f) && f->view.fit_standbys == 0;
+}
+
 static enum service_action decide_idle(const struct service_facts *f)
 {
 	const struct service_view *v = &f->view;
+	bool is_fit = f->verdict.health != SERVICE_UNFIT;
 	bool fresh = v->asked_ns > f->changed_ns && f->now_ns - v->asked_ns < FRESH_NS;
 
 	if (f->exit_ns != 0 &&
@@ -88,17 +107,19 @@ static enum service_action decide_idle(const struct service_facts *f)
 		return SERVICE_EXIT;
 	if (!fresh)
 		return SERVICE_WAIT;
+	if (v->owner && (!is_wanted_here(f) || f->must_release || v->tokens.count == 0 || !is_fit))
+		return SERVICE_RELEASE;
 	if (v->owner)
-		return is_wanted_here(f) && !f->must_release && v->tokens.count != 0
-			       ? SERVICE_START
-			       : SERVICE_RELEASE;
-	if (!v->available || !is_wanted_here(f))
+		return f->now_ns < f->retry_ns ? SERVICE_WAIT : SERVICE_START;
+	if (!v->available || !is_wanted_here(f) || !is_fit)
 		return SERVICE_WAIT;
 	if (v->moves_here)
 		return SERVICE_TAKE;
-	return v->distant || f->now_ns < f->backoff_ns || (v->yields && v->available_ms < YIELD_MS)
-		       ? SERVICE_WAIT
-		       : SERVICE_TAKE;
+	if (f->now_ns < f->backoff_ns && (v->available_ms < BACKOFF_YIELD_MS ||
+					  f->now_ns < f->retry_ns + BACKOFF_YIELD_MS * MS_NS))
+		return SERVICE_WAIT;
+	return v->distant || (v->yields && v->available_ms < YIELD_MS) ? SERVICE_WAIT
+								       : SERVICE_TAKE;
 }
 
 static bool has_lasted(const struct service_facts *f, uint64_t since_ns, uint64_t ms)
@@ -124,11 +145,38 @@ static struct service_decision decide_abort(const struct service_facts *f)
 	if (has_lasted(f, f->denied_ns, f->after_ms))
 		return (struct service_decision){SERVICE_ABORT,
 						 "this machine is no longer admitted"};
-	if (is_cut_off_from_volumes(f) && (f->view.standbys != 0 || f->phase == SERVICE_STOPPING))
+	if (is_cut_off_from_volumes(f) &&
+	    (f->view.fit_standbys != 0 || f->phase == SERVICE_STOPPING))
 		return (struct service_decision){SERVICE_ABORT,
 						 "it cannot reach the primary's NBD port",
 						 .is_failure = true};
 	return (struct service_decision){SERVICE_WAIT};
+}
+
+/* A stop needs a primary, and only a fresh answer says who could take over. */
+static struct service_decision decide_remedy(const struct service_facts *f)
+{
+	struct service_decision stop = {SERVICE_STOP, f->verdict.reason, .is_failure = true};
+	const struct service_decision resume = {SERVICE_RESUME, f->verdict.reason},
+				      wait = {SERVICE_WAIT};
+
+	switch (f->now_ns - f->view.asked_ns < FRESH_NS ? f->verdict.remedy : REMEDY_NONE) {
+	case REMEDY_NONE:
+		return wait;
+	case REMEDY_RESUME:
+		return resume;
+	case REMEDY_MOVE:
+		return service_stays(f) ? wait : stop;
+	case REMEDY_MOVE_OR_RESUME:
+		return service_stays(f) ? resume : stop;
+	case REMEDY_EVACUATE:
+		return has_lasted(f, f->standby_ns, STANDBY_MS) ? stop : wait;
+	case REMEDY_MOVE_OR_RESTART:
+	case REMEDY_RESTART:
+		break;
+	}
+	stop.restart = f->verdict.remedy == REMEDY_RESTART;
+	return stop;
 }
 
 struct service_decision service_decide(const struct service_facts *f)
@@ -146,5 +194,5 @@ struct service_decision service_decide(const struct service_facts *f)
 	if (f->view.stopped || f->view.moves_away)
 		return (struct service_decision){SERVICE_STOP, f->view.stopped ? "it is to stop"
 									       : "it is to move"};
-	return d;
+	return decide_remedy(f);
 }

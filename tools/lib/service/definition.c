@@ -9,16 +9,19 @@
 
 #include <errno.h>
 #include <glob.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/base/crc.h"
 #include "engine/base/size.h"
 #include "engine/os/posix/file.h"
 #include "proto/label_terms.h"
 #include "tools/lib/common/util.h"
-#include "tools/lib/service/address.h"
+#include "tools/lib/service/health_port.h"
 
 #define INSTANCE_FILE SERVICE_RUN_DIRECTORY "/instance"
+#define DIGEST_DIGITS 4U
 #define REPAIR_HINT \
 	"Correct the file, or copy it from another machine of the service and change \"machine\"."
 #define UNIT_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.@\\-"
@@ -34,6 +37,24 @@ static const struct {
 	{"admin", offsetof(struct service_definition, admin)},
 	{"sites", offsetof(struct service_definition, sites)},
 };
+
+/* Machines of different versions compare these by position, so new ones go to the end. */
+static const struct {
+	const char *key, *option;
+} shared_options[] = {
+	{"mounts", "--mount"},
+	{"addresses", "--address"},
+	{"units", "--start"},
+	{"after_ms", "--after"},
+	{"socket", "--socket"},
+	{"socket_group", "--socket-group"},
+	{"check", "--check"},
+	{"check_timeout_ms", "--check-timeout"},
+	{"start_timeout_ms", "--start-timeout"},
+	{"address_last", "--address-last"},
+	{"health_listen", "--health-listen"},
+};
+_Static_assert(ARRAY_COUNT(shared_options) * DIGEST_DIGITS <= SERVICE_OPTIONS_BYTES_MAX, "fits");
 
 const char *service_name(const struct service_definition *d, char separator,
 			 char ret[SERVICE_NAME_BYTES])
@@ -124,6 +145,20 @@ static int check_units_and_addresses(const struct service_definition *d, struct 
 	return 0;
 }
 
+static int check_monitoring(const struct service_definition *d, struct ts_error *error)
+{
+	struct service_address address;
+	uint16_t port;
+
+	if (d->check_timeout_ms == 0 || d->start_timeout_ms == 0)
+		return FAIL(error, "usage", "invalid timeout: expected a duration from 1s to 24h");
+	if (!label_value_is_valid(d->check))
+		return FAIL(error, "usage", "invalid --check: expected one line of text");
+	return d->health_listen[0] != '\0'
+		       ? health_port_parse(d->health_listen, &address, &port, error)
+		       : 0;
+}
+
 int service_definition_check(const struct service_definition *d, struct ts_error *error)
 {
 	if (!name_is_valid(d->machine))
@@ -148,7 +183,11 @@ int service_definition_check(const struct service_definition *d, struct ts_error
 	for (uint32_t i = 0; i < d->volumes.count; i++)
 		if (check_volume(d, i, error) < 0)
 			return -1;
-	return check_units_and_addresses(d, error);
+	if (d->socket[0] == '\0' && d->socket_group[0] != '\0')
+		return FAIL(error, "usage", "--socket-group requires --socket");
+	if (d->address_last && d->addresses.count == 0)
+		return FAIL(error, "usage", "--address-last requires --address");
+	return check_monitoring(d, error) < 0 ? -1 : check_units_and_addresses(d, error);
 }
 
 static void path_of(const char *group, const char *volume, char ret[PATH_BYTES])
@@ -158,9 +197,13 @@ static void path_of(const char *group, const char *volume, char ret[PATH_BYTES])
 
 static json_t *encode(const struct service_definition *d)
 {
-	json_t *document = json_pack(
-		"{ss ss ss sI ss ss}", "group", d->group, "machine", d->machine, "near", d->near,
-		"after_ms", (json_int_t)d->after_ms, "socket", d->socket, "tls_certs", d->certs);
+	json_t *document =
+		json_pack("{ss ss ss sI ss ss ss sI sI ss ss sb}", "group", d->group, "machine",
+			  d->machine, "near", d->near, "after_ms", (json_int_t)d->after_ms,
+			  "socket", d->socket, "tls_certs", d->certs, "check", d->check,
+			  "check_timeout_ms", (json_int_t)d->check_timeout_ms, "start_timeout_ms",
+			  (json_int_t)d->start_timeout_ms, "health_listen", d->health_listen,
+			  "socket_group", d->socket_group, "address_last", d->address_last);
 
 	for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
 		const struct service_list *list = (const void *)((const char *)d + lists[i].offset);
@@ -173,6 +216,15 @@ static json_t *encode(const struct service_definition *d)
 	return document;
 }
 
+/* 0 if it is invalid.  The files of 0.7.0 have no timeouts. */
+static uint32_t decode_timeout(const json_t *document, const char *key, uint32_t default_ms)
+{
+	int64_t ms =
+		json_object_get(document, key) != NULL ? member_number(document, key) : default_ms;
+
+	return ms >= SERVICE_TIMEOUT_MS_MIN && ms <= SERVICE_TIMEOUT_MS_MAX ? (uint32_t)ms : 0;
+}
+
 static int decode(const json_t *document, struct service_definition *ret, struct ts_error *error)
 {
 	int64_t after_ms = member_number(document, "after_ms");
@@ -183,6 +235,17 @@ static int decode(const json_t *document, struct service_definition *ret, struct
 	COPY(ret->near, member_text(document, "near"));
 	COPY(ret->socket, member_text(document, "socket"));
 	COPY(ret->certs, member_text(document, "tls_certs"));
+	if (strlen(member_text(document, "check")) >= sizeof(ret->check))
+		return FAIL(error, "usage", "check is longer than %zu bytes",
+			    sizeof(ret->check) - 1);
+	COPY(ret->check, member_text(document, "check"));
+	COPY(ret->health_listen, member_text(document, "health_listen"));
+	COPY(ret->socket_group, member_text(document, "socket_group"));
+	ret->address_last = json_is_true(json_object_get(document, "address_last"));
+	ret->check_timeout_ms =
+		decode_timeout(document, "check_timeout_ms", SERVICE_CHECK_TIMEOUT_MS_DEFAULT);
+	ret->start_timeout_ms =
+		decode_timeout(document, "start_timeout_ms", SERVICE_START_TIMEOUT_MS_DEFAULT);
 	ret->after_ms = after_ms > 0 && after_ms <= SERVICE_AFTER_MS_MAX ? (uint32_t)after_ms : 0;
 	for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
 		const json_t *array = json_object_get(document, lists[i].key);
@@ -284,6 +347,39 @@ bool service_definition_equal(const struct service_definition *a,
 	json_decref(x);
 	json_decref(y);
 	return equal;
+}
+
+void service_options_digest(const struct service_definition *d,
+			    char ret[SERVICE_OPTIONS_BYTES_MAX + 1])
+{
+	const char *port = strrchr(d->health_listen, ':'); /* the address is the machine's own */
+	json_t *document = encode(d);
+
+	json_object_set_new(document, "health_listen", json_string(port != NULL ? port : ""));
+	for (size_t i = 0; i < ARRAY_COUNT(shared_options); i++) {
+		char *text = json_dumps(json_object_get(document, shared_options[i].key),
+					JSON_ENCODE_ANY | JSON_COMPACT);
+
+		format_into(ret + i * DIGEST_DIGITS, DIGEST_DIGITS + 1, "%04x",
+			    text != NULL ? crc32c(text, strlen(text)) & UINT16_MAX : 0);
+		free(text);
+	}
+	json_decref(document);
+}
+
+const char *service_options_next_difference(const struct service_definition *d, const char *other,
+					    size_t *cursor)
+{
+	char own[SERVICE_OPTIONS_BYTES_MAX + 1];
+
+	service_options_digest(d, own);
+	while (*cursor < ARRAY_COUNT(shared_options) && *cursor < strlen(other) / DIGEST_DIGITS) {
+		size_t i = (*cursor)++;
+
+		if (memcmp(own + i * DIGEST_DIGITS, other + i * DIGEST_DIGITS, DIGEST_DIGITS) != 0)
+			return shared_options[i].option;
+	}
+	return NULL;
 }
 
 int service_instance(char ret[SERVICE_INSTANCE_BYTES + 1], struct ts_error *error)

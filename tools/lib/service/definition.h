@@ -13,6 +13,10 @@
 #define SERVICE_RUN_DIRECTORY "/run/twinshore-service"
 
 #define SERVICE_AFTER_MS_DEFAULT 10000U
+#define SERVICE_CHECK_TIMEOUT_MS_DEFAULT 5000U
+#define SERVICE_START_TIMEOUT_MS_DEFAULT 3600000U
+#define SERVICE_TIMEOUT_MS_MIN 1000U
+#define SERVICE_TIMEOUT_MS_MAX 86400000U
 #define SERVICE_LIST_MAX 8U /* of units, of addresses and of sites */
 #define SERVICE_TEXT_BYTES 256U
 
@@ -31,6 +35,10 @@ struct service_definition {
 	struct service_list addresses, units;
 	struct service_list admin, sites; /* admin and NBD addresses */
 	char certs[SERVICE_TEXT_BYTES];
+	char check[4 * SERVICE_TEXT_BYTES]; /* a shell command, or "" */
+	uint32_t check_timeout_ms, start_timeout_ms;
+	char health_listen[SERVICE_TEXT_BYTES], socket_group[SERVICE_TEXT_BYTES]; /* or "" */
+	bool address_last; /* the addresses follow the units */
 };
 
 #define SERVICE_NAME_BYTES (2 * (NAME_BYTES_MAX + 1))
@@ -56,6 +64,13 @@ MUST_CHECK int service_definition_save(const struct service_definition *d, struc
 void service_definition_delete(const struct service_definition *d);
 bool service_definition_equal(const struct service_definition *a,
 			      const struct service_definition *b);
+
+/* Digests of the options that should be the same on all machines.  They are too short to reveal a value. */
+void service_options_digest(const struct service_definition *d,
+			    char ret[SERVICE_OPTIONS_BYTES_MAX + 1]);
+/* The next option that differs from another machine's digest, from *cursor = 0; NULL at the end. */
+const char *service_options_next_difference(const struct service_definition *d, const char *other,
+					    size_t *cursor);
 
 /* What tells this boot of the machine from all others, and from a machine with the same name. */
 MUST_CHECK int service_instance(char ret[SERVICE_INSTANCE_BYTES + 1], struct ts_error *error);

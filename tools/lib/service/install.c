@@ -23,7 +23,7 @@
 
 #include "engine/os/posix/file.h"
 #include "tools/lib/common/child.h"
-#include "tools/lib/service/address.h"
+#include "tools/lib/service/health_port.h"
 #include "tools/lib/service/primary.h"
 #include "tools/lib/service/resources.h"
 
@@ -34,7 +34,8 @@
 #define SYSTEMCTL_MS 120000U
 #define STOP_MS 1260000U /* longer than the unit's TimeoutStopSec */
 #define PROPERTIES_BYTES 8192U
-#define UNIT_FILE_BYTES 4096U
+#define ORDER_BYTES (1U << 20)
+#define UNIT_FILE_BYTES 8192U
 
 static const char *service_unit(const struct service_definition *d, char ret[SERVICE_UNIT_BYTES])
 {
@@ -59,7 +60,6 @@ static const char *mount_unit(const char *path, char ret[PATH_BYTES])
 	return ret;
 }
 
-/* Each line of the result follows a newline. */
 static int show_unit(const char *unit, char ret[PROPERTIES_BYTES], struct ts_error *error)
 {
 	const char *const argv[] = {
@@ -70,22 +70,17 @@ static int show_unit(const char *unit, char ret[PROPERTIES_BYTES], struct ts_err
 		unit,
 		NULL};
 
-	ret[0] = '\n';
 	return child_run(&(struct child){.argv = argv,
 					 .timeout_ms = SYSTEMCTL_MS,
-					 .output = ret + 1,
-					 .output_bytes = PROPERTIES_BYTES - 1},
+					 .output = ret,
+					 .output_bytes = PROPERTIES_BYTES},
 			 error);
 }
 
 static const char *property(const char *properties, const char *name, char ret[SERVICE_TEXT_BYTES])
 {
-	char key[SERVICE_TEXT_BYTES];
-	const char *value;
+	const char *value = unit_property(properties, name);
 
-	FORMAT(key, "\n%s=", name);
-	value = strstr(properties, key);
-	value = value != NULL ? value + strlen(key) : "";
 	format_into(ret, SERVICE_TEXT_BYTES, "%.*s", (int)strcspn(value, "\n"), value);
 	return ret;
 }
@@ -266,7 +261,7 @@ static int check_socket(const char *path, struct ts_error *error)
 	struct stat st;
 
 	FORMAT(directory, "%.*s/", (int)(strrchr(path, '/') - path), path);
-	if (stat(directory, &st) < 0)
+	if (stat(directory, &st) < 0 && errno != ENOENT)
 		return FAIL_ERRNO(error, "create a socket in", directory);
 	return lstat(path, &st) < 0 ? 0 : FAIL(error, "exists", "%s already exists", path);
 }
@@ -332,11 +327,25 @@ static int check_other_services(const struct service_definition *d, struct ts_er
 	return 0;
 }
 
+static int check_health_port(const char *text, struct ts_error *error)
+{
+	struct health_port trial = {0};
+	struct service_address address;
+	uint16_t port;
+
+	if (text[0] != '\0' && (health_port_parse(text, &address, &port, error) < 0 ||
+				service_address_check_link(&address, true, error) < 0 ||
+				health_port_open(&trial, text, error) < 0))
+		return -1;
+	health_port_close(&trial);
+	return 0;
+}
+
 int service_check_machine(const struct service_definition *d, struct ts_error *error)
 {
 	struct service_address address;
 
-	if (check_other_services(d, error) < 0)
+	if (check_other_services(d, error) < 0 || check_health_port(d->health_listen, error) < 0)
 		return -1;
 	for (uint32_t i = 0; i < d->units.count; i++)
 		if (check_unit(d->units.items[i], error) < 0)
@@ -378,11 +387,79 @@ static int write_mount(const struct service_definition *d, uint32_t index, struc
 	return path[0] != '\0' ? write_unit_file(d, mount_unit(path, unit), text, error) : 0;
 }
 
-static int write_drop_in(const struct service_definition *d, const char *unit,
-			 struct ts_error *error)
+/* The keys of `units` are names.  Adds the units in that property of theirs, and sets their values to true. */
+static int add_neighbors(json_t *units, const char *option, struct ts_error *error)
+{
+	const char **argv = array_extend(NULL, 0, (json_object_size(units) + 6) * sizeof(*argv));
+	char *output = array_extend(NULL, 0, ORDER_BYTES), name[SERVICE_TEXT_BYTES];
+	const char *const command[] = {"systemctl", "show", "--value", option, "--"};
+	size_t count = ARRAY_COUNT(command);
+	int rc;
+
+	memcpy((void *)argv, command, sizeof(command));
+	for (void *at = json_object_iter(units); at != NULL;
+	     at = json_object_iter_next(units, at)) {
+		if (json_is_false(json_object_iter_value(at)))
+			argv[count++] = json_object_iter_key(at);
+		json_object_iter_set_new(units, at, json_true());
+	}
+	rc = child_run(&(struct child){.argv = argv,
+				       .timeout_ms = SYSTEMCTL_MS,
+				       .own_stderr = true,
+				       .output = output,
+				       .output_bytes = ORDER_BYTES},
+		       error);
+	for (const char *at = output; rc == 0 && *at != '\0'; at += strspn(at, "\n"))
+		if (unit_property_next(&at, name) && json_object_get(units, name) == NULL)
+			json_object_set_new(units, name, json_false());
+	free((void *)argv);
+	free(output);
+	return rc;
+}
+
+static int add_reachable(json_t *units, const char *option, struct ts_error *error)
+{
+	for (size_t known = 0; known != json_object_size(units);) {
+		known = json_object_size(units);
+		if (add_neighbors(units, option, error) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+/*
+ * At a shutdown systemd stops the units, so it must know their order.  Where that contradicts their own, as for a
+ * socket that is named after a service, it would be a cycle, and is left out.  We search from both ends, because
+ * systemd knows the relations of an inactive unit only while we ask about it.
+ */
+static int format_order(const struct service_list *units, uint32_t index, char *ret, size_t bytes,
+			struct ts_error *error)
+{
+	json_t *earlier = json_object(), *later = json_pack("{sb}", units->items[index], false);
+	bool contradicts = false;
+	int rc;
+
+	for (uint32_t i = 0; i < index; i++)
+		json_object_set_new(earlier, units->items[i], json_false());
+	rc = add_reachable(earlier, "--property=After", error) < 0
+		     ? -1
+		     : add_reachable(later, "--property=Before", error);
+	for (void *at = json_object_iter(later); at != NULL; at = json_object_iter_next(later, at))
+		contradicts |= json_object_get(earlier, json_object_iter_key(at)) != NULL;
+	for (uint32_t i = 0; i < index && !contradicts; i++)
+		format_into(ret + strlen(ret), bytes - strlen(ret), "After=%s\n", units->items[i]);
+	json_decref(earlier);
+	json_decref(later);
+	return rc;
+}
+
+static int write_drop_in(const struct service_definition *d, uint32_t index, struct ts_error *error)
 {
 	char path[PATH_BYTES], text[UNIT_FILE_BYTES] = "[Unit]\n";
+	const char *unit = d->units.items[index];
 
+	if (index != 0 && format_order(&d->units, index, text, sizeof(text), error) < 0)
+		return -1;
 	for (uint32_t i = 0; i < d->volumes.count; i++) {
 		const char *mount = d->mounts.items[i];
 		size_t used = strlen(text);
@@ -427,7 +504,7 @@ int service_install(const struct service_definition *d, struct ts_error *error)
 		if (write_mount(d, i, error) < 0)
 			return -1;
 	for (uint32_t i = 0; i < d->units.count; i++)
-		if (write_drop_in(d, d->units.items[i], error) < 0)
+		if (write_drop_in(d, i, error) < 0)
 			return -1;
 	/* Enabling reloads the unit files. */
 	if (systemctl("enable", unit, SYSTEMCTL_MS, error) < 0)

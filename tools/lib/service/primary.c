@@ -54,13 +54,14 @@ struct poller {
 struct primary_watch {
 	const struct service_definition *definition;
 	char instance[SERVICE_INSTANCE_BYTES + 1];
-	bool reports;
+	char options[SERVICE_OPTIONS_BYTES_MAX + 1];
+	bool reports, off_site;
 	uint64_t opened_ns;
 	pthread_mutex_t lock; /* for the rest */
 	pthread_cond_t wake;
-	bool closing, stable;
+	bool closing;
 	uint64_t round; /* increases when all sites are to be asked at once */
-	Adm__ServiceRequest__Phase phase;
+	struct runner_report report;
 	char near[SITE_NAME_BYTES_MAX + 1], group_uuid[UUID_TEXT_BYTES];
 	uint64_t epoch, received_ns;
 	struct poller *primary;
@@ -220,13 +221,20 @@ static int send_request(struct primary_watch *w, struct ts_client *client, Adm__
 					? REQUEST(SERVICE_REPORT, service_report, m)
 					: REQUEST(SERVICE_CHANGE, service_change, m);
 	char near[sizeof(w->near)];
+	struct runner_report report;
 	int rc;
 
 	pthread_mutex_lock(&w->lock);
 	COPY(near, w->near);
-	m->phase = w->phase;
-	m->stable = w->stable;
+	report = w->report;
 	pthread_mutex_unlock(&w->lock);
+	m->phase = report.phase;
+	m->stable = report.stable;
+	m->unfit = report.unfit;
+	m->in_maintenance = report.in_maintenance;
+	m->reason = report.reason;
+	m->options = w->options;
+	m->off_site = w->off_site;
 	m->group = (char *)d->group;
 	m->volume = (char *)d->volumes.items[0];
 	m->machine = m->machine[0] != '\0' ? m->machine : (char *)d->machine;
@@ -235,7 +243,7 @@ static int send_request(struct primary_watch *w, struct ts_client *client, Adm__
 	m->after_ms = d->after_ms;
 	request->primary_only = true;
 	rc = ts_call(client, request, 0, ret, error);
-	m->near = NULL;
+	m->near = m->reason = NULL;
 	if (rc < 0 || (*ret)->body_case == ADM__RESPONSE__BODY_SERVICE)
 		return rc;
 	ts_response_free(*ret);
@@ -433,9 +441,11 @@ struct primary_watch *primary_watch_open(const struct service_definition *d, con
 	}
 	w->definition = d;
 	COPY(w->instance, instance);
-	COPY(w->near, d->near);
-	if (d->near[0] == '\0')
-		find_local_site(known, w->near);
+	find_local_site(known, w->near);
+	w->off_site = d->near[0] != '\0' && strcmp(w->near, d->near) != 0;
+	if (w->off_site)
+		COPY(w->near, d->near);
+	service_options_digest(d, w->options);
 	w->reports = reports;
 	w->opened_ns = monotonic_ns();
 	w->sites = *known;
@@ -475,12 +485,11 @@ void primary_watch_close(struct primary_watch *w)
 	free(w);
 }
 
-void primary_watch_set_phase(struct primary_watch *w, Adm__ServiceRequest__Phase phase, bool stable)
+void primary_watch_set_report(struct primary_watch *w, const struct runner_report *report)
 {
 	pthread_mutex_lock(&w->lock);
-	w->round += w->phase != phase;
-	w->phase = phase;
-	w->stable = stable;
+	w->round += w->report.phase != report->phase;
+	w->report = *report;
 	pthread_mutex_unlock(&w->lock);
 }
 

@@ -26,8 +26,14 @@ struct primary_watch *primary_watch_open(const struct service_definition *d, con
 					 struct ts_error *error);
 void primary_watch_close(struct primary_watch *w); /* accepts NULL */
 
-void primary_watch_set_phase(struct primary_watch *w, Adm__ServiceRequest__Phase phase,
-			     bool stable);
+/* What a runner says of itself, as in ServiceRequest. */
+struct runner_report {
+	Adm__ServiceRequest__Phase phase;
+	bool stable, unfit, in_maintenance;
+	char reason[SERVICE_REASON_BYTES];
+};
+
+void primary_watch_set_report(struct primary_watch *w, const struct runner_report *report);
 void primary_watch_news(struct primary_watch *w, struct primary_news *ret);
 void primary_watch_sites(struct primary_watch *w, struct site_cache *ret);
 

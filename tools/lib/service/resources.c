@@ -17,25 +17,27 @@
 
 #include <mntent.h>
 #include <stdarg.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "engine/base/assert.h"
+#include "engine/base/saturate.h"
 #include "engine/base/utf8.h"
 #include "tools/lib/service/address.h"
 #include "tools/lib/service/evict.h"
 
-#define START_NS (3600 * SEC_NS) /* of one step; a database may have to recover first */
 #define STOP_NS (900 * SEC_NS)
 #define STOP_UNSERVED_NS (120 * SEC_NS)
 #define FLUSH_TIMEOUT "2m" /* as long */
 #define ABORT_NS (10 * SEC_NS)
-#define PROBE_NS (2 * SEC_NS)
-#define PROBE_TIMEOUT_NS (60 * SEC_NS)
-#define PROBE_MISSES 2U /* a restart by systemd passes through a moment in which the unit is down */
-#define EXIT_TIMEOUT 5	/* of twinshore */
+#define FSCK_UNCORRECTED 4
+#define FSCK_NO_REPLAY 64   /* of our script */
+#define EXIT_CANNOT_RUN 126 /* and above, of a shell */
+#define EXIT_TIMEOUT 5	    /* of twinshore */
 
 enum step_kind {
 	STEP_ATTACH,
+	STEP_FSCK,
 	STEP_MOUNT,
 	STEP_ADD_ADDRESSES,
 	STEP_RESET_UNITS,
@@ -43,6 +45,8 @@ enum step_kind {
 	STEP_QUEUE_STOP,
 	STEP_STOP_UNIT,
 	STEP_KILL_UNITS,
+	STEP_KILL_LATE_UNITS,
+	STEP_AWAIT_UNITS,
 	STEP_REMOVE_ADDRESSES,
 	STEP_UNMOUNT,
 	STEP_KILL_USERS,
@@ -112,9 +116,11 @@ static bool find_attachment(struct resources *r, uint32_t index, struct attachme
 	return found;
 }
 
-/* A label is one line of valid text. */
-static void make_label(char *text, char ret[SERVICE_FAILURE_BYTES_MAX + 1])
+void service_make_label(const char *output, char ret[SERVICE_REASON_BYTES])
 {
+	char text[2 * PATH_BYTES];
+
+	COPY(text, output);
 	for (char *c = text; (c = strchr(c, '\n')) != NULL;)
 		*c = ' ';
 	for (size_t length = strlen(text); length > 0 && text[length - 1] == ' ';)
@@ -134,7 +140,7 @@ static void fail(struct resources *r, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
-	make_label(text, r->failure);
+	service_make_label(text, r->failure);
 }
 
 /* Adds the first line of `outcome`.  Each volume has its own. */
@@ -144,7 +150,7 @@ static void note_force(struct resources *r, const char *outcome)
 
 	FORMAT(text, "%s%s %.*s", r->forced, r->forced[0] == '\0' ? "the stop was forced:" : ";",
 	       (int)strcspn(outcome, "\n"), outcome);
-	make_label(text, r->forced);
+	service_make_label(text, r->forced);
 }
 
 static const char *task_message(const struct resources *r)
@@ -204,12 +210,18 @@ static void write_plan(struct resources *r, enum resource_plan plan)
 	if (plan == PLAN_START) {
 		r->forced[0] = '\0';
 		add_forward(r, STEP_ATTACH, volumes);
+		add_forward(r, STEP_FSCK, volumes);
 		add_forward(r, STEP_MOUNT, volumes);
-		add_step(r, STEP_ADD_ADDRESSES, 0);
+		add_forward(r, STEP_ADD_ADDRESSES, !r->definition->address_last);
 		add_forward(r, STEP_RESET_UNITS, units != 0);
 		add_forward(r, STEP_START_UNIT, units);
+		add_forward(r, STEP_ADD_ADDRESSES, r->definition->address_last);
 	} else if (plan == PLAN_STOP) {
+		add_forward(r, STEP_REMOVE_ADDRESSES, r->definition->address_last);
 		add_backward(r, STEP_STOP_UNIT, units);
+		add_forward(r, STEP_AWAIT_UNITS, units != 0);
+		add_forward(r, STEP_KILL_LATE_UNITS, units != 0);
+		add_forward(r, STEP_AWAIT_UNITS, units != 0);
 		add_step(r, STEP_REMOVE_ADDRESSES, 0);
 		add_unmounts(r, STEP_EVICT);
 		add_backward(r, STEP_DETACH, volumes);
@@ -251,9 +263,6 @@ void resources_plan(struct resources *r, enum resource_plan plan)
 	bool attaches =
 		r->began && r->next < r->step_count && r->steps[r->next].kind == STEP_ATTACH;
 
-	service_task_abandon(&r->probe);
-	memset(r->misses, 0, sizeof(r->misses));
-	r->probe.began_ns = 0;
 	if (plan == PLAN_ABORT)
 		(void)remove_addresses(r);
 	if (!attaches)
@@ -278,11 +287,18 @@ static void add_words(struct command_line *c, const char *const *words)
 
 #define ADD(c, ...) add_words(c, (const char *const[]){__VA_ARGS__, NULL})
 
-static void add_units(struct command_line *c, const struct service_definition *d)
+/* At a shutdown these stop only after all services, including the runner, which must therefore not wait for them. */
+static bool outlives_runner(const char *unit)
+{
+	return unit_has_type(unit, ".socket") || unit_has_type(unit, ".path");
+}
+
+static void add_units(struct command_line *c, const struct unit_watch *w, bool waits)
 {
 	ADD(c, "--");
-	for (uint32_t i = 0; i < d->units.count; i++)
-		ADD(c, d->units.items[i]);
+	for (uint32_t i = 0; i < w->count; i++)
+		if (w->units[i].is_part && !(waits && outlives_runner(w->units[i].name)))
+			ADD(c, w->units[i].name);
 }
 
 /* The configured sites may have been retired since, but the primary leads to the current ones. */
@@ -302,6 +318,20 @@ static void add_sites(struct command_line *c, const struct resources *r)
 		ADD(c, "--site", sites->items[i]);
 }
 
+/* A directory under /run is gone after a reboot.  If this fails, `attach` says why. */
+static void add_socket(struct command_line *c, const struct service_definition *d)
+{
+	char directory[sizeof(d->socket)];
+
+	for (const char *end = d->socket; (end = strchr(end + 1, '/')) != NULL;) {
+		FORMAT(directory, "%.*s", (int)(end - d->socket), d->socket);
+		(void)mkdir(directory, 0755);
+	}
+	ADD(c, "--socket", d->socket);
+	if (d->socket_group[0] != '\0')
+		ADD(c, "--socket-group", d->socket_group);
+}
+
 static bool start_attach(struct resources *r, uint32_t index)
 {
 	const struct service_definition *d = r->definition;
@@ -315,7 +345,7 @@ static bool start_attach(struct resources *r, uint32_t index)
 	ADD(&c, r->program, "attach", volume_name(r, index, volume), "--holder-token",
 	    r->tokens.items[index]);
 	if (index == 0 && d->socket[0] != '\0')
-		ADD(&c, "--socket", d->socket);
+		add_socket(&c, d);
 	else
 		ADD(&c, "--device", "auto");
 	if (d->certs[0] != '\0')
@@ -337,6 +367,31 @@ static bool check_mount(struct resources *r, uint32_t index)
 	if (!find_attachment(r, index, &a) || strcmp(source, a.device) != 0)
 		fail(r, "cannot use %s: %s is mounted there, which is not its volume", path,
 		     source);
+	return true;
+}
+
+/*
+ * As at a boot, e2fsck makes only the repairs that are safe without a human.  XFS and Btrfs check themselves when they
+ * are mounted, and the automatic repairs of other checkers, such as that for FAT, may truncate files.
+ *
+ * The kernel replays the journal first, in a brief read-only mount.  On a full store some of those writes fail.  The
+ * kernel then keeps the journal, whereas e2fsck may go on to clear it, with its committed transactions.
+ */
+static bool start_fsck(struct resources *r, uint32_t index)
+{
+	static const char script[] =
+		"case $(blkid -p -o value -s TYPE $0) in ext[234]) ;; *) exit 0 ;; esac\n"
+		"if dumpe2fs -h $0 2>/dev/null | grep -qw needs_recovery; then\n"
+		"  dir=" SERVICE_RUN_DIRECTORY "/${0##*/}\n"
+		"  mkdir -p $dir && mount -o ro $0 $dir && umount $dir || exit 64\n"
+		"fi\n"
+		"exec e2fsck -p $0";
+	struct attachment a;
+
+	if (r->definition->mounts.items[index][0] == '\0' || check_mount(r, index) ||
+	    !find_attachment(r, index, &a))
+		return false;
+	service_task_start(&r->task, (const char *[]){"/bin/sh", "-c", script, a.device, NULL});
 	return true;
 }
 
@@ -409,15 +464,47 @@ static bool start_systemctl(struct resources *r, enum step_kind kind, uint32_t i
 		ADD(&c, "reset-failed");
 	else if (kind == STEP_QUEUE_STOP)
 		ADD(&c, "stop", "--no-block");
+	else if (kind == STEP_STOP_UNIT && outlives_runner(r->definition->units.items[index]))
+		ADD(&c, "--no-block");
+	else if (kind == STEP_AWAIT_UNITS)
+		ADD(&c, "stop");
 	else if (kind == STEP_KILL_UNITS)
 		ADD(&c, "kill", "--signal=KILL");
 	if (kind == STEP_START_UNIT || kind == STEP_STOP_UNIT)
 		ADD(&c, kind == STEP_START_UNIT ? "start" : "stop", "--",
 		    r->definition->units.items[index]);
 	else
-		add_units(&c, r->definition);
+		add_units(&c, r->units, kind == STEP_AWAIT_UNITS);
 	service_task_start(&r->task, c.argv);
 	return true;
+}
+
+/* A sick application may never finish its stop.  Each unit is still told to stop, or systemd would restart it. */
+static bool is_late(const struct resources *r)
+{
+	return r->plan == PLAN_STOP && r->kill_ns != 0 && monotonic_ns() >= r->kill_ns;
+}
+
+static bool kill_late_units(struct resources *r)
+{
+	struct command_line c = {0};
+
+	fprintf(stderr, "%s: killing the units, which have not stopped in time\n",
+		SERVICE_NAME(r->definition));
+	ADD(&c, "/bin/sh", "-c",
+	    "systemctl stop --no-block \"$@\"; systemctl kill --signal=KILL \"$@\"", "sh");
+	add_units(&c, r->units, false);
+	service_task_start(&r->task, c.argv);
+	r->kill_ns = 0;
+	return true;
+}
+
+/* Whether the step is to be skipped, or no longer waited for. */
+static bool is_waived(const struct resources *r, enum step_kind kind)
+{
+	if (kind == STEP_RESET_UNITS || kind == STEP_START_UNIT)
+		return r->in_maintenance;
+	return (kind == STEP_STOP_UNIT || kind == STEP_AWAIT_UNITS) && is_late(r);
 }
 
 /* Whether it has started a command. */
@@ -426,6 +513,8 @@ static bool begin_step(struct resources *r, struct resource_step step)
 	switch ((enum step_kind)step.kind) {
 	case STEP_ATTACH:
 		return start_attach(r, step.index);
+	case STEP_FSCK:
+		return start_fsck(r, step.index);
 	case STEP_MOUNT:
 		return start_mount(r, step.index);
 	case STEP_ADD_ADDRESSES:
@@ -444,6 +533,9 @@ static bool begin_step(struct resources *r, struct resource_step step)
 	case STEP_FORCE_DETACH:
 	case STEP_DISCONNECT:
 		return start_detach(r, step.kind, step.index);
+	case STEP_KILL_LATE_UNITS:
+		return is_late(r) && kill_late_units(r);
+	case STEP_AWAIT_UNITS:
 	case STEP_RESET_UNITS:
 	case STEP_START_UNIT:
 	case STEP_QUEUE_STOP:
@@ -465,7 +557,26 @@ static bool is_overdue(const struct resources *r)
 
 	if (is_flushing(r))
 		return now_ns - r->step_ns >= STOP_NS || now_ns - r->leased_ns >= STOP_UNSERVED_NS;
-	return now_ns - r->step_ns >= (r->plan == PLAN_START ? START_NS : ABORT_NS);
+	if (r->plan != PLAN_START)
+		return now_ns - r->step_ns >= ABORT_NS;
+	return now_ns - r->step_ns >= MS_NS * max_u64(r->definition->start_timeout_ms,
+						      r->steps[r->next].kind == STEP_START_UNIT
+							      ? 0
+							      : SERVICE_START_TIMEOUT_MS_DEFAULT);
+}
+
+/* As at a boot, a checker that cannot run does not prevent the mount. */
+static void judge_fsck(struct resources *r, uint32_t index)
+{
+	int status = r->task.status;
+
+	fputs(r->task.output, stderr);
+	if (status == FSCK_NO_REPLAY)
+		fail(r, "cannot replay the journal of %s (is the store full?): %s",
+		     r->definition->mounts.items[index], r->task.output);
+	else if (status < 0 || (status < EXIT_CANNOT_RUN && (status & FSCK_UNCORRECTED) != 0))
+		fail(r, "cannot mount %s: its filesystem needs e2fsck by hand: %s",
+		     r->definition->mounts.items[index], r->task.output);
 }
 
 /* False if the step is to be repeated.  If the primary stays out of reach, decide.c ends that. */
@@ -477,7 +588,9 @@ static bool judge_start(struct resources *r, struct resource_step step)
 	if (r->task.status == 0 && step.kind == STEP_MOUNT && !check_mount(r, step.index))
 		fail(r, "cannot mount %s: its unit has mounted nothing",
 		     d->mounts.items[step.index]);
-	if (r->task.status == 0 || step.kind == STEP_RESET_UNITS)
+	if (step.kind == STEP_FSCK)
+		judge_fsck(r, step.index);
+	if (r->task.status == 0 || step.kind == STEP_RESET_UNITS || step.kind == STEP_FSCK)
 		return true;
 	if (step.kind == STEP_ATTACH && r->task.status == EXIT_TIMEOUT)
 		return false;
@@ -524,10 +637,16 @@ bool resources_advance(struct resources *r, bool leased)
 {
 	if (leased)
 		r->leased_ns = monotonic_ns();
-	service_tasks_collect(&r->task, &r->probe);
 	while (r->next < r->step_count && (r->plan != PLAN_START || r->failure[0] == '\0')) {
 		struct resource_step step = r->steps[r->next];
 
+		if (is_waived(r, step.kind)) {
+			if (r->began)
+				service_task_abandon(&r->task);
+			r->began = false;
+			r->next++;
+			continue;
+		}
 		if (!r->began) {
 			if (service_task_is_running(&r->task) ||
 			    (r->plan == PLAN_START && step.kind != STEP_ATTACH && !leased))
@@ -552,72 +671,24 @@ bool resources_advance(struct resources *r, bool leased)
 
 /* --- watching --- */
 
-/* One line for each unit, in order.  Other lines are warnings. */
-static void judge_probe(struct resources *r)
-{
-	const struct service_list *units = &r->definition->units;
-	char *rest = r->probe.output;
-	uint32_t index = 0;
-
-	for (const char *line; index < units->count && (line = strsep(&rest, "\n")) != NULL;) {
-		bool failed = strcmp(line, "failed") == 0;
-
-		if (line[0] == '\0' || strchr(line, ' ') != NULL)
-			continue;
-		r->misses[index] =
-			failed || strcmp(line, "inactive") == 0 ? r->misses[index] + 1 : 0;
-		if (r->misses[index] >= PROBE_MISSES)
-			fail(r, "%s %s", units->items[index],
-			     failed ? "has failed" : "has stopped");
-		index++;
-	}
-}
-
-static void probe(struct resources *r)
-{
-	const struct service_definition *d = r->definition;
-	uint64_t now_ns = monotonic_ns();
-	struct command_line c = {0};
-
-	if (service_task_is_running(&r->probe)) {
-		if (now_ns - r->probe.began_ns >= PROBE_TIMEOUT_NS)
-			service_task_abandon(&r->probe);
-		return;
-	}
-	if (r->probe.began_ns != 0) {
-		judge_probe(r);
-		r->probe.began_ns = 0;
-		r->probed_ns = now_ns;
-	}
-	if (now_ns - r->probed_ns < PROBE_NS)
-		return;
-	r->probed_ns = now_ns;
-	for (uint32_t i = 0; i < d->volumes.count; i++)
-		if (d->mounts.items[i][0] != '\0' && !is_mounted(r, i))
-			fail(r, "%s was unmounted", d->mounts.items[i]);
-	if (d->units.count == 0)
-		return;
-	ADD(&c, "systemctl", "is-active");
-	add_units(&c, d);
-	service_task_start(&r->probe, c.argv);
-}
-
 static bool is_past_attach(const struct resources *r)
 {
 	return r->plan != PLAN_START || r->next >= r->definition->volumes.count;
 }
 
-void resources_watch(struct resources *r, bool running)
+void resources_watch(struct resources *r)
 {
 	bool lacks_helper = false;
 
 	r->attachment_failed = false;
+	r->is_served = true;
 	for (uint32_t i = 0; i < r->definition->volumes.count && is_past_attach(r); i++) {
 		char volume[SERVICE_NAME_BYTES];
 		struct attachment a;
 
 		if (find_attachment(r, i, &a)) {
 			r->attachment_failed |= a.state == REMOTE_FAILED;
+			r->is_served &= a.running && a.state == REMOTE_SERVED;
 			lacks_helper |= !a.running && a.state != REMOTE_FAILED;
 		} else if (r->plan == PLAN_START) {
 			fail(r, "%s was detached", volume_name(r, i, volume));
@@ -625,6 +696,4 @@ void resources_watch(struct resources *r, bool running)
 	}
 	if (lacks_helper && r->plan == PLAN_START)
 		resources_plan(r, PLAN_START);
-	else if (running)
-		probe(r);
 }

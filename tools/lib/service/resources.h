@@ -5,7 +5,7 @@
 
 #include "tools/lib/service/decide.h"
 #include "tools/lib/service/definition.h"
-#include "tools/lib/service/task.h"
+#include "tools/lib/service/units.h"
 
 #define RESOURCE_STEPS_MAX 64U
 
@@ -16,9 +16,12 @@ struct resources {
 	struct service_tokens tokens;
 	char program[PATH_BYTES];     /* that attaches */
 	char primary[ENDPOINT_BYTES]; /* its NBD address, or "" */
+	const struct unit_watch *units;
+	bool in_maintenance; /* a start leaves the units alone */
+	uint64_t kill_ns;    /* when a stop kills the units that have not stopped; 0: never */
 	/* The results. */
 	bool has_addresses; /* they are to be renewed */
-	bool attachment_failed;
+	bool attachment_failed, is_served;
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* "": none */
 	char forced[SERVICE_FAILURE_BYTES_MAX + 1];  /* how the stop was forced; "": it was not */
 	/* Private. */
@@ -28,9 +31,8 @@ struct resources {
 	} steps[RESOURCE_STEPS_MAX];
 	uint32_t step_count, next;
 	bool began, timed_out;
-	struct service_task task, probe;
-	uint64_t step_ns, probed_ns, leased_ns;
-	uint32_t misses[SERVICE_LIST_MAX]; /* probes in a row that found the unit down */
+	struct service_task task;
+	uint64_t step_ns, leased_ns;
 	struct attachment
 		attachments[SERVICE_VOLUMES_MAX]; /* as last seen, for after a disconnect */
 };
@@ -39,10 +41,12 @@ struct resources {
 void resources_plan(struct resources *r, enum resource_plan plan);
 /* Does what can be done without waiting.  `leased`: the primary has confirmed the holds.  True at the end. */
 bool resources_advance(struct resources *r, bool leased);
-/* Sets the results, and resumes an attachment whose helper has died.  `running`: the start is complete. */
-void resources_watch(struct resources *r, bool running);
+/* Sets the results, and resumes an attachment whose helper has died. */
+void resources_watch(struct resources *r);
 bool resources_are_aborting(const struct resources *r);
 
+/* Turns any output into one line of valid text. */
+void service_make_label(const char *output, char ret[SERVICE_REASON_BYTES]);
 /* What is mounted there, or "". */
 const char *mount_source(const char *path, char ret[PATH_BYTES]);
 

@@ -2,7 +2,7 @@
 /*
  * The process that runs a service on this machine, or stands by for it.
  *
- * Its loop gathers the facts, lets decide.c choose an action, and advances the plan of resources.c.  While the
+ * Its loop gathers the facts and the verdict, lets decide.c choose an action, and advances the plan of resources.c.  While the
  * service is here, nothing in the loop waits, so the addresses are renewed whatever the units do.
  *
  * The tokens in use are kept in a file under /run.  A runner that finds it has crashed or was killed, together with
@@ -16,9 +16,11 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "engine/base/saturate.h"
 #include "engine/os/posix/notify.h"
 #include "tools/lib/client/request.h"
-#include "tools/lib/service/address.h"
+#include "tools/lib/service/health_port.h"
+#include "tools/lib/service/monitor.h"
 #include "tools/lib/service/primary.h"
 #include "tools/lib/service/resources.h"
 
@@ -26,6 +28,11 @@
 #define WATCHDOG_NS (2 * SEC_NS)
 #define CHANGE_TIMEOUT_MS 3000U
 #define STABLE_NS (600 * SEC_NS)
+#define PROVEN_NS (15 * SEC_NS) /* of good health, which shows that the service can work */
+#define RETRY_NS (3 * SEC_NS)
+#define RECORDED_FAILURES 2U /* further retries in place would only flood the events */
+#define STOP_SICK_NS (10 * SEC_NS)
+#define STOP_HUNG_NS (5 * SEC_NS)
 #define COMPLAIN_NS (3 * SEC_NS) /* a failover is shorter, and not worth a message */
 /* Neighbors can miss an announcement, so the first renewals repeat it, and later ones do so rarely. */
 #define ANNOUNCEMENTS_FIRST 5U
@@ -39,13 +46,21 @@ struct runner {
 	struct primary_news news;
 	struct service_facts facts;
 	struct resources resources;
+	struct service_monitor monitor;
+	struct service_history history;
+	struct health_port health_port;
+	struct runner_report report;
+	char last_fault[SERVICE_REASON_BYTES]; /* until the next start is complete */
+	enum service_remedy remedy;	       /* for which it is stopping */
+	bool has_worked;		       /* since its last start */
+	uint64_t outage_ns;		       /* when the service last ran nowhere */
 	struct site_cache sites;
 	char state_path[PATH_BYTES];
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* for the release */
 	bool restart;				     /* likewise */
 	bool is_outsider;			     /* it has said so */
 	uint32_t failures;			     /* in a row on this machine */
-	uint64_t running_ns, notified_ns, heard_ns, sites_version;
+	uint64_t unfit_ns, notified_ns, heard_ns, sites_version;
 	uint64_t renewed_ns; /* the view from which the addresses have their lifetime */
 	uint64_t lapse_ns, announced_ns;
 	uint32_t announcements;
@@ -105,7 +120,7 @@ static void request_change(struct runner *r, Adm__ServiceRequest__Action action)
 	m.generation = r->facts.view.generation;
 	if (action == ADM__SERVICE_REQUEST__ACTION__RELEASE && r->facts.exit_ns == 0) {
 		m.failure = r->failure;
-		m.restart = r->restart && !r->facts.view.distant;
+		m.restart = r->restart && (!r->facts.view.distant || r->failure[0] != '\0');
 	}
 	if (primary_watch_call(r->watch, &m, CHANGE_TIMEOUT_MS, &response, &error) < 0) {
 		say(r, "%s", error.message);
@@ -119,6 +134,7 @@ static void begin_stop(struct runner *r, enum resource_plan plan, const char *re
 {
 	say(r, "%s, because %s", plan == PLAN_ABORT ? "aborting" : "stopping", reason);
 	r->facts.phase = SERVICE_STOPPING;
+	COPY(r->last_fault, r->failure);
 	resources_plan(&r->resources, plan);
 }
 
@@ -129,7 +145,9 @@ static void begin_start(struct runner *r, const struct service_tokens *tokens)
 	r->facts.tokens = r->resources.tokens = *tokens;
 	r->facts.phase = SERVICE_STARTING;
 	r->failure[0] = r->resources.failure[0] = '\0';
-	r->restart = r->resources.attachment_failed = false;
+	r->restart = r->has_worked = r->resources.attachment_failed = false;
+	r->remedy = REMEDY_NONE;
+	r->resources.kill_ns = 0;
 	r->renewed_ns = r->lapse_ns = 0;
 	resources_plan(&r->resources, PLAN_START);
 	if (tokens->count != r->definition->volumes.count)
@@ -137,6 +155,29 @@ static void begin_start(struct runner *r, const struct service_tokens *tokens)
 		     "the service has other volumes than this machine's file");
 	else if (save_tokens(r, &error) < 0)
 		FORMAT(r->resources.failure, "%.200s", error.message);
+}
+
+/*
+ * A standby cannot tell whether the units would work now.  If they never did here, or kept crashing, the machine
+ * therefore stays in backoff until another one has shown that the fault is not shared.  A link needs no such guess.
+ */
+static void note_failure(struct runner *r)
+{
+	struct service_facts *f = &r->facts;
+	bool is_clean = r->resources.forced[0] == '\0' && !f->aborting;
+	bool persists = is_clean && (!r->has_worked || r->remedy == REMEDY_MOVE);
+
+	if (r->remedy == REMEDY_EVACUATE)
+		return;
+	r->failures++;
+	r->outage_ns = f->now_ns;
+	f->retry_ns = f->now_ns + RETRY_NS;
+	f->backoff_ns = f->now_ns + (persists ? STABLE_NS : service_backoff_ns(r->failures));
+	r->restart |= !f->aborting && service_stays(f);
+	if (r->restart && is_clean && r->failures > RECORDED_FAILURES) {
+		f->must_release = r->restart = false;
+		r->failure[0] = '\0';
+	}
 }
 
 static void end_stop(struct runner *r)
@@ -153,7 +194,7 @@ static void end_stop(struct runner *r)
 	if (r->failure[0] == '\0')
 		COPY(r->failure, r->resources.forced);
 	if (r->failure[0] != '\0')
-		f->backoff_ns = monotonic_ns() + service_backoff_ns(++r->failures);
+		note_failure(r);
 	say(r, "stopped");
 }
 
@@ -169,11 +210,22 @@ static void act(struct runner *r, struct service_decision d)
 	} else if (d.action == SERVICE_START) {
 		say(r, "starting");
 		begin_start(r, &r->facts.view.tokens);
+	} else if (d.action == SERVICE_RESUME) {
+		say(r, "starting what is not running, because %s", d.reason);
+		r->facts.phase = SERVICE_STARTING;
+		resources_plan(&r->resources, PLAN_START);
 	} else if (d.action == SERVICE_STOP || d.action == SERVICE_ABORT) {
 		if (is_active || d.restart)
-			COPY(r->failure, d.is_failure ? d.reason : "");
+			service_make_label(d.is_failure ? d.reason : "", r->failure);
+		if (d.action == SERVICE_STOP && d.is_failure) {
+			r->remedy = r->facts.verdict.remedy;
+			r->resources.kill_ns =
+				r->facts.now_ns +
+				(r->facts.verdict.hangs ? STOP_HUNG_NS : STOP_SICK_NS);
+		}
 		r->restart = d.restart;
-		begin_stop(r, d.action == SERVICE_ABORT ? PLAN_ABORT : PLAN_STOP, d.reason);
+		begin_stop(r, d.action == SERVICE_ABORT ? PLAN_ABORT : PLAN_STOP,
+			   d.is_failure && is_active ? r->failure : d.reason);
 	} else if (is_active && r->resources.failure[0] != '\0') {
 		COPY(r->failure, r->resources.failure);
 		begin_stop(r, PLAN_STOP, r->failure);
@@ -213,8 +265,11 @@ static bool renew_one(struct runner *r, const char *text)
 
 	if (lifetime_s == 0 || service_address_parse(text, &address, &error) < 0)
 		return false;
+	/* A link that is down is left to the verdict.  The neighbors may forget the address meanwhile. */
+	if (service_address_check_link(&address, false, &error) < 0)
+		r->announcements = 0;
 	if (service_address_renew(&address, lifetime_s, &error) < 0 &&
-	    r->resources.failure[0] == '\0')
+	    !ts_error_is(&error, "invalid") && r->resources.failure[0] == '\0')
 		FORMAT(r->resources.failure, "%.200s", error.message);
 	r->lapse_ns = r->facts.now_ns + lifetime_s * SEC_NS;
 	if (lease_now_s(r) == lifetime_s)
@@ -281,12 +336,44 @@ static void note_contact(struct runner *r)
 	}
 }
 
+static void update_verdict(struct runner *r)
+{
+	struct service_monitor *m = &r->monitor;
+	struct service_facts *f = &r->facts;
+	struct ts_error error;
+
+	service_tasks_collect((const struct service_task *[]){
+		&r->resources.task, &m->units.task, &m->check, &m->filesystem_probe, NULL});
+	service_monitor_poll(m, f, r->resources.is_served);
+	if (health_port_open(&r->health_port, r->definition->health_listen, &error) < 0)
+		COPY(m->symptoms.machine_fault, error.message);
+	f->verdict = service_judge(&m->symptoms, &r->history);
+	if (f->phase != SERVICE_RUNNING || f->verdict.health != SERVICE_FIT)
+		r->unfit_ns = f->now_ns;
+	r->has_worked |= f->now_ns - r->unfit_ns >= PROVEN_NS;
+}
+
+static void note_other_machines(struct runner *r)
+{
+	struct service_facts *f = &r->facts;
+
+	if (f->view.standbys == 0 || f->answered_ns == 0)
+		f->standby_ns = 0;
+	else if (f->standby_ns == 0)
+		f->standby_ns = f->now_ns;
+	if (!f->view.is_running)
+		r->outage_ns = f->now_ns;
+	else if (f->now_ns - r->outage_ns >=
+		 max_u64(PROVEN_NS, service_backoff_ns(f->view.failures)))
+		f->backoff_ns = 0;
+}
+
 static void gather_facts(struct runner *r)
 {
 	struct service_facts *f = &r->facts;
 
 	if (f->phase != SERVICE_IDLE)
-		resources_watch(&r->resources, f->phase == SERVICE_RUNNING);
+		resources_watch(&r->resources);
 	primary_watch_news(r->watch, &r->news);
 	f->now_ns = monotonic_ns();
 	f->view = r->news.view;
@@ -303,7 +390,10 @@ static void gather_facts(struct runner *r)
 	if (f->view.asked_ns != 0 && f->view.failures == 0 && !f->must_release)
 		f->backoff_ns = r->failures = 0;
 	COPY(r->resources.primary, r->news.nbd);
+	r->resources.in_maintenance = f->view.maintenance;
 	note_contact(r);
+	note_other_machines(r);
+	update_verdict(r);
 }
 
 static void advance(struct runner *r)
@@ -319,25 +409,54 @@ static void advance(struct runner *r)
 		end_stop(r);
 	} else if (f->phase == SERVICE_STARTING && r->resources.failure[0] == '\0') {
 		f->phase = SERVICE_RUNNING;
-		r->running_ns = f->now_ns;
-		say(r, "running");
+		r->last_fault[0] = '\0';
 	}
 }
 
-static void report_phase(struct runner *r)
+/* A primary of 0.7.0 reads only the phase, so that never claims more than the verdict. */
+static Adm__ServiceRequest__Phase reported_phase(const struct service_facts *f)
 {
-	static const Adm__ServiceRequest__Phase phases[] = {PHASE(STANDBY), PHASE(STARTING),
-							    PHASE(RUNNING), PHASE(STOPPING)};
-	const struct service_facts *f = &r->facts;
-	Adm__ServiceRequest__Phase phase = phases[f->phase];
+	bool is_fit = f->verdict.health == SERVICE_FIT;
 
-	if (f->phase == SERVICE_IDLE && (f->exit_ns != 0 || f->must_release))
-		phase = PHASE(STOPPING);
-	else if (f->phase == SERVICE_IDLE && f->now_ns < f->backoff_ns)
-		phase = PHASE(BACKOFF);
-	primary_watch_set_phase(r->watch, phase,
-				f->phase == SERVICE_RUNNING &&
-					f->now_ns - r->running_ns >= STABLE_NS);
+	if (f->phase == SERVICE_STOPPING ||
+	    (f->phase == SERVICE_IDLE && (f->exit_ns != 0 || f->must_release)))
+		return PHASE(STOPPING);
+	if (f->phase == SERVICE_IDLE && (!is_fit || !f->view.owner))
+		return is_fit && f->now_ns >= f->backoff_ns ? PHASE(STANDBY) : PHASE(BACKOFF);
+	return f->phase == SERVICE_RUNNING && is_fit ? PHASE(RUNNING) : PHASE(STARTING);
+}
+
+static void log_change(const struct runner *r, const struct runner_report *next)
+{
+	if (next->unfit && !r->report.unfit)
+		say(r, "unfit, because %s", next->reason);
+	else if (next->phase == PHASE(RUNNING) &&
+		 (r->report.phase != next->phase ||
+		  r->report.in_maintenance != next->in_maintenance))
+		say(r, next->in_maintenance ? "in maintenance" : "running");
+	else if (next->phase == PHASE(STANDBY) && r->report.phase == PHASE(BACKOFF))
+		say(r, "standing by as %s", r->definition->machine);
+}
+
+static void report(struct runner *r)
+{
+	const struct service_facts *f = &r->facts;
+	struct runner_report next = {.phase = reported_phase(f),
+				     .stable = f->now_ns - r->unfit_ns >= STABLE_NS,
+				     .unfit = f->verdict.health == SERVICE_UNFIT,
+				     .in_maintenance = f->view.maintenance};
+
+	if (next.phase == PHASE(STANDBY))
+		r->last_fault[0] = '\0';
+	service_make_label(f->verdict.health != SERVICE_FIT ? f->verdict.reason : r->last_fault,
+			   next.reason);
+	next.unfit |= f->view.owner && r->last_fault[0] != '\0';
+	log_change(r, &next);
+	r->report = next;
+	primary_watch_set_report(r->watch, &next);
+	health_port_serve(&r->health_port, next.phase == PHASE(RUNNING)
+						   ? f->now_ns + service_lease_s(f) * SEC_NS
+						   : 0);
 	if (f->now_ns - r->notified_ns >= WATCHDOG_NS) {
 		uring_notify("WATCHDOG=1");
 		r->notified_ns = f->now_ns;
@@ -357,8 +476,8 @@ static void loop(struct runner *r, const sigset_t *signals)
 		if (d.action == SERVICE_EXIT)
 			return;
 		act(r, d);
+		report(r);
 		advance(r);
-		report_phase(r);
 		signal = sigtimedwait(signals, NULL, &tick);
 		if ((signal == SIGTERM || signal == SIGINT) && r->facts.exit_ns == 0)
 			r->facts.exit_ns = monotonic_ns();
@@ -389,7 +508,8 @@ static int prepare(struct runner *r, const char *instance, struct ts_error *erro
 
 	r->facts.after_ms = d->after_ms;
 	r->heard_ns = monotonic_ns();
-	r->resources.definition = d;
+	r->resources.definition = r->monitor.definition = d;
+	r->resources.units = &r->monitor.units;
 	if (readlink("/proc/self/exe", r->resources.program, sizeof(r->resources.program) - 1) < 0)
 		return FAIL_ERRNO(error, "read", "/proc/self/exe");
 	FORMAT(r->state_path, SERVICE_RUN_DIRECTORY "/%s.json", SERVICE_FILE_NAME(d));
@@ -402,7 +522,7 @@ static int prepare(struct runner *r, const char *instance, struct ts_error *erro
 	if (load_tokens(r, &tokens)) {
 		say(r, "resuming after a restart of the runner");
 		begin_start(r, &tokens);
-		report_phase(r);
+		report(r);
 	}
 	return 0;
 }
@@ -427,6 +547,7 @@ int service_run(const struct service_definition *d, struct ts_error *error)
 	if (rc == 0)
 		loop(r, &signals);
 	primary_watch_close(r->watch);
+	health_port_close(&r->health_port);
 	free(r);
 	close(lock);
 	return rc;

@@ -36,7 +36,7 @@ static int spawn(struct service_task *t, const char *const *argv)
 	sigemptyset(&none);
 	posix_spawnattr_init(&attributes);
 	posix_spawnattr_setsigmask(&attributes, &none);
-	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
+	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
 	posix_spawn_file_actions_adddup2(&files, t->output_fd, STDOUT_FILENO);
@@ -104,17 +104,21 @@ void service_task_abandon(struct service_task *t)
 {
 	if (t->pid == 0)
 		return;
+	(void)kill(-t->pid, SIGKILL);
 	(void)kill(t->pid, SIGKILL);
 	close(t->output_fd);
-	*t = (struct service_task){.status = -1, .output = "it did not finish in time"};
+	*t = (struct service_task){.status = -1};
+	COPY(t->output, "it did not finish in time");
 }
 
-void service_tasks_collect(const struct service_task *a, const struct service_task *b)
+void service_tasks_collect(const struct service_task *const *tasks)
 {
 	siginfo_t child = {0};
 
-	while (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid != 0 &&
-	       child.si_pid != a->pid && child.si_pid != b->pid) {
+	while (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid != 0) {
+		for (const struct service_task *const *t = tasks; *t != NULL; t++)
+			if ((*t)->pid == child.si_pid)
+				return;
 		(void)waitpid(child.si_pid, NULL, 0);
 		child.si_pid = 0;
 	}

@@ -14,8 +14,8 @@ struct service_task {
 	pid_t pid;
 	int output_fd;
 	uint64_t began_ns;
-	int status;	   /* when it has ended: its exit status, or -1 */
-	char output[1024]; /* and the end of what it has printed */
+	int status;	    /* when it has ended: its exit status, or -1 */
+	char output[16384]; /* and the end of what it has printed */
 };
 
 /* The program is searched in PATH.  One that cannot start ends at once, with the cause as its output. */
@@ -23,9 +23,9 @@ void service_task_start(struct service_task *t, const char *const *argv);
 /* Like fork(2), with true in the child, which has only the standard descriptors and must end with _exit. */
 bool service_task_fork(struct service_task *t);
 bool service_task_is_running(struct service_task *t);
-/* Kills it, and does not wait: it may be blocked on a volume. */
+/* Kills it with its process group, and does not wait: it may be blocked on a volume. */
 void service_task_abandon(struct service_task *t);
-/* Collects the children that were abandoned.  `a` and `b` are the tasks that may run. */
-void service_tasks_collect(const struct service_task *a, const struct service_task *b);
+/* Collects the children that were abandoned.  `tasks` are those that may run, and end with NULL. */
+void service_tasks_collect(const struct service_task *const *tasks);
 
 #endif

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When a fault of a service counts, on a clock that advances a second at a time. */
+#include <string.h>
+
+#include "tests/lib/test_main.h"
+#include "tools/lib/service/verdict.h"
+
+#define START_TIMEOUT_S 600
+
+static struct service_symptoms s;
+static struct service_history history;
+static struct service_verdict verdict;
+
+/* Returns the second at which a remedy is first called for, or 0. */
+static int pass(int seconds, enum check_outcome outcome)
+{
+	for (int i = 1; i <= seconds; i++) {
+		s.check = (struct check_symptoms){outcome, s.now_ns, s.now_ns + SEC_NS};
+		s.units.seen_ns = s.now_ns += SEC_NS;
+		verdict = service_judge(&s, &history);
+		if (verdict.remedy != REMEDY_NONE)
+			return i;
+	}
+	return 0;
+}
+
+static void start(void)
+{
+	s = (struct service_symptoms){.now_ns = SEC_NS,
+				      .start_timeout_ns = START_TIMEOUT_S * SEC_NS,
+				      .has_check = true,
+				      .is_started = true};
+	history = (struct service_history){0};
+	ck_assert_int_eq(pass(5, CHECK_PASSED), 0);
+	ck_assert_int_eq(verdict.health, SERVICE_FIT);
+}
+
+START_TEST(only_a_lasting_failure_of_the_check_counts)
+{
+	ck_assert_int_eq(pass(9, CHECK_FAILED), 0);
+	ck_assert_int_eq(verdict.health, SERVICE_UNFIT);
+	ck_assert_int_eq(pass(1, CHECK_PASSED), 0);
+	ck_assert_int_eq(pass(60, CHECK_FAILED), 10);
+}
+END_TEST
+
+START_TEST(a_pause_of_the_storage_restarts_the_count)
+{
+	ck_assert_int_eq(pass(9, CHECK_FAILED), 0);
+	s.storage_paused = true;
+	ck_assert_int_eq(pass(2 * START_TIMEOUT_S, CHECK_FAILED), 0);
+	ck_assert_int_eq(verdict.health, SERVICE_FIT);
+	s.storage_paused = false;
+	ck_assert_int_eq(pass(60, CHECK_FAILED), 13);
+}
+END_TEST
+
+START_TEST(a_recovery_has_the_start_timeout)
+{
+	s.units.starts += _i == 0;
+	ck_assert_int_eq(pass(1, _i == 0 ? CHECK_PASSED : CHECK_RECOVERING), 0);
+	ck_assert_int_eq(verdict.health, SERVICE_PENDING);
+	ck_assert_int_eq(pass(2 * START_TIMEOUT_S, CHECK_FAILED), START_TIMEOUT_S);
+}
+END_TEST
+
+START_TEST(only_a_series_of_crashes_counts)
+{
+	for (int i = 0; i < 10; i++) {
+		s.units.crashes += 3;
+		ck_assert_int_eq(pass(90, CHECK_PASSED), 0);
+	}
+	for (int i = 0; i < 3; i++) {
+		s.units.crashes++;
+		ck_assert_int_eq(pass(6, CHECK_PASSED), i == 2);
+	}
+	ck_assert_int_eq(verdict.remedy, REMEDY_MOVE);
+}
+END_TEST
+
+START_TEST(a_link_that_is_down_excuses_the_check)
+{
+	strcpy(s.machine_fault, "link");
+	ck_assert_int_eq(pass(60, CHECK_FAILED), 11);
+	ck_assert_int_eq(verdict.remedy, REMEDY_EVACUATE);
+}
+END_TEST
+
+START_TEST(a_stopped_unit_is_started_after_planned_work)
+{
+	bool *work = _i == 0 ? &s.in_maintenance : &s.installs_packages;
+
+	*work = true;
+	s.units.state = UNIT_STOPPED;
+	ck_assert_int_eq(pass(START_TIMEOUT_S / 2, CHECK_FAILED), 0);
+	*work = false;
+	ck_assert_int_eq(pass(1, CHECK_FAILED), 1);
+	ck_assert_int_eq(verdict.remedy, REMEDY_RESUME);
+}
+END_TEST
+
+Suite *make_suite(SRunner *r)
+{
+	Suite *suite = suite_create("tools/lib/service");
+	TCase *c = tcase_create("verdict");
+
+	tcase_add_checked_fixture(c, start, NULL);
+	tcase_add_test(c, only_a_lasting_failure_of_the_check_counts);
+	tcase_add_test(c, a_pause_of_the_storage_restarts_the_count);
+	tcase_add_loop_test(c, a_recovery_has_the_start_timeout, 0, 2);
+	tcase_add_test(c, only_a_series_of_crashes_counts);
+	tcase_add_test(c, a_link_that_is_down_excuses_the_check);
+	tcase_add_loop_test(c, a_stopped_unit_is_started_after_planned_work, 0, 2);
+	suite_add_tcase(suite, c);
+	return suite;
+}
