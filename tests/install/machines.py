@@ -18,6 +18,7 @@ from pathlib import Path
 
 from release_test import ROOT, blank_system
 from trixie import inside
+from container_cgroups import own_cgroups, remove_cgroup
 from cluster import Failed, die_with_parent, expect, unwind_on_sigterm, wait_for
 from machine import Machine, Skipped, initramfs, install_nbd_driver, kernel, sh
 from boot_mount_test import SECONDS, SERVERS
@@ -84,24 +85,6 @@ def play_isolated(prepare, args):
         isolate()
         play([(name, getattr(scenes, name)) for name in names])
     return len(names)
-
-
-def own_cgroups():
-    """This process's directories in the hierarchies that systemd uses, the unified one first."""
-    own = Path("/proc/self/cgroup").read_text().split("0::/")[1].strip()
-    return [Path(mount, own) for kind in (["-t", "cgroup2"], ["-t", "cgroup", "-O", "name=systemd"])
-            for mount in subprocess.run(["findmnt", "-nfo", "TARGET", *kind], capture_output=True, text=True,
-                                        check=False).stdout.split()]
-
-
-def remove_cgroup(name):
-    def is_gone():
-        trees = [parent / name for parent in own_cgroups()]
-        for directory, _, _ in (entry for tree in trees for entry in os.walk(tree, topdown=False)):
-            with contextlib.suppress(OSError):
-                os.rmdir(directory)
-        return not any(tree.exists() for tree in trees)
-    wait_for(f"the processes of {name} end", 60, is_gone)
 
 
 class Machines(contextlib.ExitStack):

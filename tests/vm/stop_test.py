@@ -7,6 +7,7 @@ usage: stop_test.py BUILD [--verbose] [SCENE...]
 The guest is that of boot_mount_test.py, with systemd and udev, and writes nothing back unless it is told to.  Each
 scene has its own volume, $V, with ext4.  Afterwards the host copies that from the primary and reads the files.
 """
+import contextlib
 import os
 import subprocess
 import sys
@@ -193,6 +194,37 @@ def fenced_machine(v):
           "systemctl disable --no-reload --now twinshore-service@pg:$N")
 
 
+def full_store(v):
+    """The snapshot makes each write to the journal need space, so ext4 aborts."""
+    lab, noise = v.lab, v.lab.work / "noise"
+    v.serve()
+    v.run("echo kept > $M/file; sync")
+    lab.ctl("snapshot", "create", "pg@full")
+    lab.ctl("volume", "create", "pg/filler", "--size", "300MiB")
+    noise.write_bytes(os.urandom(300 << 20))
+    with contextlib.suppress(Failed):
+        lab.copy(str(noise), "filler", upload=True)
+    noise.unlink()
+    v.run("for i in $(seq 2000); do head -c 4096 /dev/urandom > $M/more$i && sync $M/more$i || touch $M/x || break; "
+          "sync -f $M || true; done")
+    wait_for("the runner notices", 120, lambda: f"/srv/{v.name}" in lab.ctl("service", "list", "pg"))
+    v.run(until("test $(journalctl -u twinshore-service@pg:$N | grep -c ': stopped') -ge 2 || touch $M/x"))
+    lab.ctl("volume", "delete", "pg/filler")
+    lab.ctl("snapshot", "delete", "pg@full")
+    v.run(until("grep kept $M/file && rm -f $M/more* && echo kept > $M/later && sync $M/later"),
+          "journalctl -u twinshore-service@pg:$N -o cat | tee /run/said",
+          "grep -A99 ': stopped' /run/said | grep 'files.*blocks'")
+    v.stop("file", "later")
+
+
+def damaged_filesystem(v):
+    """Only a human may decide to give up the root directory."""
+    for request in "clri <2>", "ssv state 2":
+        sh(["debugfs", "-w", "-R", request, v.image])
+    v.lab.copy(v.image, v.name, upload=True)
+    v.run(refused("twinshore service add $V --after 2m --mount $M", "needs e2fsck by hand"))
+
+
 def detach_of_an_open_device(v):
     v.run("twinshore attach $V")
     v.start_user(f"exec 3> $D; echo kept >&3; {IDLE}")
@@ -249,7 +281,7 @@ def shutdown(v):
 
 SCENES = (bind_mount, container, nested_mounts_with_users, lazy_unmount, mapping, loop_device, forced_stop,
           fenced_machine, detach_of_an_open_device, forced_detach, stop_of_the_attachment_unit, flush_that_hangs,
-          overlay, unit_that_restarts, shutdown)
+          overlay, unit_that_restarts, damaged_filesystem, full_store, shutdown)
 
 
 def run(build):

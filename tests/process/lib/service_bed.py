@@ -1,44 +1,45 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Machines in namespaces on one switch, for services that fail over.  This needs root.
+"""Containers with systemd on one switch, for services that fail over.  This needs root.
 
-A machine has its own network, host name, processes and /run, and its changes to /etc and /var/lib outlast a reboot.  It
-has no nbd driver and no systemd, so the service uses a socket, and services/systemctl stands in.  The switch is also
-the workstation, and the client of the service's address.
+A machine has this one's /usr, but its own /etc and /var, and boots without the usual units.  It has no nbd driver, so
+the service uses a socket.  eth0 leads to the storage, and eth1 to the clients.  The switch is also the workstation, and
+the client of the service's address.
 
 Two observers do not rely on what Twinshore reports: a thread that reads the kernels' addresses, and the log of the
 application, services/counter.py.
 """
 import contextlib
 import ctypes
+import fcntl
 import json
 import os
+import re
 import shutil
 import signal
 import socket
 import subprocess
 import tempfile
 import threading
+import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import BUILD, Cluster, Failed, expect, find_bin, wait_for
+from cluster import BUILD, ROOT, Cluster, Failed, expect, find_bin, wait_for
+from container_cgroups import own_cgroups, remove_cgroup
 from daemons import Daemon, die_with_parent
 
 HERE = Path(__file__).resolve().parents[1] / "services"
 HOSTS = {"east": 1, "west": 2, "witness": 3, "south": 4}
-ADDRESS, ADDRESS6, SOCKET, UNIT = "10.78.0.50", "fd78::50", "/run/db.sock", "counter.service"
+ADDRESS, ADDRESS6, SOCKET, UNIT = "10.79.0.50", "fd79::50", "/run/db.sock", "counter.service"
 RUNNER = "twinshore-service@pg:db.service"
 OPTIONS = ("--socket", SOCKET, "--address", f"{ADDRESS}/24", "--start", UNIT)
 CLONE_NEWNET = 0x40000000
-BOOT = """
-mount -t tmpfs run /run && mkdir -p /run/systemd/system && hostname "$1" && ip link set lo up
-for dir in etc var/lib; do
-    mount -t overlay overlay -o "lowerdir=/$dir,upperdir=$0/upper/$dir,workdir=$0/work/$dir" "/$dir"
-done
-echo up
-while :; do sleep 1000; done
-"""
+HEALTH_PORT = 8008
+CHECK = ("--check", f"test ! -e /etc/sick && {HERE}/ask")
+INHERITED = ("TS_CRASH_LOG", "ASAN_OPTIONS", "UBSAN_OPTIONS", "TSAN_OPTIONS")
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+LOGGING = "[Service]\nStandardOutput=append:/var/lib/journal\nStandardError=inherit\n"
 
 
 def address_of(name):
@@ -57,15 +58,32 @@ class Machine:
     def __init__(self, bed, name):
         self.bed, self.name, self.directory = bed, name, bed.work / "machines" / name
         self.init = self.pid = self.server = None
-        for layer in "upper/etc/systemd/system", "upper/var/lib", "work/etc", "work/var/lib":
-            (self.directory / layer).mkdir(parents=True)
+        self.cgroup = own_cgroups()[0] / f"{bed.work.name}-{name}"
+        for folder in "usr", "var/lib/dpkg", "var/log", "root":
+            self.path(f"/{folder}").mkdir(parents=True)
+        for link in "bin", "sbin", "lib", "lib64":
+            self.path(f"/{link}").symlink_to(f"usr/{link}")
+        self.path("/var/run").symlink_to("../run")
         self.write("/etc/fstab", "")
-        self.write_unit(UNIT, f"ExecStart={HERE}/counter.py {SOCKET} {bed.work}/writes")
-        self.write_unit("twinshore-service@.service", f"ExecStart={bed.twinshore} service run %i", "Restart=always")
+        self.write("/etc/machine-id", f"{os.urandom(16).hex()}\n")  # a first boot would enable every unit
+        for file in "passwd", "group", "os-release", "ld.so.cache":
+            shutil.copy(f"/etc/{file}", self.path("/etc"))
+        self.write("/etc/systemd/system.conf", "[Manager]\n" + "".join(
+            f"DefaultEnvironment={key}={os.environ[key]}\n" for key in INHERITED if key in os.environ))
+        self.write("/etc/systemd/system/service.d/log.conf", LOGGING)
+        self.path("/etc/systemd/system/modprobe@.service").symlink_to("/dev/null")
+        self.write_unit(UNIT, f"ExecStartPre=test ! -e /etc/refuse-{UNIT}",
+                        f"ExecStart={HERE}/counter.py {SOCKET} {bed.work}/writes")
+        self.install_runner(bed.twinshore)
+
+    def install_runner(self, program):
+        self.twinshore = program
+        unit = (ROOT / "tools/deploy/systemd/twinshore-service@.service").read_text()
+        self.write("/etc/systemd/system/twinshore-service@.service", unit.replace("@BINDIR@/twinshore", str(program)))
 
     def path(self, path):
         """Where the test finds a file of the machine."""
-        return Path(f"/proc/{self.pid}/root{path}") if self.pid else self.directory / "upper" / path[1:]
+        return Path(f"/proc/{self.pid}/root{path}") if self.pid else self.directory / "root" / path[1:]
 
     def write(self, path, text):
         self.path(path).parent.mkdir(parents=True, exist_ok=True)
@@ -74,20 +92,54 @@ class Machine:
     def write_unit(self, name, *lines):
         self.write(f"/etc/systemd/system/{name}", "\n".join(("[Service]", *lines, "")))
 
+    def extend_unit(self, name, *lines):
+        self.write(f"/etc/systemd/system/{name}.d/test.conf", "\n".join(("[Service]", *lines, "")))
+        self.sh("systemctl daemon-reload")
+
+    def _start_container(self):
+        def enter():
+            die_with_parent()
+            (self.cgroup / "cgroup.procs").write_text("0")
+
+        def init():
+            expect(f"{self.name} boots", self.init.poll() is None, (self.directory / "console").read_text())
+            children = Path(f"/proc/{self.init.pid}/task/{self.init.pid}/children").read_text().split()
+            return next((int(pid) for pid in children if os.path.exists(f"/proc/{pid}/root/run/systemd/private")
+                         and os.path.exists(f"/proc/{pid}/root/etc/systemd/system/{UNIT}")), None)
+
+        units = Path("/usr/lib/systemd")
+        self.cgroup.mkdir()
+        with open(self.directory / "console", "w", encoding="utf-8") as console:
+            self.init = subprocess.Popen(
+                ["unshare", "--mount", "sh", "-ec", 'mount -t tmpfs run /run; exec "$@"', "sh", "systemd-nspawn",
+                 "--boot", "--directory", self.path("/"), "--machine", self.name, "--register=no", "--keep-unit",
+                 "--private-network", "--resolv-conf=off", "--timezone=off", "--link-journal=no", "--console=read-only",
+                 "--kill-signal=SIGKILL", "--bind-ro=/usr", "--bind-ro=/etc/alternatives",
+                 *(f"--bind={path}" for path in self.bed.shared),
+                 *(f"--tmpfs={path}" for path in [*units.glob("system/*.target.wants"), units / "system-generators"])],
+                env={"PATH": os.environ["PATH"], "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1"}, stdin=subprocess.DEVNULL,
+                stdout=console, stderr=console, preexec_fn=enter)
+        self.pid = wait_for(f"{self.name} boots", 120, init)
+
     def boot(self):
-        self.init = subprocess.Popen(["unshare", "--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child",
-                                      "sh", "-ec", BOOT, self.directory, self.name], stdout=subprocess.PIPE,
-                                     stderr=subprocess.STDOUT, preexec_fn=die_with_parent)
-        expect(f"{self.name} boots", (said := self.init.stdout.readline()) == b"up\n", said)
-        self.pid = int(Path(f"/proc/{self.init.pid}/task/{self.init.pid}/children").read_text())
-        self.port = f"{self.name[:4]}{self.pid}"
+        self._start_container()
+        self.ports = {"lan": f"lan{self.pid}", "front": f"front{self.pid}"}
         host = HOSTS[self.name]
-        self.bed.on_switch("ip", "link", "add", self.port, "up", "master", "lan", "type", "veth", "peer", "eth0",
-                           "address", f"02:00:00:00:00:{host:02x}", "netns", str(self.pid))
-        self.sh(f"ip address add {address_of(self.name)}/24 dev eth0; ip address add fd78::{host}/64 dev eth0 nodad; "
-                "ip link set eth0 up")
+        for index, (bridge, port) in enumerate(self.ports.items()):
+            self.bed.on_switch("ip", "link", "add", port, "up", "master", bridge, "type", "veth", "peer", f"eth{index}",
+                               "address", f"02:00:00:00:0{index}:{host:02x}", "netns", str(self.pid))
+        self.sh(f"ip address add {address_of(self.name)}/24 dev eth0; "
+                f"test -e /etc/systemd/network/front.network || ip address add 10.79.0.{host}/24 dev eth1; "
+                f"ip address add fd79::{host}/64 dev eth1 nodad; ip link set eth0 up; ip link set eth1 up")
         self.start_server()
-        self.sh("ls /etc/systemd/system/enabled 2>/dev/null | xargs -r systemctl start")
+
+    def use_networkd(self):
+        """It removes all addresses of eth1 while that has no carrier."""
+        self.write("/etc/systemd/network/front.network",
+                   f"[Match]\nName=eth1\n[Network]\nAddress=10.79.0.{HOSTS[self.name]}/24\nIPv6AcceptRA=no\n")
+        self.sh("ip -4 address flush eth1; systemctl add-wants multi-user.target systemd-networkd; "
+                "systemctl start systemd-networkd")
+        wait_for("networkd configures eth1", 60, lambda: self.has_address(f"10.79.0.{HOSTS[self.name]}"))
 
     def start_server(self, build=None):
         """It is only in the machine's network, so that the test remains its parent."""
@@ -104,12 +156,15 @@ class Machine:
         if self.pid is None:
             return
         pid, self.pid = self.pid, None
-        subprocess.run([*self.bed.enter_switch, "ip", "link", "delete", self.port], check=False, capture_output=True)
+        for port in self.ports.values():
+            subprocess.run([*self.bed.enter_switch, "ip", "link", "delete", port], check=False, capture_output=True)
         if self.server:
             self.stop_server(signal.SIGKILL)
-        os.kill(pid, signal.SIGKILL)
+        if self.init.poll() is None:
+            os.kill(pid, signal.SIGKILL)
         self.init.send_signal(signal.SIGCONT)
         self.init.communicate(timeout=120)
+        remove_cgroup(self.cgroup.name)
 
     def signal_all(self, how):
         """Its kernel keeps running."""
@@ -119,8 +174,14 @@ class Machine:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, how)
 
-    def cut(self, cut=True):
-        self.bed.on_switch("ip", "link", "set", self.port, *(["nomaster"] if cut else ["master", "lan"]))
+    def cut(self, cut=True, networks=("lan", "front")):
+        """Its links keep their carriers."""
+        for bridge in networks:
+            self.bed.on_switch("ip", "link", "set", self.ports[bridge], *(["nomaster"] if cut else ["master", bridge]))
+
+    def unplug(self, unplugged=True):
+        """The cable to the clients."""
+        self.bed.on_switch("ip", "link", "set", self.ports["front"], "down" if unplugged else "up")
 
     def block(self, port=None):
         """Its firewall drops what it sends to that TCP port, or with None nothing."""
@@ -138,7 +199,7 @@ class Machine:
 
     def ctl(self, *args):
         """The exit status and the document of a command that has only the client's certificate."""
-        done = self.run(self.bed.twinshore, "--json", *args)
+        done = self.run(self.twinshore, "--json", *args)
         expect(f"{args} prints a document", done.stdout, f"exit {done.returncode}: {done.stderr}")
         return done.returncode, json.loads(done.stdout)
 
@@ -158,24 +219,40 @@ class Machine:
 
     def is_active(self, unit=UNIT):
         with contextlib.suppress(OSError):
-            return self.pid is not None and self.path(f"/run/units/{unit}.state").read_text() == "active\n"
+            return bool(self.path(f"/sys/fs/cgroup/system.slice/{unit}/cgroup.procs").read_text())
         return False
 
     def signal_unit(self, unit, how):
-        self.sh(f"kill -{int(how)} $(cat /run/units/{unit}.pid)")
+        self.sh(f"systemctl kill --kill-who=main --signal={int(how)} {unit}")
+
+    def is_healthy(self):
+        """For a load balancer."""
+        def ask():
+            with contextlib.suppress(OSError):
+                return DIRECT.open(f"http://10.79.0.{HOSTS[self.name]}:{HEALTH_PORT}/", timeout=5).status == 200
+            return False
+        return self.bed.in_network_of(self.bed.switch, ask)
+
+    @contextlib.contextmanager
+    def installing_packages(self):
+        with open(self.path("/var/lib/dpkg/lock-frontend"), "wb") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)
+            yield
 
     def journal(self):
-        path = self.directory / "upper/var/lib/journal"
+        path = self.directory / "root/var/lib/journal"
         return path.read_text(errors="replace") if path.exists() else ""
 
 
 class Bed(contextlib.ExitStack):
     """The first tutorial's cluster with the volume pg/db.  With `distant`, south has an asynchronous replica."""
 
-    def __init__(self, build=BUILD, distant=False):
+    def __init__(self, build=BUILD, distant=False, shared=()):
         super().__init__()
         self.build, self.distant = os.path.abspath(build), distant
         self.twinshore = find_bin(self.build, "twinshore")
+        reports = re.findall(r"log_path=([^:]+)/", os.environ.get("ASAN_OPTIONS", ""))[-1:]
+        self.shared = [ROOT, self.build, os.environ["TS_CRASH_LOG"], *reports, *shared]  # the machines see these
         self.machines, self.conflicts, self.done = {}, [], threading.Event()
 
     def __enter__(self):
@@ -195,9 +272,8 @@ class Bed(contextlib.ExitStack):
     def _set_up(self):
         self.work = Path(tempfile.mkdtemp(prefix="ts-service-"))
         self.callback(shutil.rmtree, self.work)
-        (self.work / "bin").mkdir()
-        (self.work / "bin/systemctl").symlink_to(HERE / "systemctl")
-        self.environment = {**os.environ, "PATH": f"{self.work}/bin:{os.environ['PATH']}", "HOME": str(self.work)}
+        self.shared.append(self.work)
+        self.environment = {**os.environ, "HOME": str(self.work)}
         self.environment.pop("TWINSHORE_CLIENT_CONFIG", None)
         self._make_switch()
         names = [name for name in HOSTS if name != "south" or self.distant]
@@ -228,7 +304,9 @@ class Bed(contextlib.ExitStack):
     def _make_switch(self):
         switch = subprocess.Popen(["unshare", "--net", "sh", "-ec", "ip link set lo up; ip link add lan up address "
                                    "02:00:00:00:00:fe type bridge; ip address add 10.78.0.254/24 dev lan; "
-                                   "ip address add fd78::fe/64 dev lan nodad; echo up; exec sleep infinity"],
+                                   "ip link add front up address 02:00:00:00:01:fe type bridge; "
+                                   "ip address add 10.79.0.254/24 dev front; "
+                                   "ip address add fd79::fe/64 dev front nodad; echo up; exec sleep infinity"],
                                   stdout=subprocess.PIPE, preexec_fn=die_with_parent)
         self.callback(switch.communicate)
         self.callback(switch.kill)
@@ -272,6 +350,19 @@ class Bed(contextlib.ExitStack):
         status, document = self.ctl("service", "list", "pg")
         return document["services"][0] if status == 0 and document["services"] else {}
 
+    def await_state(self, name, state, reason=""):
+        wait_for(f"{name} is {state} ({reason})", 90, lambda: any(
+            (m["name"], m["state"]) == (name, state) and reason in (m.get("reason") or "")
+            for m in self.service().get("machines", ())))
+
+    def expect_no_start(self, seconds, among=None):
+        """No event marks the end of a grace period, so this watches for longer than that."""
+        def count():
+            return [self[name].journal().count(": starting\n") for name in among or self.machines]
+        before, end = count(), time.monotonic() + seconds
+        wait_for("the time has passed", seconds + 60, lambda: count() != before or time.monotonic() > end)
+        expect("no runner starts the service", count() == before)
+
     def problems(self):
         return {problem["cause"]: problem for problem in self.group()["problems"]}
 
@@ -292,8 +383,7 @@ class Bed(contextlib.ExitStack):
             expect(f"the server of {site} is running", self[site].server.poll() is None)
             return False
         wait_for(f"the server of {site} listens", 60, lambda: self.in_network_of(self[site].pid, listens))
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        return self.in_network_of(self[site].pid, lambda: opener.open(f"http://127.0.0.1:9780{route}", timeout=30)
+        return self.in_network_of(self[site].pid, lambda: DIRECT.open(f"http://127.0.0.1:9780{route}", timeout=30)
                                   .read().decode())
 
     def responder(self, address=ADDRESS):

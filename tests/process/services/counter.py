@@ -16,13 +16,21 @@ import time
 
 import nbd
 
-PORT = 5000
+PORT, CHECK_PORT = 5000, 5001
 
 
 def answer(listener):
     while True:
         with contextlib.suppress(OSError), listener.accept()[0] as peer:
             peer.sendall(socket.gethostname().encode())
+
+
+def confirm(listener, written):
+    while True:
+        with contextlib.suppress(OSError), listener.accept()[0] as peer:
+            written.clear()
+            written.wait()
+            peer.sendall(b"written\n")
 
 
 def main(path, log):
@@ -35,12 +43,15 @@ def main(path, log):
 
     threading.Thread(target=answer, args=[socket.create_server(("::", PORT), family=socket.AF_INET6,
                                                                dualstack_ipv6=True)], daemon=True).start()
+    written = threading.Event()
+    threading.Thread(target=confirm, args=[socket.create_server(("127.0.0.1", CHECK_PORT)), written],
+                     daemon=True).start()
     volume = nbd.NBD()
     volume.connect_unix(path)
     began = time.monotonic()
     value = int.from_bytes(volume.pread(4096, 0)[:8], "big")
     note("start", value, began)
-    while True:
+    while not os.path.exists("/etc/crash"):
         began = time.monotonic()
         with contextlib.suppress(nbd.Error):
             if not volume.aio_is_ready():  # as a kernel device gets a new socket from a restarted helper
@@ -49,7 +60,9 @@ def main(path, log):
             volume.pwrite((value + 1).to_bytes(8, "big").ljust(4096, b"\0"), 0, nbd.CMD_FLAG_FUA)
             value += 1
             note("write", value, began)
+            written.set()
         time.sleep(0.2)
+    sys.exit("crashed")
 
 
 if __name__ == "__main__":

@@ -1,16 +1,18 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""A service on three machines, through random cuts, freezes, reboots, moves and events of the storage.
+"""A service on three machines, through random cuts, freezes, reboots, moves, sicknesses and events of the storage.
 
 usage: service_model_test.py BUILD [--seeds A..B] [--steps N] [--events NAME,...] [--jobs N]
 
 The seed chooses the events, their machines and their lengths.  Two machines must never have writes acknowledged or the
 address at the same time, each start must find every acknowledged write, and a fenced machine must stop the unit.  The
-events of the storage and of the runner's own processes must not restart it.
+events of the storage and of the runner's own processes must not restart it, and neither must a brief or shared fault of
+the links.  A sick machine must lose it, and a load balancer must find only the machine that has it.
 """
 import argparse
 import os
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -20,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib"))
 from cluster import expect, wait_for  # noqa: E402
 from scenes import count, play  # noqa: E402
-from service_bed import RUNNER, UNIT, Bed  # noqa: E402
+from service_bed import CHECK, HEALTH_PORT, RUNNER, UNIT, Bed  # noqa: E402
 
 MACHINES = ("east", "west", "witness")
 AFTER_S = 5
@@ -75,6 +77,71 @@ class Run:
     def crash(self):
         self.restarts(lambda: self.bed[self.owner].signal_unit(UNIT, signal.SIGKILL))
 
+    def sicken(self, begin, end):
+        """`service start` makes the machines forget the faults of earlier events."""
+        m = self.bed[self.owner]
+        others = [name for name in MACHINES if name != m.name]
+        self.bed.ok("service", "start", "pg/db")
+        unfit = self.bed[others.pop(self.rng.randrange(2))] if self.rng.random() < 0.5 else None
+        if unfit:
+            unfit.unplug()
+            self.bed.await_state(unfit.name, "unfit")
+        starts = len(self.bed.starts())
+        begin(m)
+        self.bed.await_service(others)
+        expect("a load balancer avoids the sick machine", not m.is_healthy())
+        end(m)
+        if unfit:
+            expect("it avoids an unfit machine", not any(r.startswith(unfit.name) for r in self.bed.starts()[starts:]))
+            unfit.unplug(False)
+
+    def pull_cable(self):
+        self.sicken(lambda m: m.unplug(), lambda m: m.unplug(False))
+
+    def cut_storage(self):
+        self.sicken(lambda m: m.cut(networks=["lan"]), lambda m: m.cut(False))
+
+    def hang(self):
+        self.sicken(lambda m: m.signal_unit(UNIT, signal.SIGSTOP), lambda m: None)
+
+    def crash_loop(self):
+        m = self.bed[self.owner]
+        m.extend_unit(UNIT, "Restart=always", f"RestartSec={self.rng.choice([0.1, 2.5, 5, 60])}")
+        self.sicken(lambda m: m.write("/etc/crash", ""), lambda m: m.sh("rm /etc/crash"))
+        m.extend_unit(UNIT)
+
+    def links_down(self, names, seconds):
+        for name in names:
+            self.bed[name].unplug()
+        self.bed.expect_no_start(seconds)
+        for name in names:
+            self.bed[name].unplug(False)
+
+    def flap(self):
+        self.links_down([self.victim().name], self.rng.uniform(0, 3))
+
+    def reboot_switch(self):
+        self.links_down(self.rng.sample(MACHINES, len(MACHINES)), self.rng.uniform(5, 25))
+
+    def slow_restart(self):
+        m = self.bed[self.owner]
+        m.extend_unit(UNIT, f"ExecStartPre=sleep {self.rng.randrange(25)}")
+        m.sh(f"systemctl restart {UNIT}")
+        m.extend_unit(UNIT)
+
+    def stop_by_hand(self):
+        self.bed[self.owner].sh(f"systemctl stop {UNIT}")
+        self.bed.expect_no_start(self.rng.uniform(8, 25))
+
+    def upgrade(self):
+        with self.bed[self.owner].installing_packages():
+            self.stop_by_hand()
+
+    def maintain(self):
+        self.bed.ok("service", "maintenance", "pg/db")
+        self.stop_by_hand()
+        self.bed.ok("service", "maintenance", "pg/db", "--cancel")
+
     def rollback(self):
         self.discards += 1
         self.bed.ok("snapshot", "create", f"pg@s{self.discards}")
@@ -111,8 +178,10 @@ class Run:
         wait_for("the attachment is resumed", 60, lambda: "served" in m.run(self.bed.twinshore, "attached").stdout)
 
 
-PAUSES = ("restart_site", "freeze_sites", "switchover", "kill_runner", "kill_helper")
-EVENTS = ("cut", "cut", "freeze", "freeze", "reboot", "reboot", "move", "move", "stop", "crash", "rollback", *PAUSES)
+PAUSES = ("restart_site", "freeze_sites", "switchover", "kill_runner", "kill_helper", "flap", "reboot_switch")
+IN_PLACE = ("slow_restart", "upgrade", "maintain")
+EVENTS = ("cut", "cut", "freeze", "freeze", "reboot", "reboot", "move", "move", "stop", "crash", "rollback",
+          "pull_cable", "cut_storage", "hang", "crash_loop", *PAUSES, *IN_PLACE)
 
 
 def run_seed(args, seed):
@@ -120,17 +189,22 @@ def run_seed(args, seed):
         rng = random.Random(seed)
         events = args.events.split(",") if args.events else rng.choices(EVENTS, k=args.steps)
         with Bed(args.build) as bed:
-            bed.add(*rng.sample(MACHINES, len(MACHINES)), options=("--after", f"{AFTER_S}s"))
+            bed[rng.choice(MACHINES)].use_networkd()
+            bed.add(*rng.sample(MACHINES, len(MACHINES)),
+                    options=("--after", f"{AFTER_S}s", *CHECK, "--health-listen", f"0.0.0.0:{HEALTH_PORT}"))
             run = Run(bed, rng)
             run.owner = bed.await_settled(len(MACHINES))
             for event in events:
                 print(f"seed {seed}: {event}; the service is on {run.owner}", flush=True)
-                starts = bed.starts()
+                starts, owner = bed.starts(), run.owner
                 getattr(run, event)()
                 bed.await_copies()
                 run.owner = bed.await_settled(len(MACHINES))
                 bed.check_safety(run.discards)
                 expect(f"{event} is only a pause", event not in PAUSES or bed.starts() == starts, bed.starts())
+                expect(f"{event} moves nothing", event not in IN_PLACE or run.owner == owner)
+                wait_for("a load balancer finds it", 60,
+                         lambda: [name for name in MACHINES if bed[name].is_healthy()] == [run.owner])
         return " ".join(events)
     play([(f"seed {seed}", act)])
 
@@ -149,8 +223,8 @@ def main():
     parser.add_argument("--events")
     parser.add_argument("--jobs", type=int, default=1)
     args = parser.parse_args()
-    if os.geteuid() != 0:
-        print("skipped: needs root")
+    if os.geteuid() != 0 or not shutil.which("systemd-nspawn"):
+        print("skipped: needs root and systemd-nspawn")
         return 77
     first, _, last = args.seeds.partition("..")
     seeds = range(int(first), int(last or first) + 1)

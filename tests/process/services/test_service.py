@@ -15,7 +15,7 @@ from marks import needs_root
 from releases import release_build
 from service_bed import ADDRESS, ADDRESS6, OPTIONS, RUNNER, SOCKET, UNIT, Bed
 
-pytestmark = needs_root()
+pytestmark = needs_root("/usr/bin/systemd-nspawn")
 QUICK = ("--after", "5s")
 
 
@@ -248,9 +248,8 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
         m = bed["west"]
         m.write_unit("wrapper.service", "Type=oneshot", "RemainAfterExit=yes", "ExecStart=/bin/true")
         m.write_unit("once.service", "Type=oneshot", "ExecStart=/bin/date")
-        m.write_unit("enabled.service", "ExecStart=/bin/date")
-        m.write_unit("broken.service", "ExecStart=/bin/date")
-        m.write("/etc/refuse-broken.service", "")
+        m.write_unit("enabled.service", "ExecStart=/bin/date", "[Install]", "WantedBy=multi-user.target")
+        m.write_unit("broken.service", "ExecStartPre=/bin/false", "ExecStart=/bin/date")
         m.sh("systemctl enable enabled.service")
         for volume in "listed", "attached", "held":
             bed.ok("volume", "create", f"pg/{volume}", "--size", "8MiB")
@@ -268,6 +267,13 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
                 ("already has the address", "pg/db", "--address", "10.78.0.2"),
                 ("broadcast address", "pg/db", "--address", "10.78.0.255/24"),
                 ("invalid address", "pg/db", "--address", "10.78.0.50/33"),
+                ("another machine on eth1 has", "pg/db", "--address", "10.79.0.1"),
+                ("invalid --check", "pg/db", "--check", "a\nb"), ("requires --check", "pg/db", "--check-timeout", "3s"),
+                ("invalid --start-timeout", "pg/db", "--start-timeout", "0s"),
+                ("invalid --health-listen", "pg/db", "--health-listen", "8008"),
+                ("not configured", "pg/db", "--health-listen", "10.79.0.1:8008"),
+                ("already in use", "pg/db", "--health-listen", "0.0.0.0:7782"),
+                ("no such group", "pg/db", "--socket-group", "typo"), ("requires --address", "pg/db", "--address-last"),
                 ("invalid --after", "pg/db", "--after", "4s"),
                 ("same group", "pg/db", "--volume", "other/wal:/srv/wal"), ("no site typo", "pg/db", "--near", "typo"),
                 ("cannot be combined", "pg/db", "--mount", "/srv/db"), ("has no volume typo", "pg/typo"),

@@ -1,0 +1,294 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A service leaves a sick machine for a fit one, and for no other reason."""
+import os
+import re
+import signal
+
+import pytest
+
+from cluster import ROOT, find_bin, wait_for
+from marks import needs_root
+from releases import release_build
+from service_bed import CHECK, HEALTH_PORT, HOSTS, OPTIONS, RUNNER, SOCKET, UNIT, Bed
+from test_service import await_problem, refused
+
+pytestmark = needs_root("/usr/bin/systemd-nspawn")
+PAIR = "east", "west"
+BEYOND_GRACE_S = 22
+
+
+@pytest.fixture
+def bed():
+    with Bed() as machines:
+        yield machines
+        for m in machines.machines.values():
+            print(f"--- the journal of {m.name}\n{m.journal()[-3000:]}")
+        machines.check_safety()
+
+
+def start(bed, *options):
+    bed.add(*PAIR, options=options)
+    assert bed.await_settled(2) == "east"
+    return bed["east"], bed["west"]
+
+
+def last_failure(bed):
+    return bed.service()["last_failure"]["reason"]
+
+
+def assessment(bed):
+    return next(c for c in bed.ctl("assess", "pg")[1]["groups"][0]["checks"] if c["check"] == "service")
+
+
+@pytest.mark.full
+def test_a_crash_loop_moves_it_once_even_if_every_machine_has_it(bed):
+    for name in PAIR:
+        bed[name].extend_unit(UNIT, "Restart=always", "RestartSec=5")
+    east, west = start(bed)
+    east.signal_unit(UNIT, signal.SIGKILL)
+    wait_for("systemd restarts it", 60, lambda: len(bed.starts()) == 2)
+    assert bed.await_settled(2) == "east"
+    for m in east, west:
+        m.write("/etc/crash", "")
+    bed.await_state("west", "failing", "keeps crashing")
+    assert last_failure(bed) == f"{UNIT} keeps crashing"
+    bed.expect_no_start(BEYOND_GRACE_S)
+    await_problem(bed, "service-down")
+    for m in east, west:
+        m.sh("rm /etc/crash")
+    assert bed.await_settled(2) == "west"
+    bed.await_state("east", "standby")
+
+
+@pytest.mark.full
+def test_a_start_that_fails_everywhere_is_retried_in_place(bed):
+    east, west = start(bed)
+    for m in east, west:
+        m.write(f"/etc/refuse-{UNIT}", "")
+    east.signal_unit(UNIT, signal.SIGKILL)
+    owner = wait_for("one machine keeps trying", 120,
+                     lambda: next((m for m in (east, west) if m.journal().count(": starting") > 4), None))
+    other, = {east, west} - {owner}
+    failures = bed.service()["failures"]
+    bed.expect_no_start(BEYOND_GRACE_S, [other.name])
+    assert bed.service()["failures"] == failures, "the retries write no records"
+    other.sh(f"rm /etc/refuse-{UNIT}")
+    owner.power_off()
+    assert bed.await_service() == other.name, "a machine in backoff still replaces a dead one"
+
+
+@pytest.mark.full
+def test_a_target_does_not_hide_a_dead_member(bed):
+    for name in PAIR:
+        bed[name].write("/etc/systemd/system/app.target", f"[Unit]\nWants={UNIT} a\\x2db.service once.service\n")
+        bed[name].write_unit("once.service", "Type=oneshot", "ExecStart=true")
+        bed[name].write_unit("a\\x2db.service", "ExecStart=sleep infinity", "[Unit]", "PartOf=app.target")
+        bed[name].extend_unit(UNIT, "[Unit]", "PartOf=app.target")
+        bed[name].ok("service", "add", "pg/db", *OPTIONS[:-1], "app.target")
+    assert bed.await_settled(2) == "east"
+    bed["east"].signal_unit("'a\\x2db.service'", signal.SIGKILL)
+    bed.await_service(["west"])
+    assert bed.await_settled(2) == "west" and last_failure(bed).endswith("x2db.service has failed")
+    bed["east"].sh(f"systemctl stop {RUNNER}")
+    bed["west"].signal_unit(UNIT, signal.SIGKILL)
+    wait_for("the member starts again", 60, lambda: len(bed.starts()) == 3)
+
+
+def test_it_leaves_a_machine_without_its_cable_and_does_not_return_there(bed):
+    east, _ = start(bed)
+    bed.ok("site", "safe-to-stop", "west")
+    east.unplug()
+    bed.await_service(["west"])
+    bed.await_state("east", "unfit", "eth1 has no carrier")
+    await_problem(bed, "service-unfit")
+    assert assessment(bed)["result"] == "warning"
+    refused(bed.ctl("service", "move", "pg/db", "--to", "east"), "east is unfit")
+    refused(bed.ctl("site", "safe-to-stop", "west"), "pg/db (no other machine is fit)")
+    east.unplug(False)
+    assert bed.await_settled(2) == "west" and assessment(bed)["result"] == "ok"
+
+
+@pytest.mark.full
+def test_a_flap_and_a_reboot_of_the_switch_move_nothing(bed):
+    for name in PAIR:
+        bed[name].use_networkd()
+    east, west = start(bed, "--address", "10.79.0.51")
+    east.unplug()
+    wait_for("networkd removes the addresses", 60, lambda: not east.has_address("10.79.0.1"))
+    bed.expect_no_start(1.5)
+    east.unplug(False)
+    assert bed.await_settled(2) == "east"
+    for m in east, west:
+        m.unplug()
+    bed.expect_no_start(BEYOND_GRACE_S)
+    assert "is failing on east: the link" in assessment(bed)["detail"]
+    for m in west, east:
+        m.unplug(False)
+    assert bed.await_settled(2) == "east" and len(bed.starts()) == 1
+
+
+def test_it_leaves_an_application_that_hangs_also_in_its_stop(bed):
+    bed["east"].extend_unit(UNIT, "ExecStop=sleep infinity", "TimeoutStopSec=1h", "Restart=always")
+    east, _ = start(bed, *CHECK)
+    east.signal_unit(UNIT, signal.SIGSTOP)
+    bed.await_service(["west"])
+    assert bed.await_settled(2) == "west" and last_failure(bed) == "the check fails: it did not finish in time"
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not os.path.exists("/usr/lib/postgresql/15"), reason="needs PostgreSQL 15")
+def test_the_check_of_the_tutorial_finds_a_postgresql_that_hangs(bed):
+    """Like ssh, eval removes one level of quotes."""
+    check, = re.findall(r"--check .*", (ROOT / "docs/start/ha-postgres.md").read_text())
+    for name in PAIR:
+        bed[name].sh("cd /; mkdir /etc/postgresql-common; install -d -o postgres /run/postgresql; LC_ALL=C "
+                     "pg_createcluster --port 5433 --start-conf manual --pgoption listen_addresses=\\* 15 ha; "
+                     f"eval {bed.twinshore} service add pg/db --socket {SOCKET} --start postgresql@15-ha {check}")
+    bed["east"].sh("systemctl kill --signal=STOP postgresql@15-ha")
+    bed.await_state("west", "running")
+    assert "no response" in last_failure(bed)
+
+
+@pytest.mark.full
+def test_a_pause_of_the_storage_is_no_failed_check(bed):
+    bed.add("witness", "east", options=CHECK)
+    for name in PAIR:
+        bed[name].server.send_signal(signal.SIGSTOP)
+    bed.expect_no_start(BEYOND_GRACE_S)
+    for name in PAIR:
+        bed[name].server.send_signal(signal.SIGCONT)
+    bed.await_copies()
+    bed.await_settled(2)
+    bed.ok("group", "set", "pg", "--on-peer-loss", "stop")
+    peer, = set(PAIR) - {bed.group()["primary"]}
+    bed[peer].stop_server()
+    bed.expect_no_start(BEYOND_GRACE_S)
+    bed[peer].start_server()
+    assert bed.await_settled(2) == "witness" and len(bed.starts()) == 1 and "unfit" not in bed["witness"].journal()
+
+
+@pytest.mark.full
+def test_a_write_that_waits_for_space_is_no_failed_check(bed):
+    bed.ok("group", "set", "pg", "--on-full", "stop", "--quota", "2MiB")
+    write = f"qemu-io -f raw -c 'write 1M 6M' 'nbd+unix:///?socket={SOCKET}' && touch /run/grown"
+    east, _ = start(bed, "--check", f"test ! -e /run/grow || {{ {write}; }}")
+    east.write("/run/grow", "")
+    bed.expect_no_start(BEYOND_GRACE_S)
+    assert not east.path("/run/grown").exists()
+    bed.ok("group", "set", "pg", "--quota", "off")
+    wait_for("the write ends", 60, east.path("/run/grown").exists)
+    assert bed.await_settled(2) == "east" and "unfit" not in east.journal()
+
+
+@pytest.mark.full
+def test_the_check_waits_for_a_recovery_until_the_start_timeout(bed):
+    east, _ = start(bed, *CHECK, "--start-timeout", "45s")
+    east.sh(f"touch /etc/sick; systemctl restart {UNIT}")
+    bed.await_state("east", "starting", "the check fails with status 1")
+    bed.expect_no_start(BEYOND_GRACE_S)
+    bed.await_service(["west"])
+
+
+@pytest.mark.full
+def test_a_slow_restart_moves_nothing_and_a_shutdown_keeps_the_order(bed):
+    for name in PAIR:
+        m = bed[name]
+        m.write_unit("web.service", "ExecStart=sleep infinity", "[Unit]", f"Requires={UNIT}", f"After={UNIT}")
+        m.write_unit("last.service", "ExecStart=sleep infinity", "ExecStop=sh -c 'sleep 2; echo last ends'")
+        m.write("/etc/systemd/system/last.socket", "[Socket]\nListenStream=/run/last\nService=idle.service\n")
+        m.write_unit("idle.service", "ExecStart=sleep infinity")
+        m.extend_unit(UNIT, "ExecStartPre=sh -c 'while test -e /run/slow; do sleep 1; done'",
+                      "ExecStop=echo first ends")
+    east, _ = start(bed, "--start", "web", "--start", "last", "--start", "last.socket")
+    assert UNIT not in east.sh("systemctl show -P After last.socket"), "that would be a cycle"
+    east.sh(f"touch /run/slow; systemctl restart --no-block {UNIT}")
+    bed.expect_no_start(BEYOND_GRACE_S)
+    east.sh("rm /run/slow")
+    assert bed.await_settled(2) == "east"
+    east.run("systemctl", "start", "--no-block", "--job-mode=replace-irreversibly", "poweroff.target")
+    east.init.wait(120)
+    assert east.journal().rindex("last ends") < east.journal().rindex("first ends")
+    assert bed.await_service() == "west" and bed.service()["last_failure"] is None
+
+
+@pytest.mark.full
+def test_a_load_balancer_never_finds_two_machines(bed):
+    old, new = bed["witness"], bed["west"]
+    for m in old, new:
+        m.ok("service", "add", "pg/db", "--socket", SOCKET, "--start", UNIT,
+             "--health-listen", f"10.79.0.{HOSTS[m.name]}:{HEALTH_PORT}")
+    assert old.is_healthy() and not new.is_healthy()
+    old.cut(networks=["lan"])
+    wait_for("the successor is healthy", 90, new.is_healthy)
+    assert not old.is_healthy() and bed.responder("10.79.0.3") == "witness"
+    old.cut(False)
+    new.unplug()
+    wait_for("it leaves the machine that the load balancer cannot reach", 120, old.is_healthy)
+
+
+@pytest.mark.full
+def test_an_upgrade_of_the_application_moves_nothing(bed):
+    east, _ = start(bed)
+    with east.installing_packages():
+        east.sh(f"systemctl stop {UNIT}")
+        bed.expect_no_start(BEYOND_GRACE_S)
+    assert bed.await_settled(2) == "east" and bed.service()["last_failure"] is None
+
+
+def test_a_maintenance_leaves_the_units_alone_until_it_is_cancelled(bed):
+    east, _ = start(bed, *CHECK)
+    assert east.ok("service", "maintenance", "pg/db")["service"]["state"] == "maintenance"
+    east.signal_unit(UNIT, signal.SIGKILL)
+    await_problem(bed, "service-maintenance")
+    refused(bed.ctl("service", "move", "pg/db", "--to", "west"), "it is in maintenance")
+    refused(bed.ctl("site", "safe-to-stop", "east"), "it is in maintenance there")
+    bed.ok("service", "maintenance", "pg/db", "--for", "1s")
+    bed.ok("switchover", "pg", "--to", "west")
+    east.signal_unit(RUNNER, signal.SIGKILL)
+    wait_for("the new runner knows", 60, lambda: east.journal().count("in maintenance") == 2)
+    await_problem(bed, "service-maintenance-overdue")
+    assert east.has_address() and not east.is_active() and len(bed.starts()) == 1
+    assert bed.ok("service", "maintenance", "pg/db", "--cancel")["service"]["state"] == "running"
+    assert bed.await_settled(2) == "east" and bed.service()["last_failure"] is None
+
+
+def test_commands_warn_before_the_service_is_left_without_a_machine(bed):
+    bed.add("west", options=("--machine", "db1"))
+    refused(bed.ctl("site", "safe-to-stop", "west"), "would interrupt service pg/db")
+    local = next((bed.work / "cluster/west").rglob("admin.sock"))
+    refused(bed["west"].ctl("--admin", local, "site", "safe-to-stop"), "interrupt service pg/db")
+    bed.ok("site", "safe-to-stop", "east")
+    said = bed["east"].run(bed.twinshore, "service", "add", "pg/db", *OPTIONS, *CHECK, "--after", "20s").stderr
+    assert "the definition on db1 differs in --after, --check\n" in said
+    bed.ok("site", "safe-to-stop", "west")
+    bed["east"].sh(f"rm /etc/systemd/system/{UNIT}; systemctl daemon-reload")
+    bed.await_state("east", "unfit", f"{UNIT} is missing")
+    bed.ok("allow", "add", "10.78.0.2")
+    said = bed["witness"].run(bed.twinshore, "--client-config", bed.work / "cluster/admin/client.yaml",
+                              "allow", "remove", "client").stderr
+    assert "excludes east, which can no longer run service pg/db" in said and "db1" not in said
+
+
+@pytest.mark.full
+def test_runners_definitions_and_sites_of_the_last_release_keep_working():
+    old = release_build("72bba41")
+    with Bed(shared=[old]) as bed:
+        bed["west"].install_runner(find_bin(str(old), "twinshore"))
+        east, west = start(bed)
+        refused(bed.ctl("service", "maintenance", "pg/db"), "the runner on west has an older version")
+        east.unplug()
+        bed.await_service(["west"])
+        east.unplug(False)
+        west.install_runner(bed.twinshore)
+        west.sh("systemctl daemon-reload")
+        west.signal_unit(RUNNER, signal.SIGKILL)
+        wait_for("the new runner has adopted it", 60, lambda: west.journal().count(": running") == 2)
+        west.stop_server()
+        west.start_server(old)
+        bed.await_copies()
+        refused(bed.ctl("service", "maintenance", "pg/db"), "site west runs an older version")
+        bed.ok("switchover", "pg", "--to", "west")
+        assert bed.await_settled(2) == "west" and len(bed.starts()) == 2
+        west.unplug()
+        bed.await_service(["east"])
+        bed.check_safety()
