@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 units = get_option('prefix') / 'lib' / 'systemd' / 'system'
-foreach unit : ['twinshored', 'twinshore-witness', 'twinshore-attach@', 'twinshore-attach-shutdown', 'twinshore-service@']
+foreach unit : ['twinshored', 'twinshore-witness', 'twinshore-attach@', 'twinshore-attach-shutdown', 'twinshore-service@',
+               'twinshore-guest@']
   configure_file(input: unit + '.service', output: unit + '.service', install: true, install_dir: units,
                  configuration: {'SBINDIR': get_option('prefix') / get_option('sbindir'),
                                  'BINDIR': get_option('prefix') / get_option('bindir')})

@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The tutorial of a highly available libvirt guest, as printed, with an unprivileged QEMU."""
+import platform
+import re
+import shutil
+import struct
+
+import pytest
+
+from cluster import ROOT, wait_for
+from marks import needs_root
+from service_bed import HERE, Bed
+
+pytestmark = needs_root("/usr/bin/systemd-nspawn")
+DISK, COMMANDS = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/start/ha-guest.md").read_text(), re.S)
+DOMAIN = f"""<domain type='qemu'><name>web</name><memory unit='MiB'>16</memory>
+<os><type arch='x86_64' machine='pc'>hvm</type></os><devices>{DISK}
+<serial type='file'><source path='/var/log/numbers' append='on'/></serial>
+<controller type='usb' model='none'/><memballoon model='none'/></devices></domain>"""
+QEMU_CONF = """security_driver = "none"
+cgroup_controllers = []
+namespaces = []
+stdio_handler = "file"
+remember_owner = 0
+"""
+GUEST = "twinshore-guest@.service"
+
+
+def install_libvirt(m):
+    m.write("/etc/passwd", "root:x:0:0::/root:/bin/sh\nlibvirt-qemu:x:64055:64055::/:/bin/false\n")
+    m.write("/etc/group", "root:x:0:\nlibvirt-qemu:x:64055:\nkvm:x:64056:\n")
+    m.write("/etc/hosts", f"127.0.0.1 localhost {m.name}\n")
+    m.write("/etc/libvirt/qemu.conf", QEMU_CONF)
+    m.write("/etc/libvirt/libvirtd.conf", 'auth_unix_rw = "none"\nauth_unix_ro = "none"\n')
+    m.write("/root/web.xml", DOMAIN)
+    m.write("/var/log/numbers", "")
+    m.write_unit("libvirtd.service", "Type=notify", "ExecStart=libvirtd", "[Install]", "WantedBy=multi-user.target")
+    shutil.copy(ROOT / "tools/deploy/systemd" / GUEST, m.path("/etc/systemd/system"))
+    m.extend_unit(GUEST, "TimeoutStopSec=10")  # a boot sector ignores the power button
+    m.sh("systemctl enable --now libvirtd")
+
+
+def numbers(m):
+    data = m.path("/var/log/numbers").read_bytes()
+    return struct.unpack_from(f"<{len(data) // 4}I", data)
+
+
+def await_writes(m):
+    seen = len(numbers(m))
+    wait_for(f"the guest writes on {m.name}", 180, lambda: len(numbers(m)) > seen + 20)
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not shutil.which("libvirtd") or platform.machine() != "x86_64", reason="needs libvirt on x86")
+def test_a_guest_boots_on_the_other_host_with_its_writes():
+    with Bed() as bed:
+        east, west = bed["east"], bed["west"]
+        prelude = f"cd /root; PATH=$(dirname {bed.twinshore}):$PATH\n"
+        bed.ok("group", "create", "vms", "--primary", "east", "--sync", "west")
+        bed.ok("volume", "create", "vms/web", "--size", "8MiB")
+        east.sh(f"""{prelude} as --32 -o guest.o {HERE}/guest.s
+            ld -m elf_i386 -Ttext=0x7c00 -e 0x7c00 --oformat=binary -o guest guest.o; truncate -s 4096 guest
+            twinshore attach vms/web --socket /run/image; nbdcopy --flush guest nbd+unix:///?socket=/run/image
+            twinshore detach vms/web""")
+        for m in east, west:
+            install_libvirt(m)
+            m.sh(prelude + COMMANDS)
+        await_writes(east)
+        bed.ok("wait", "vms", "--for", "in-sync")
+        east.power_off()
+        await_writes(west)
+        assert numbers(west)[0] > numbers(east)[-1]
+        west.sh("pid=$(cat /run/libvirt/qemu/web.pid); test $(stat -c %U /proc/$pid) = libvirt-qemu; kill -KILL $pid")
+        await_writes(west)
+        east.boot()
+        wait_for("it moves back", 180, lambda: bed.ctl("service", "move", "vms/web", "--to", "east")[0] == 0)
+        await_writes(east)
+        assert west.sh("virsh domstate web") == "shut off"
