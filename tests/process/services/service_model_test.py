@@ -20,7 +20,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib"))
-from cluster import expect, wait_for  # noqa: E402
+from cluster import expect, unwind_on_sigterm, wait_for  # noqa: E402
 from scenes import count, play  # noqa: E402
 from service_bed import CHECK, HEALTH_PORT, RUNNER, UNIT, Bed  # noqa: E402
 
@@ -229,6 +229,7 @@ def main():
     first, _, last = args.seeds.partition("..")
     seeds = range(int(first), int(last or first) + 1)
     if len(seeds) == 1:
+        unwind_on_sigterm()
         return count(lambda: run_seed(args, seeds[0]))
     with ThreadPoolExecutor(args.jobs) as pool:
         return count(*[pool.submit(run_apart, seed).result for seed in seeds])
