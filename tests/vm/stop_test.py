@@ -197,6 +197,7 @@ def fenced_machine(v):
 def full_store(v):
     """The snapshot makes each write to the journal need space, so ext4 aborts."""
     lab, noise = v.lab, v.lab.work / "noise"
+    v.run("chattr +i $M")  # our writes must fail while the runner has unmounted it
     v.serve()
     v.run("echo kept > $M/file; sync")
     lab.ctl("snapshot", "create", "pg@full")
