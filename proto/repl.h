@@ -152,8 +152,8 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_PURGE (1ull << 43)		/* purges kept data when asked, and asks */
 #define REPL_FEATURE_SERVICES (1ull << 42)	/* answers the runners of services */
 #define REPL_FEATURE_SERVICE_MAINTENANCE (1ull << 63) /* keeps and reports that of a service */
-#define REPL_FEATURE_HOLDERS (1ull << 40)	/* honors several holders of a volume */
-#define REPL_FEATURE_ATTACH_TIME (1ull << 34) /* reads frame_attach.newest */
+#define REPL_FEATURE_HOLDERS (1ull << 40)	      /* honors several holders of a volume */
+#define REPL_FEATURE_ATTACH_TIME (1ull << 34)	      /* reads frame_attach.newest */
 #define REPL_FEATURE_WRITER (1ull << 41) /* records and honors the writer of an exclusive volume */
 #define REPL_FEATURE_FENCE_HISTORY (1ull << 37) /* maintains and honors proto/fence_labels.h */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
