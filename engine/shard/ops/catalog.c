@@ -8,9 +8,9 @@
 #include "engine/base/err.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/snapshot_catalog.h"
 #include "proto/deleted.h"
 #include "proto/round.h"
-#include "engine/store/snapshot_catalog.h"
 
 struct snapshot_status snapshot_status_of(const struct snapshot_info *info)
 {

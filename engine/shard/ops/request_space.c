@@ -18,9 +18,9 @@
 #include "engine/shard/ops/request_snap.h"
 #include "engine/shard/ops/request_volume.h"
 #include "engine/shard/ops/restore_space.h"
+#include "engine/store/snapshot_catalog.h"
 #include "engine/store/volume_create.h"
 #include "proto/protect.h"
-#include "engine/store/snapshot_catalog.h"
 
 #define SPACE_WAIT_NS (10 * SEC_NS)
 #define FIGURES_WAIT_NS (3 * SEC_NS) /* until every site has counted a new entry */

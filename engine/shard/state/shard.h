@@ -104,7 +104,7 @@ struct room {
 	uint32_t told;		   /* the level of the last event */
 	uint32_t stalled_replicas; /* at the last poll (stall_report.c) */
 	struct mono_ns better_since;
-	struct mono_ns freeing; /* when space was last being freed */
+	struct mono_ns freeing;	    /* when space was last being freed */
 	struct mono_ns tight_until; /* room_note_demand */
 	/* Kept data, which yields to whatever needs its space (engine/shard/ops/reclaim.c). */
 	uint64_t reclaimable_bytes, spared_bytes; /* the latter are among the former */
