@@ -78,6 +78,7 @@ PROGRAMS = [
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
     ("vm-service", "vm", "tests/vm/service_test.py BUILD"),
+    ("vm-nfs", "vm", "tests/vm/nfs_test.py BUILD"),
     ("vm-stop", "vm", "tests/vm/stop_test.py BUILD"),
     ("vm-lvm", "vm", "tests/vm/lvm_test.py BUILD"),
     ("vm-direct", "vm", "tests/vm/direct.py BUILD"),

@@ -96,12 +96,12 @@ class Lab(contextlib.ExitStack):
         if self.guest:
             self.guest.end()
 
-    def prepare(self):
+    def prepare(self, system=None):
         twinshore = find_bin(self.build, "twinshore")
         init = printed("Set up the cluster")[0].replace("--store-size 256MiB", "--in-place")
         sh([twinshore, *init.split()[1:]], cwd=self.work)
         root = self.work / "root"
-        sh(["cp", "-a", str(base_system()), str(root)])
+        sh(["cp", "-a", str(system or base_system()), str(root)])
         install_client(self.build, root)
         for name in self.PROGRAMS:
             install_program(shutil.which(name), root)

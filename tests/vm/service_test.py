@@ -18,7 +18,7 @@ import threading
 from pathlib import Path
 
 from boot_mount_test import CONSOLE, ROOT, base_system, trixie, until
-from machine import Machine, Skipped, initramfs, install_nbd_driver, kernel, outcome, sh
+from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome, sh
 from cluster import die_with_parent, find_bin, wait_for
 from scenes import expect, play
 
@@ -29,6 +29,7 @@ SSH = 'exec /usr/bin/ssh -i "$HOME/key" -o UserKnownHostsFile="$HOME/known_hosts
 RUNNER, UNIT = "twinshore-service@pg:sql", "postgresql@15-ha"
 VOLUME_GROUP = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=vgchange -ay data\nExecStop=vgchange -an data\n"
 MOUNT = "[Unit]\nAfter=data.service\n[Mount]\nWhat=/dev/data/files\nWhere=/srv/files\nOptions=_netdev\n"
+SYSTEM = "postgresql", "postgresql openssh-server lvm2"
 SECONDS = 900
 
 
@@ -37,18 +38,13 @@ def printed(page, heading):
     return re.findall(r"```sh\n(.*?)```", section, re.S) or [re.sub(r"(?m)^(    |.*\n)", "", section)]
 
 
-def server_system(build):
-    system = build / "vm/server"
-    if not system.exists():
-        draft = system.with_suffix(".new")
-        shutil.rmtree(draft, ignore_errors=True)
-        sh(["cp", "-a", str(base_system()), str(draft)])
+def server_system(name, packages):
+    def install(draft):
+        sh(["cp", "-aT", str(base_system()), str(draft)])
         for proxy in re.findall(r"^Acquire::https?::Proxy .*", sh(["apt-config", "dump"]), re.M):
             (draft / "etc/apt/apt.conf.d/proxy").write_text(proxy + "\n")
-        trixie.inside(draft, f"apt-get -q update; {trixie.INSTALL} install postgresql openssh-server psmisc lvm2 "
-                             "iproute2; apt-get clean")
-        draft.rename(system)
-    return system
+        trixie.inside(draft, f"apt-get -q update; {trixie.INSTALL} install psmisc iproute2 {packages}; apt-get clean")
+    return cached(f"{base_system().name}-{name}", install)
 
 
 class Lab(contextlib.ExitStack):
@@ -73,7 +69,7 @@ class Lab(contextlib.ExitStack):
 
     def prepare_guests(self):
         root = self.work / "root"
-        sh(["cp", "-a", str(server_system(self.build)), str(root)])
+        sh(["cp", "-a", str(server_system(*SYSTEM)), str(root)])
         for name, folder in PROGRAMS.items():
             program = find_bin(self.build, name)
             shutil.copy(program, root / "usr" / folder)
@@ -309,7 +305,7 @@ def run(build):
     if not all(map(shutil.which, ("ssh", "psql"))) or not os.path.exists("/dev/net/tun"):
         raise Skipped("needs ssh, psql and /dev/net/tun")
     kernel()
-    server_system(build)
+    server_system(*SYSTEM)
     if "--inside" not in sys.argv:
         os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv, "--inside"])
     with tempfile.TemporaryDirectory(prefix="ts-service-") as work, Lab(build, Path(work)) as lab:
