@@ -664,8 +664,10 @@ static int plan_leaf(struct fold_batch *b, uint32_t n, uint32_t *at)
 			e->plan = leaf_plan_adopt(i, adoptable_chunk(b, &b->leaves[n], i));
 		else
 			leaf_plan(l, i, dirty[i], gone[i], &e->plan);
-		if (b->merging || (pack && mask_count(dirty[i]) <= PACK_ENTRY_BLOCKS_MAX))
+		if (b->merging)
 			e->plan.moved = e->plan.dirty;
+		else if (pack)
+			pack_entry(&e->plan);
 		rc = leaf_plan_take(l, &e->plan);
 		b->entry_count++;
 	}

@@ -6,12 +6,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* If an entry gets more blocks, they are probably adjacent and cheap to write in place. */
-#define PACK_ENTRY_BLOCKS_MAX 7U
-
 struct fold_batch;
+struct leaf_plan;
 
 /* Should a leaf of this batch that gets so many blocks write them to new places? */
 bool pack_backlog(const struct fold_batch *b, uint32_t leaf_blocks);
+/* In such a leaf: change the plan of an entry, unless its blocks are cheap to write in place. */
+void pack_entry(struct leaf_plan *plan);
 
 #endif

@@ -53,6 +53,12 @@ def test_a_writer_beside_a_database_leaves_no_backlog_for_a_snapshot(model):
     assert after["rate"] >= 7000 and after.get("read_data", 0) <= 0.01
 
 
+def test_a_long_and_dense_backlog_is_packed_for_a_snapshot(model):
+    after, = model("store_mib=3700 iops=3000 read_iops=3000 mibps=125 latency_us=300 make fill "
+                   "run:30 log=1 run:15 log=0 zero snap run:15 show:c")
+    assert after["rate"] >= 5500 and after["data"] <= 0.27
+
+
 @pytest.mark.parametrize("setting, packed", [("store_mib=4096 iops=3000", True), ("store_mib=1105 iops=3000", False),
                                              ("store_mib=4096", False)], ids=["capped", "short-backlog", "fast"])
 def test_only_a_capped_disk_packs_a_long_backlog_for_a_snapshot(model, setting, packed):
