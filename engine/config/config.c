@@ -594,11 +594,11 @@ static int set_threads(struct parse *p, const struct config_row *row, uint32_t *
 {
 	uint64_t value = 0;
 
-	if (strcasecmp(text, "auto") != 0 &&
+	if ((row->min == 0 || strcasecmp(text, "auto") != 0) &&
 	    (number_parse(text, &value) < 0 || value < row->min || value > row->max))
 		return config_fail(&p->notes, p->line, row->path,
-				   "invalid value '%.40s': expected auto or a number from 1 to %u",
-				   text, (unsigned)row->max);
+				   "invalid value '%.40s': expected %sa number from %u to %u", text,
+				   row->min == 0 ? "" : "auto or ", (unsigned)row->min, (unsigned)row->max);
 	*ret = (uint32_t)value;
 	return 0;
 }

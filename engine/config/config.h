@@ -158,6 +158,7 @@ struct config {
 	bool memory_is_set; /* no key: otherwise the daemon may lower the default */
 	uint32_t threads; /* 0: auto */
 	uint64_t scrub_bytes_s;
+	uint32_t io_threads;
 	bool discard, busy_poll, xxh3, compress;
 	struct config_timers timers;
 	char protect_state[CONFIG_PATH_BYTES], hooks_directory[CONFIG_PATH_BYTES];

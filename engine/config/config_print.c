@@ -52,7 +52,7 @@ static void value_format(const struct config_row *row, const uint8_t *at, char *
 			duration_format(number * MS_NS, text);
 		return;
 	case CONFIG_TYPE_THREADS:
-		if (number == 0)
+		if (number == 0 && row->min > 0)
 			snprintf(text, bytes, "auto");
 		else
 			snprintf(text, bytes, "%u", number);
@@ -207,6 +207,8 @@ static void man_range(const struct config_row *row, FILE *out)
 		fprintf(out, "From %u%% to %u%%.\n", (unsigned)row->min, (unsigned)row->max);
 	} else if (row->type == CONFIG_TYPE_ADDRESS) {
 		fprintf(out, "The default port is %u.\n", (unsigned)row->min);
+	} else if (row->type == CONFIG_TYPE_THREADS && row->min == 0) {
+		fprintf(out, "From 0 to %u.\n", (unsigned)row->max);
 	} else if (row->type == CONFIG_TYPE_THREADS) {
 		fprintf(out, "\\fBauto\\fR or a number.\n");
 	} else if (row->type == CONFIG_TYPE_BOOL) {

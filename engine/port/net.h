@@ -87,6 +87,7 @@ struct net_ops {
 	bool (*backlog)(struct net_conn *c, struct net_backlog *ret);	      /* may be NULL */
 	bool (*tolerate_loss)(struct net_conn *c);			      /* may be NULL */
 	bool (*host_id)(struct net *net, uint8_t ret[NET_HOST_ID_BYTES]);     /* may be NULL */
+	uint32_t (*transfer_now)(struct net_conn *c, bool send, struct iovec buffer); /* may be NULL */
 	/* Both are NULL for connections that can never carry a descriptor. */
 	void (*send_stream)(struct net_conn *c, struct net_conn *stream, struct net_io_req *req);
 	void (*recv_stream)(struct net_conn *c, struct net_io_req *req);
@@ -137,6 +138,15 @@ static inline void net_send(struct net_conn *c, struct net_io_req *req)
 static inline void net_recv(struct net_conn *c, struct net_io_req *req)
 {
 	c->ops->recv(c, req);
+}
+
+/*
+ * From any thread, with no request in flight in that direction: send or receive what needs no waiting.
+ * Returns the number of bytes.  The end of the stream is left for the next request to find.
+ */
+static inline uint32_t net_transfer_now(struct net_conn *c, bool send, struct iovec buffer)
+{
+	return c->ops->transfer_now != NULL ? c->ops->transfer_now(c, send, buffer) : 0;
 }
 
 /* Break the stream in both directions: requests in flight end soon (-ERR_CLOSED or 0). */

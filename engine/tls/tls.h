@@ -65,6 +65,8 @@ void tls_renew(struct tls *t, struct identity **identity); /* takes it */
 void tls_peers_set(struct tls *t, const struct tls_peer *peers, uint32_t count);
 void tls_require_client_cert(struct tls *t, bool required);	/* for new connections */
 void tls_observe(struct tls *t, struct tls_observer *observer); /* it outlives all connections */
+/* Large transfers run on `threads`, which outlive all connections and need keep no order.  NULL: none. */
+void tls_use_threads(struct tls *t, struct offload *threads);
 struct wall_ns tls_expires(const struct tls *t);
 
 struct net *tls_net(struct tls *t);

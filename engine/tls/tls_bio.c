@@ -16,6 +16,8 @@ static int bio_read(BIO *b, char *to, int bytes)
 	uint32_t n = c->in_end - c->in_at;
 
 	BIO_clear_retry_flags(b);
+	if (n == 0)
+		n = tls_burst_refill(c);
 	if (n == 0) {
 		BIO_set_retry_read(b);
 		return -1; /* B1 */

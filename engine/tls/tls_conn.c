@@ -48,7 +48,7 @@ static void clear_recv(struct tls_conn *c, struct net_io_req *req);
 static int conn_verify(int good, X509_STORE_CTX *store);
 static void conn_read(struct tls_conn *c);
 static void conn_write(struct tls_conn *c);
-static uint32_t conn_record(struct tls_conn *c, const uint8_t **ret_from);
+static uint32_t conn_record(struct net_io_req *r, uint8_t *gather, const uint8_t **ret_from);
 static void conn_judge(struct tls_conn *c, int ret);
 static void conn_break(struct tls_conn *c, int rc, const char *why);
 static void conn_answer(struct tls_conn *c);
@@ -68,7 +68,7 @@ static void tls_conn_fault(struct net_conn *conn, char *text, uint32_t bytes);
 static void tls_conn_peer_subject(struct net_conn *conn, char *text, uint32_t bytes)
 {
 	const struct tls_conn *c = container_of(conn, struct tls_conn, conn);
-	X509 *cert = c->state != TLS_SHAKING ? SSL_get0_peer_certificate(c->ssl) : NULL;
+	X509 *cert = c->certificate;
 	char name[NAMES_TEXT_BYTES] = "";
 
 	if (cert != NULL && X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName,
@@ -221,6 +221,7 @@ static void conn_free(struct tls_conn *c)
 	t->busy_buffers -= c->busy_buffers;
 	if (c->observed != NULL)
 		c->observer->closed(c->observer, c->observed);
+	X509_free(c->certificate);
 	SSL_free(c->ssl);
 	free(c->in);
 	free(c->out);
@@ -251,12 +252,15 @@ static void conn_step(struct op *op)
 
 	if (c->state == TLS_CONNECTING && !conn_connected(c))
 		return; /* wait: connect; or c is dead */
+	if ((op->waits & TLS_WAIT_BURST) != 0)
+		return; /* wait: a thread has the session and the buffers */
 	conn_reap(c);
 	c->wants_more = false;
 	if (c->state == TLS_SHAKING)
 		conn_shake(c);
 	if (c->must_recheck && c->state >= TLS_OPEN && c->state <= TLS_OVER)
 		conn_recheck(c);
+	tls_burst_end(c);
 	if (c->state == TLS_OPEN)
 		conn_read(c);
 	if (c->state == TLS_OPEN || c->state == TLS_OVER ||
@@ -266,6 +270,7 @@ static void conn_step(struct op *op)
 		tls_local_step(c);
 	conn_answer(c);
 	conn_pump(c);
+	tls_burst_begin(c);
 	if (c->state == TLS_BROKEN || c->state == TLS_LEAVING)
 		conn_part(c);
 	if (c->given_back && c->is_down && op->waits == 0 && c->rendezvous == NULL) {
@@ -294,7 +299,7 @@ static bool conn_connected(struct tls_conn *c)
 }
 
 /* Each system call moves at most one buffer.  No I/O may be in flight on it. */
-static void grow_buffer(struct tls_conn *c, uint8_t **buffer, uint32_t *bytes)
+void tls_conn_grow_buffer(struct tls_conn *c, uint8_t **buffer, uint32_t *bytes)
 {
 	const uint32_t busy_bytes = TLS_BUSY_RECORDS * TLS_RECORD_ROOM;
 	uint8_t *grown;
@@ -332,7 +337,7 @@ static void conn_reap(struct tls_conn *c)
 			conn_time(c, TLS_ANSWER_NS);
 		}
 		if (c->in_end == c->in_bytes)
-			grow_buffer(c, &c->in, &c->in_bytes);
+			tls_conn_grow_buffer(c, &c->in, &c->in_bytes);
 	}
 	if (c->sending && (c->op.waits & TLS_WAIT_SEND) == 0) {
 		c->sending = false;
@@ -342,7 +347,7 @@ static void conn_reap(struct tls_conn *c)
 			c->out_at = c->out_end;
 		}
 		if (c->out_bytes - c->out_end < TLS_RECORD_ROOM)
-			grow_buffer(c, &c->out, &c->out_bytes);
+			tls_conn_grow_buffer(c, &c->out, &c->out_bytes);
 		if (c->out_at == c->out_end)
 			c->out_at = c->out_end = 0;
 	}
@@ -413,6 +418,7 @@ static void conn_shake(struct tls_conn *c)
 		return;
 	}
 	c->state = TLS_OPEN; /* S1: conn_verify has accepted it */
+	c->certificate = SSL_get1_peer_certificate(c->ssl);
 	conn_observe(c);
 	conn_time(c, 0);
 }
@@ -509,15 +515,11 @@ static int conn_verify(int good, X509_STORE_CTX *store)
 
 /* --- clear bytes --- */
 
-static void conn_read(struct tls_conn *c)
+int tls_conn_decrypt(struct tls_conn *c, const struct net_io_req *r, int *ret_bytes)
 {
-	struct net_io_req *r = c->recv;
-	int ret = 1, total = 0;
+	int ret = 1;
 
-	if (r == NULL)
-		return; /* S4 */
-	if (c->receiving)
-		return; /* wait: the bytes that the last attempt lacked */
+	*ret_bytes = 0;
 	clear_errors();
 	for (uint32_t i = 0; i < r->iov_count && ret > 0; i++) {
 		uint8_t *to = r->iov[i].iov_base;
@@ -528,10 +530,23 @@ static void conn_read(struct tls_conn *c)
 			if (ret > 0) {
 				to += ret;
 				left -= (size_t)ret;
-				total += ret;
+				*ret_bytes += ret;
 			}
 		}
 	}
+	return ret;
+}
+
+static void conn_read(struct tls_conn *c)
+{
+	struct net_io_req *r = c->recv;
+	int ret, total;
+
+	if (r == NULL)
+		return; /* S4 */
+	if (c->receiving || tls_burst_takes_recv(c))
+		return; /* wait: the bytes that the last attempt lacked; a thread */
+	ret = tls_conn_decrypt(c, r, &total);
 	if (ret <= 0)
 		conn_judge(c, ret);
 	if (total == 0)
@@ -541,17 +556,13 @@ static void conn_read(struct tls_conn *c)
 	completion_fire(&r->done, total);
 }
 
-static void conn_write(struct tls_conn *c)
+int tls_conn_encrypt(struct tls_conn *c, struct net_io_req *r, uint8_t gather[TLS_RECORD_BYTES])
 {
-	struct net_io_req *r = c->send;
-	const uint8_t *from;
-	uint32_t bytes;
-	int ret;
-
-	if (r == NULL)
-		return;
 	while (c->out_bytes - c->out_end >= TLS_RECORD_ROOM) {
-		bytes = conn_record(c, &from);
+		const uint8_t *from;
+		uint32_t bytes = conn_record(r, gather, &from);
+		int ret;
+
 		if (bytes == 0)
 			break;
 		clear_errors();
@@ -561,15 +572,25 @@ static void conn_write(struct tls_conn *c)
 			c->key_bytes = 0;
 		}
 		ret = SSL_write(c->ssl, from, (int)bytes);
-		if (ret != (int)bytes) { /* S5 */
-			if (ret <= 0)
-				conn_judge(c, ret);
-			conn_break(c, -ERR_PROTOCOL, "cannot encrypt a TLS record");
-			return;
-		}
+		if (ret != (int)bytes) /* S5 */
+			return ret < 0 ? ret : 0;
 		c->key_bytes += bytes;
 	}
-	if (r->iov_count == 0 && c->out_end == 0) { /* S2 */
+	return 1;
+}
+
+static void conn_write(struct tls_conn *c)
+{
+	struct net_io_req *r = c->send;
+	int ret;
+
+	if (r == NULL || tls_burst_takes_send(c))
+		return;
+	ret = tls_conn_encrypt(c, r, c->tls->gather);
+	if (ret <= 0) {
+		conn_judge(c, ret);
+		conn_break(c, -ERR_PROTOCOL, "cannot encrypt a TLS record");
+	} else if (r->iov_count == 0 && c->out_end == 0) { /* S2 */
 		c->send = NULL;
 		completion_fire(&r->done, 0);
 	}
@@ -579,9 +600,8 @@ static void conn_write(struct tls_conn *c)
  * The next piece for one record, taken off the request: straight from the owner's buffer when that
  * fills a record, else gathered with what follows it.  0: all was taken.
  */
-static uint32_t conn_record(struct tls_conn *c, const uint8_t **ret_from)
+static uint32_t conn_record(struct net_io_req *r, uint8_t *gather, const uint8_t **ret_from)
 {
-	struct net_io_req *r = c->send;
 	uint32_t have = 0;
 
 	while (r->iov_count > 0) {
@@ -592,7 +612,7 @@ static uint32_t conn_record(struct tls_conn *c, const uint8_t **ret_from)
 		if (have == 0 && n == TLS_RECORD_BYTES)
 			*ret_from = from;
 		else if (n > 0)
-			memcpy(c->tls->gather + have, from, n);
+			memcpy(gather + have, from, n);
 		r->iov->iov_base = (uint8_t *)r->iov->iov_base + n;
 		r->iov->iov_len -= n;
 		if (r->iov->iov_len == 0) {
@@ -605,7 +625,7 @@ static uint32_t conn_record(struct tls_conn *c, const uint8_t **ret_from)
 		if (have == TLS_RECORD_BYTES)
 			break;
 	}
-	*ret_from = c->tls->gather;
+	*ret_from = gather;
 	return have;
 }
 
@@ -716,7 +736,7 @@ static void conn_pump(struct tls_conn *c)
 	}
 	if (!c->receiving && !c->end_of_stream && (c->wants_more || c->is_lingering)) {
 		assert(c->in_at == c->in_end || c->is_lingering);
-		c->recv_iov = (struct iovec){c->in, c->in_bytes};
+		c->recv_iov = (struct iovec){c->in, tls_burst_recv_limit(c)};
 		c->below_recv.iov = &c->recv_iov;
 		c->below_recv.iov_count = 1;
 		c->receiving = true;
@@ -812,7 +832,9 @@ static void tls_conn_shutdown(struct net_conn *conn)
 		return;
 	c->state = TLS_LEAVING;
 	ERR_clear_error();
-	if (was_open)
+	if (c->burst.active)
+		c->burst.owes_close_notify = true;
+	else if (was_open)
 		(void)SSL_shutdown(c->ssl); /* puts the goodbye into `out` if there is room */
 	else
 		c->out_at = c->out_end;
@@ -851,10 +873,10 @@ static void tls_conn_peer_name(struct net_conn *conn, char *text, uint32_t bytes
 static enum net_named tls_conn_peer_named(struct net_conn *conn, const char *name)
 {
 	struct tls_conn *c = conn_of(conn);
-	X509 *cert = SSL_get0_peer_certificate(c->ssl);
+	X509 *cert = c->certificate;
 	bool is_client = identity_use(c->tls->identity) == IDENTITY_NBD;
 
-	if (cert == NULL || c->state == TLS_SHAKING)
+	if (cert == NULL)
 		return NET_NAMED_NOT;
 	return names_has(cert, name, is_client) ? NET_NAMED_SO : NET_NAMED_OTHER;
 }

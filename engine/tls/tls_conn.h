@@ -10,6 +10,7 @@
 #include "engine/tls/handshake_queue.h"
 #include "engine/tls/names.h"
 #include "engine/tls/tls.h"
+#include "engine/tls/tls_threads.h"
 
 #define TLS_RECORD_BYTES 16384u
 /* Room that so many bytes take at most: in one record, with a key update before it, or in the 32 that a client may
@@ -34,6 +35,7 @@ struct tls {
 	struct tls_opts opts;
 	struct identity *identity;
 	struct tls_observer *observer; /* may be NULL */
+	struct offload *threads;       /* may be NULL */
 	BIO_METHOD *method;
 	struct list conns; /* also those whose owner is gone */
 	struct handshake_queue handshakes; /* of clients; those of sites do not wait */
@@ -69,6 +71,7 @@ struct tls_conn {
 	struct tls *tls;
 	struct net_conn *below;
 	SSL *ssl;
+	X509 *certificate; /* of the peer, or NULL; `ssl` may be with a thread */
 	enum tls_state state;
 	int rc;
 	char fault[TLS_FAULT_BYTES];
@@ -83,6 +86,7 @@ struct tls_conn {
 	bool has_begun; /* its first byte was looked at */
 	bool is_heard;	/* the other side has sent something, so TLS_ANSWER_NS applies */
 	struct handshake_ticket ticket;
+	struct tls_burst burst;
 
 	/* the local path */
 	struct rendezvous *rendezvous;
@@ -115,7 +119,7 @@ struct tls_conn {
 	uint8_t *in, *out;
 };
 
-enum { TLS_WAIT_CONNECT = 1, TLS_WAIT_RECV = 2, TLS_WAIT_SEND = 4, TLS_WAIT_TIMER = 8 };
+enum { TLS_WAIT_CONNECT = 1, TLS_WAIT_RECV = 2, TLS_WAIT_SEND = 4, TLS_WAIT_TIMER = 8, TLS_WAIT_BURST = 16 };
 
 extern const struct net_ops tls_conn_ops;
 
@@ -128,6 +132,11 @@ void tls_conn_dial(struct tls_conn *c, struct net_connect_req *req);
 /* For tls_local.c.  A deadline of 0 is none. */
 void tls_conn_set_deadline(struct tls_conn *c, uint64_t ns);
 void tls_conn_break(struct tls_conn *c, int rc, const char *why);
+
+/* For tls_threads.c.  These two run in any thread, and return what OpenSSL said last: positive if all is well. */
+int tls_conn_decrypt(struct tls_conn *c, const struct net_io_req *r, int *ret_bytes);
+int tls_conn_encrypt(struct tls_conn *c, struct net_io_req *r, uint8_t gather[TLS_RECORD_BYTES]);
+void tls_conn_grow_buffer(struct tls_conn *c, uint8_t **buffer, uint32_t *bytes);
 
 int tls_offer_local(struct net_sealer *s, struct net_conn *conn, uint8_t ret[NET_OFFER_BYTES]);
 void tls_recv_stream(struct net_conn *conn, struct net_io_req *req);

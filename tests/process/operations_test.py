@@ -55,6 +55,7 @@ def run_seed(build, seed, steps, store_count):
     stores = {site: [f"store{n or ''}" for n in range(store_count)] for site in sizes if store_count}
     memory = rng.choice(("64MiB", "128MiB"))
     far = {"firewall": True, "config": {"replication.bandwidth": "32MiB/s"}} if seed % 3 == 2 else {}
+    far["config"] = {**far.get("config", {}), "io_threads": 2 * (seed % 2)}
     with topology.TopologyCluster(build, shape, link=link, sizes=sizes, stores=stores, memory=memory, **far) as cluster:
         run = Run(cluster, seed)
         run.counts.update([f"seeds with {memory} of memory", f"seeds with {max(store_count, 1)} stores per site"])

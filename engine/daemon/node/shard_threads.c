@@ -175,6 +175,7 @@ static void install(void *arg)
 		seal_renew(*seal, &c->identity);
 	else if ((c->rc = seal_open(h->env, c->config, c->use, &c->identity, seal)) < 0)
 		return;
+	tls_use_threads(seal_tls(*seal), uring_loop_io_threads(c->worker->loop));
 	if (c->use == SEAL_REPLICATION)
 		seal_set_sites(*seal, c->config);
 	(c->use == SEAL_NBD ? &h->nbd : &h->replication)->encrypted = tls_net(seal_tls(*seal));

@@ -441,6 +441,8 @@ int daemon_open_seal(struct daemon *d, enum seal_use use, const struct config *c
 			       &identity, &d->seals[use]);
 	if (rc == 0 && seal_identity_use(use) != IDENTITY_LINK)
 		tls_observe(seal_tls(d->seals[use]), &d->client_certificates.observer);
+	if (rc == 0 && use != SEAL_ADMIN)
+		tls_use_threads(seal_tls(d->seals[use]), uring_loop_io_threads(d->loop));
 	if (rc == 0)
 		d->certificate_end = *seal_end(d->seals[use]);
 	identity_close(&identity);
@@ -509,6 +511,7 @@ static int daemon_open(struct daemon *d)
 				   .unix_mode = SOCKET_ACCESS_INITIAL_MODE,
 				   .log = &d->log.log,
 				   .poll_us = d->config.busy_poll ? URING_BUSY_POLL_US : 0,
+				   .io_threads = d->config.io_threads,
 				   .coarse_clock = true,
 				   .io = (enum uring_io)d->config.io};
 	struct rlimit files = {65536, 65536};

@@ -121,7 +121,7 @@ int uring_disk_open(struct uring_loop *loop, const char *path,
 		goto err_after_fd;
 	disk_features(d);
 	flush_init(d);
-	uring_offload_init(&d->discarder, loop);
+	uring_offload_init(&d->discarder, loop, "offload", 1);
 	if (options->host_memory_bytes != 0)
 		host_memory_map(&d->disk, path, options->host_memory_bytes, options->lock_wait_ms,
 				uring_log(loop));

@@ -54,7 +54,7 @@
 
 struct uring_loop {
 	struct io_uring ring;
-	struct uring_offload offload;
+	struct uring_offload offload, io_threads;
 	struct aio_ring *aio; /* instead of ring, or NULL */
 	uint32_t features;
 	uint32_t in_flight, in_flight_max;
@@ -122,7 +122,8 @@ int uring_loop_open(const struct uring_options *options, struct uring_loop **ret
 		ring_register_arena(l);
 	if (l->arena == NULL)
 		l->features &= ~(uint32_t)URING_FIXED_BUFFERS;
-	uring_offload_init(&l->offload, l);
+	uring_offload_init(&l->offload, l, "offload", 1);
+	uring_offload_init(&l->io_threads, l, "io", options->io_threads);
 	l->env.offload = &l->offload.port;
 	*ret_loop = l;
 	return 0;
@@ -143,6 +144,7 @@ void uring_loop_close(struct uring_loop **loop)
 	if (l == NULL)
 		return;
 	uring_offload_fini(&l->offload);
+	uring_offload_fini(&l->io_threads);
 	uring_net_stop(l->net);
 	/* What was canceled by the close of its owner comes back now. */
 	until = clock_now(l->env.clock).v + CLOSE_WAIT_NS;
@@ -160,6 +162,11 @@ void uring_loop_close(struct uring_loop **loop)
 		buf_pool_close(&l->env.bufs);
 	free(l);
 	*loop = NULL;
+}
+
+struct offload *uring_loop_io_threads(struct uring_loop *loop)
+{
+	return loop->io_threads.thread_count > 0 ? &loop->io_threads.port : NULL;
 }
 
 struct env *uring_loop_env(struct uring_loop *loop)

@@ -48,6 +48,7 @@ enum uring_io {
 struct uring_options {
 	uint32_t entries;	    /* submission slots; 0: 256 */
 	uint32_t poll_us;	    /* poll so long at most before sleeping (spin.c); 0: never */
+	uint32_t io_threads;	    /* for tls_use_threads */
 	bool coarse_clock;	    /* no step blocks, so steps can share a reading of the clock */
 	uint32_t mask;		    /* features to do without */
 	uint32_t unix_mode;	    /* of the unix sockets it listens on; 0: 0660 */
@@ -70,6 +71,7 @@ MUST_CHECK int uring_loop_open(const struct uring_options *options, struct uring
 void uring_loop_close(struct uring_loop **loop);
 
 struct env *uring_loop_env(struct uring_loop *loop);
+struct offload *uring_loop_io_threads(struct uring_loop *loop); /* NULL: it has none */
 uint32_t uring_loop_features(const struct uring_loop *loop);
 const char *uring_loop_io(
 	const struct uring_loop *loop); /* what is in use: "io_uring", "libaio", "threads" */

@@ -71,6 +71,7 @@ const struct net_ops uring_net_ops = {
 	.move = net_port_move,
 	.count_packets = socket_count_packets,
 	.backlog = socket_backlog,
+	.transfer_now = socket_transfer_now,
 	.tolerate_loss = socket_tolerate_loss,
 	.host_id = net_port_host_id,
 	.send_stream = socket_send_stream,

@@ -5,6 +5,8 @@
  * Each loop has one helper thread, which starts with the first request.  Requests run one at a time and complete
  * in order, so those of one owner can share a compression context.  The queue is bounded by the requests that
  * their owners embed.  If the thread cannot be started, the loop does the work.
+ *
+ * A loop's I/O threads are a second such port.  They share one queue, and keep no order.
  */
 #include "engine/os/uring/offload.h"
 
@@ -75,9 +77,10 @@ static bool start(struct uring_offload *o)
 	o->mailbox->receiver = &o->op;
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
-	if (pthread_create(&o->thread, NULL, work, o) == 0)
-		pthread_setname_np(o->thread, "offload");
-	else
+	while (o->started < o->thread_count &&
+	       pthread_create(&o->threads[o->started], NULL, work, o) == 0)
+		pthread_setname_np(o->threads[o->started++], o->name);
+	if (o->started == 0)
 		uring_mailbox_close(&o->mailbox);
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	return o->mailbox != NULL;
@@ -97,10 +100,14 @@ static void submit(struct offload *port, struct offload_req *req)
 	pthread_cond_signal(&o->submitted);
 }
 
-void uring_offload_init(struct uring_offload *o, struct uring_loop *loop)
+void uring_offload_init(struct uring_offload *o, struct uring_loop *loop, const char *name,
+			uint32_t thread_count)
 {
+	assert(thread_count <= OFFLOAD_THREADS_MAX);
 	*o = (struct uring_offload){.port = {submit},
 				    .loop = loop,
+				    .name = name,
+				    .thread_count = thread_count,
 				    .lock = PTHREAD_MUTEX_INITIALIZER,
 				    .submitted = PTHREAD_COND_INITIALIZER};
 	list_link_init(&o->wakeup.link);
@@ -113,8 +120,9 @@ void uring_offload_fini(struct uring_offload *o)
 	pthread_mutex_lock(&o->lock);
 	o->stopping = true;
 	pthread_mutex_unlock(&o->lock);
-	pthread_cond_signal(&o->submitted);
-	pthread_join(o->thread, NULL);
+	pthread_cond_broadcast(&o->submitted);
+	for (uint32_t i = 0; i < o->started; i++)
+		pthread_join(o->threads[i], NULL);
 	op_unqueue(&o->op);
 	uring_mailbox_close(&o->mailbox);
 }

@@ -250,6 +250,15 @@ int socket_descriptor(const struct net_conn *conn)
 	return c->fd;
 }
 
+uint32_t socket_transfer_now(struct net_conn *conn, bool sends, struct iovec buffer)
+{
+	int fd = container_of(conn, struct conn, conn)->fd;
+	ssize_t bytes = sends ? send(fd, buffer.iov_base, buffer.iov_len, MSG_DONTWAIT | MSG_NOSIGNAL)
+			      : recv(fd, buffer.iov_base, buffer.iov_len, MSG_DONTWAIT);
+
+	return bytes > 0 ? (uint32_t)bytes : 0;
+}
+
 /* --- requests --- */
 
 static struct stream_io *stream_io_init(struct conn *c, struct net_io_req *req)

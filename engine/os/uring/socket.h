@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/uio.h>
 
 #include "engine/base/attr.h"
 
@@ -31,6 +32,7 @@ bool socket_peer_closed(struct net_conn *conn);
 bool socket_count_packets(struct net_conn *conn, struct packet_counts *ret);
 bool socket_tolerate_loss(struct net_conn *conn);
 bool socket_backlog(struct net_conn *conn, struct net_backlog *ret);
+uint32_t socket_transfer_now(struct net_conn *conn, bool sends, struct iovec buffer);
 void socket_peer_name(struct net_conn *conn, char *text, uint32_t bytes);
 
 /* Its descriptor, still ours: to be lent to a driver of the kernel.  The loop stops watching it. */

@@ -53,7 +53,7 @@ def changes(s):
         "insecure": True, "metrics.listen": port[5], "webhook.url": f"http://{port[6]}/", "io": "libaio",
         "journal": "10%",
         "journal_max": "1GiB", "overcommit": "200%", "memory": "256MiB", "busy_poll": False, "xxh3": False,
-        "discard": False, "replication.compress": False,
+        "discard": False, "io_threads": 3, "replication.compress": False,
         "scrub.bandwidth": "1MiB", "protect.state": s.path("protect"), "hooks.directory": s.path(""),
         "hooks.timeout": "5s",
         "replication.bandwidth": "1MiB/s", "quorum.contacts": ["127.0.0.1:9"],

@@ -119,12 +119,34 @@ static void wire_peer_name(struct net_conn *c, char *text, uint32_t bytes)
 	snprintf(text, bytes, "wire:%d", c == &end_of(c)->wire->ends[0].conn);
 }
 
+static uint32_t wire_transfer_now(struct net_conn *c, bool send, struct iovec buffer)
+{
+	struct wire_end *e = end_of(c);
+	size_t n = buffer.iov_len;
+
+	n = e->wire->piece != 0 && e->wire->piece < n ? e->wire->piece : n;
+	n = !send && e->end - e->at < n ? e->end - e->at : n;
+	if (n == 0 || e->wire->is_cut)
+		return 0;
+	if (send) {
+		e->wire->passed += n;
+		wire_put(end_other(e), buffer.iov_base, n);
+		wire_deliver(end_other(e));
+	} else {
+		assert(e->recv == NULL);
+		memcpy(buffer.iov_base, e->data + e->at, n);
+		e->at += n;
+	}
+	return (uint32_t)n;
+}
+
 static const struct net_ops wire_ops = {
 	.send = wire_send,
 	.recv = wire_recv,
 	.shutdown = wire_shutdown,
 	.close = wire_close_end,
 	.peer_closed = wire_peer_closed,
+	.transfer_now = wire_transfer_now,
 	.peer_name = wire_peer_name,
 };
 

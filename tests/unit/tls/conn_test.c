@@ -381,6 +381,131 @@ START_TEST(keys_are_renewed_under_way)
 }
 END_TEST
 
+#define STREAM_BYTES (5u << 20)
+
+/* I/O threads that run when the test says so. */
+struct threads {
+	struct offload port;
+	struct offload_req *waiting;
+	uint32_t bursts;
+	uint8_t sent[STREAM_BYTES], received[2][STREAM_BYTES];
+};
+
+static void threads_submit(struct offload *port, struct offload_req *req)
+{
+	struct threads *t = container_of(port, struct threads, port);
+
+	req->next = t->waiting;
+	t->waiting = req;
+}
+
+static void threads_run(struct threads *t, struct pair *p)
+{
+	for (; t->waiting != NULL; t->waiting = t->waiting->next, t->bursts++)
+		offload_submit(NULL, t->waiting);
+	fake_run_for(p->f, MS_NS);
+}
+
+static struct threads *threads_open(struct pair *p)
+{
+	struct threads *t = calloc(1, sizeof(*t));
+
+	t->port.submit = threads_submit;
+	for (size_t i = 0; i < STREAM_BYTES; i++)
+		t->sent[i] = (uint8_t)(i * 2654435761u >> 13);
+	pair_open(p);
+	tls_use_threads(p->tls[1], &t->port);
+	talk(p);
+	return t;
+}
+
+static void start_stream_recv(struct pair *p, struct threads *t, uint32_t i, size_t offset)
+{
+	start_recv(p, i);
+	p->recv_iov[i] = (struct iovec){t->received[i] + offset, STREAM_BYTES - offset};
+}
+
+START_TEST(threads_carry_streams_both_ways_through_new_keys_and_full_sockets)
+{
+	struct pair p;
+	struct threads *t = threads_open(&p);
+	size_t got[2] = {0};
+
+	tls_use_threads(p.tls[0], &t->port);
+	p.wire.piece = (uint32_t[]){0, 50001, 3001}[_i];
+	for (uint32_t i = 0; i < 2; i++) {
+		p.tls[i]->opts.rekey_bytes = 100000;
+		start_send(&p, i, t->sent, STREAM_BYTES);
+		start_stream_recv(&p, t, i, 0);
+	}
+	for (uint32_t turn = 0; got[0] + got[1] < 2 * STREAM_BYTES; turn++) {
+		uint32_t i = turn % 2;
+
+		ck_assert_uint_lt(turn, 10000);
+		threads_run(t, &p);
+		if (got[i] == STREAM_BYTES || completion_armed(&p.recv[i].done))
+			continue;
+		ck_assert_int_gt(p.recv[i].done.rc, 0);
+		got[i] += (size_t)p.recv[i].done.rc;
+		if (got[i] < STREAM_BYTES)
+			start_stream_recv(&p, t, i, got[i]);
+	}
+	for (uint32_t i = 0; i < 2; i++) {
+		ck_assert_int_eq(fake_wait(p.f, &p.send_wait[i]), 0);
+		ck_assert(memcmp(t->sent, t->received[i], STREAM_BYTES) == 0);
+	}
+	ck_assert_uint_ge(t->bursts, 6);
+	talk(&p); /* without running the threads */
+	pair_close(&p);
+	free(t);
+}
+END_TEST
+
+static struct threads *receive_in_a_thread(struct pair *p)
+{
+	struct threads *t = threads_open(p);
+
+	start_send(p, 0, t->sent, STREAM_BYTES);
+	ck_assert_int_eq(fake_wait(p->f, &p->send_wait[0]), 0);
+	start_stream_recv(p, t, 1, 0);
+	fake_run_for(p->f, MS_NS);
+	ck_assert_ptr_nonnull(t->waiting);
+	return t;
+}
+
+START_TEST(a_shutdown_waits_for_the_thread_and_drops_what_it_has_read)
+{
+	struct pair p;
+	struct threads *t = receive_in_a_thread(&p);
+
+	net_shutdown(p.conns[1]);
+	fake_run_for(p.f, MS_NS);
+	ck_assert(net_peer_closed(p.conns[1]) && completion_armed(&p.recv[1].done));
+	ck_assert_int_eq(net_peer_named(p.conns[1], "west"), NET_NAMED_SO);
+	threads_run(t, &p);
+	ck_assert_int_eq(fake_wait(p.f, &p.recv_wait[1]), -ERR_CLOSED);
+	start_recv(&p, 0);
+	ck_assert_int_eq(fake_wait(p.f, &p.recv_wait[0]), 0);
+	pair_close(&p);
+	free(t);
+}
+END_TEST
+
+START_TEST(a_corrupt_record_that_a_thread_reads_breaks_the_connection)
+{
+	struct pair p;
+	struct threads *t = receive_in_a_thread(&p);
+
+	p.wire.ends[1].data[10 * TLS_RECORD_BYTES] ^= 1;
+	threads_run(t, &p);
+	ck_assert_int_eq(fake_wait(p.f, &p.recv_wait[1]), 9 * TLS_RECORD_BYTES);
+	start_recv(&p, 1);
+	ck_assert_int_eq(fake_wait(p.f, &p.recv_wait[1]), -ERR_PROTOCOL);
+	pair_close(&p);
+	free(t);
+}
+END_TEST
+
 static void ssl_show(SSL *ssl, const struct pki_pair *pair)
 {
 	BIO *cert = BIO_new_mem_buf(pair->cert, -1), *key = BIO_new_mem_buf(pair->key, -1);
@@ -615,6 +740,9 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(t, a_handshake_that_does_not_go_on_ends);
 	tcase_add_test(t, many_pieces_arrive_in_order_in_full_records);
 	tcase_add_test(t, keys_are_renewed_under_way);
+	tcase_add_loop_test(t, threads_carry_streams_both_ways_through_new_keys_and_full_sockets, 0, 3);
+	tcase_add_test(t, a_shutdown_waits_for_the_thread_and_drops_what_it_has_read);
+	tcase_add_test(t, a_corrupt_record_that_a_thread_reads_breaks_the_connection);
 	tcase_add_test(t, an_nbd_client_may_have_a_certificate);
 	tcase_add_test(t, a_user_believes_only_who_is_named_as_the_address);
 	tcase_add_test(t, a_client_may_want_small_records);
