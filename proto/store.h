@@ -374,7 +374,12 @@ struct disk_snapshot {
 	uint32_t group; /* index in the group table */
 	uint32_t kind;
 	uint8_t snapshot[16];
-	uint8_t source[16]; /* CLONE_BASE: the group whose snapshot `group` began as; else zero */
+	union {
+		uint8_t source[16]; /* CLONE_BASE: the group whose snapshot `group` began as */
+		struct {
+			uint64_t duplicate_blocks, duplicates_since; /* SNAPSHOT */
+		};
+	};
 	uint64_t lsn, time;
 	uint32_t flags; /* enum record_snap_flag */
 	uint32_t state; /* DISK_SNAPSHOT_* bits */

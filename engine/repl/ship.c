@@ -479,7 +479,8 @@ static bool ship_next_delta(struct ship *h)
 	d->from = h->source->from;
 	d->to = h->source->to;
 	d->volume = full->volumes[h->volume_index].uuid;
-	d->by_checksum = false;
+	d->by_checksum = h->counting; /* good enough for the progress */
+	d->by_content = !h->counting;
 	d->run_count = 0;
 	h->run = 0;
 	h->run_done = 0;

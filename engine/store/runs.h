@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/store/runs.h: what a range of a volume is made of, or what has changed in it since a snapshot:
- * told by index and map, no content is read.
+ * told by index and map, without reading content unless that is asked for.
  */
 #ifndef TS_STORE_RUNS_H
 #define TS_STORE_RUNS_H
@@ -35,6 +35,7 @@ struct replica_runs {
 	uint32_t volume;
 	uint64_t block, count;
 	struct snapshot *since; /* NULL: what the range is made of */
+	bool by_content; /* blocks that may only have moved since then are read and compared */
 	struct run *runs;	/* the caller's memory */
 	uint32_t runs_max;	/* 1.. */
 	uint32_t run_count;	/* out */
@@ -44,6 +45,7 @@ struct replica_runs {
 	uint64_t at;
 	uint32_t leaves, loads;
 	struct leaf *held;
+	struct block_match *match;
 	struct timer breath;
 	void *private[8];
 };

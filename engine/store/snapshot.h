@@ -235,6 +235,7 @@ void replica_snapshot_owned(struct replica *r, struct snapshot_owned *q);
  * block that was written again with the content it had, or moved, is in the delta.
  * by_checksum: equal XXH3 checksums are taken for equal content, too, wherever it lies.  For showing
  * what differs, not for copying: of blocks written anew one in 2^32 keeps its checksum by chance.
+ * by_content: other blocks with equal checksums are read, and left out if they are equal.
  * A volume only in `to` differs from nothing; one only in `from` is discarded whole, by one run.
  * done: 0, -ERR_NOT_FOUND (volume in neither), -ERR_CORRUPT, -ERR_IO.
  */
@@ -249,7 +250,7 @@ struct snapshot_delta {
 	struct completion done;
 	struct snapshot *from, *to; /* open until done */
 	struct uuid volume;
-	bool by_checksum;
+	bool by_checksum, by_content;
 	uint64_t block; /* in: where to go on, 0 first; out: for the next call */
 	struct delta_run runs[DELTA_RUNS_MAX];
 	uint32_t run_count;

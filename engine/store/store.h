@@ -157,6 +157,8 @@ struct store_status {
 	uint64_t recovery_read_bytes;
 	uint64_t checkpoint_seq;
 	uint32_t stalled_replicas; /* destage_stall.h */
+	uint32_t map_miss_percent; /* of recent reads, with a full map cache */
+	uint64_t duplicate_bytes;  /* that merging has added to snapshots, at most */
 	bool has_chunks_for_replica;
 	bool shares; /* snapshots, clones or trees being given back: overwriting may take room */
 	bool failed;

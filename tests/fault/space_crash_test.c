@@ -120,6 +120,8 @@ START_TEST(power_can_fail_at_any_io)
 	for (nth = 1; stopped; nth += fault_every(1)) {
 		struct rb *b = scattered(nth);
 
+		if (_i == 1) /* the blocks that move are shared */
+			ck_assert_int_eq(sb_create(b, 2), 0);
 		b->f->sim_disk->faults.stop_nth = nth;
 		merge_and_resize_journal(b);
 		stopped = b->f->sim_disk->faults.stopped;
@@ -269,7 +271,7 @@ int main(int argc, char **argv)
 	tcase_set_timeout(c, 500);
 	tcase_add_test(c, power_can_fail_at_any_io_of_the_upgrade);
 	tcase_add_test(c, packed_blocks_are_read_together_and_merged_after_the_snapshot_is_gone);
-	tcase_add_test(c, power_can_fail_at_any_io);
+	tcase_add_loop_test(c, power_can_fail_at_any_io, 0, 2);
 	tcase_add_loop_test(c, corrupt_address_page_is_read_from_its_copy_or_reported, 0, 2);
 	tcase_add_test(c, corrupt_header_of_a_skipped_segment_loses_nothing);
 	tcase_add_test(c, corrupt_header_after_a_restart_is_not_taken_for_the_end);

@@ -76,6 +76,7 @@ static void delta_of_volume(struct ss *s, struct ends *e, const struct uuid *uui
 	d->to = s->held;
 	d->volume = *uuid;
 	d->by_checksum = e->exact;
+	d->by_content = true;
 	while (!d->end && well(s)) {
 		op_init(&s->wait.op, s->env->ready, nothing_step);
 		completion_arm(&d->done, &s->wait.op, 1);

@@ -53,7 +53,7 @@ static void runs_of_volume(struct ss *s, uint32_t slot, const struct model_volum
 			   struct snapshot *since)
 {
 	static struct run runs[RUNS_MAX];
-	struct replica_runs q = {.volume = slot, .since = since, .runs = runs};
+	struct replica_runs q = {.volume = slot, .since = since, .by_content = true, .runs = runs};
 	uint64_t at = 0;
 
 	while (at < now->blocks && well(s)) {

@@ -43,6 +43,8 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	m->reclaimable = r->failed ? 0 : r->reclaimable_bytes;
 	m->size = r->bytes;
 	m->used = r->used_bytes;
+	m->duplicated = r->duplicate_bytes;
+	m->map_miss_percent = r->map_miss_percent;
 	m->journal_size = r->journal_bytes;
 	m->journal_used = r->journal_used_bytes;
 	m->incarnation = r->incarnation;

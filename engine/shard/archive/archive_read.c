@@ -29,6 +29,7 @@
 #include "engine/base/log.h"
 #include "engine/base/pack.h"
 #include "engine/base/vformat.h"
+#include "engine/shard/archive/archive_base.h"
 #include "engine/shard/ops/command.h"
 #include "engine/port/random.h"
 #include "engine/store/labels.h"
@@ -86,6 +87,7 @@ struct archive_read {
 	struct archive_end end, counted;
 	struct label_set labels;
 	struct snapshot *base;
+	struct base_check base_check;
 	struct snapshot_delta excess;	     /* data of the base beyond the new end of a volume */
 	uint32_t excess_volumes, excess_run; /* volumes begun; next run of the last one */
 	struct replica *staging;
@@ -353,13 +355,18 @@ static int base_opened(struct archive_read *a)
 
 static int base_known(struct archive_read *a)
 {
-	bool same = a->digest.done.rc == 0 && a->digest.digest == snapshot_digest(a->base) &&
-		    snapshot_is_current(a->base);
+	int rc = a->digest.done.rc;
 
-	if (a->digest.done.rc < 0)
-		return fail(a, a->digest.done.rc, "cannot read group %s: %s", a->begin.group_name,
-			    err_text(a->digest.done.rc));
-	if (!same)
+	if (rc == 0 && a->digest.digest != snapshot_digest(a->base))
+		rc = BASE_OUTDATED;
+	else if (rc == 0)
+		rc = base_check_step(&a->base_check, replica_find(a->store, &a->begin.group), a->base,
+				     &a->op, BIT_STORE);
+	if (rc < 0)
+		return fail(a, rc, "cannot read group %s: %s", a->begin.group_name, err_text(rc));
+	if (rc == BASE_PENDING)
+		return 1;
+	if (rc == BASE_OUTDATED)
 		return fail(a, -ERR_INVALID,
 			    "cannot import: the archive's base %s@%s is not the group's newest "
 			    "content at this site; import the archives in order",

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 backup_sources = files(
+  'archive_base.c',
   'archive_read.c',
   'archive_space.c',
   'archive_resume.c',

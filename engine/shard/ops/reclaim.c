@@ -609,6 +609,12 @@ static uint64_t missing_headroom(struct conductor *c)
 				       store_writable_bytes(c->store));
 	uint64_t now = now_ns(c);
 
+	if (missing > 0) { /* merging must not cause a purge */
+		struct store_status status;
+
+		store_status_brief(c->store, &status);
+		missing = sub_or_zero(missing, status.duplicate_bytes);
+	}
 	if (missing == 0 || a_copy_is_under_way(c)) {
 		x->almost_full_since.v = 0;
 		return 0;

@@ -29,6 +29,8 @@ void store_report_read(const struct conductor *c, const struct store *store,
 		.bytes = st.bytes,
 		.reclaimable_bytes = conductor_reclaimable_bytes(c),
 		.used_bytes = st.used_bytes,
+		.duplicate_bytes = st.duplicate_bytes,
+		.map_miss_percent = st.map_miss_percent,
 		.journal_bytes = st.journal_bytes,
 		.journal_used_bytes = st.journal_used_bytes,
 		.index_entries = st.index_entries,
@@ -65,6 +67,9 @@ void store_report_add(struct store_report *total, const struct store_report *r)
 	total->bytes += r->bytes;
 	total->reclaimable_bytes += r->reclaimable_bytes;
 	total->used_bytes += r->used_bytes;
+	total->duplicate_bytes += r->duplicate_bytes;
+	if (r->map_miss_percent > total->map_miss_percent)
+		total->map_miss_percent = r->map_miss_percent;
 	total->journal_bytes += r->journal_bytes;
 	total->journal_used_bytes += r->journal_used_bytes;
 	total->index_entries += r->index_entries;

@@ -16,7 +16,8 @@ struct store_report {
 	struct {
 		uint64_t live, snapshots, journal, metadata, reserved, writable, provisioned, limit;
 	} usage;
-	uint64_t reclaimable_bytes;
+	uint64_t reclaimable_bytes, duplicate_bytes;
+	uint32_t map_miss_percent;
 	uint64_t snapshot_volumes, snapshot_volumes_max;
 	const char *snapshot_limit; /* why no snapshot can be created, or NULL */
 	uint64_t grow_done_bytes, grow_total_bytes;

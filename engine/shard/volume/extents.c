@@ -45,6 +45,7 @@ bool extents_start(struct volume_io *io)
 		.block = s->begin,
 		.count = s->end - s->begin,
 		.since = since == NULL ? NULL : since->snap,
+		.by_content = true,
 		.runs = (struct run *)(void *)volume_look_extents(q, s->context),
 		.runs_max = q->one ? 1 : volume_look_room(q->count)};
 	completion_arm(&s->runs.done, &io->op, W_READ);

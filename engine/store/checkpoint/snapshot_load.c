@@ -57,6 +57,7 @@ static struct snapshot *snapshot_decode(const struct disk_snapshot *d, uint32_t 
 	snap->lsn.v = d->lsn;
 	snap->time.v = d->time;
 	snap->flags = d->flags;
+	snap->duplicates = (struct snapshot_duplicates){d->duplicate_blocks, {d->duplicates_since}};
 	snap->pinned = (d->state & DISK_SNAPSHOT_PINNED) != 0;
 	snap->listed = (d->state & DISK_SNAPSHOT_DELETED) == 0;
 	snap->anchor = (d->state & DISK_SNAPSHOT_ANCHOR) != 0;

@@ -75,6 +75,8 @@ static void snapshot_encode(const struct snapshot *snap, struct disk_snapshot *d
 	d->flags = snap->flags;
 	d->lsn = snap->lsn.v;
 	d->time = snap->time.v;
+	d->duplicate_blocks = snap->duplicates.blocks;
+	d->duplicates_since = snap->duplicates.since.v;
 	memcpy(d->snapshot, snap->uuid.b, sizeof(d->snapshot));
 	memcpy(d->name, snap->name, sizeof(d->name));
 }

@@ -28,6 +28,7 @@
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/destage/merge.h"
+#include "engine/store/snapshot/block_match.h"
 #include "engine/store/destage/past.h"
 #include "engine/store/record.h"
 #include "engine/store/repair/rewrite.h"
@@ -112,6 +113,7 @@ int store_create(struct env *env, struct disk *disk, const struct store_opts *op
 	for (uint32_t i = 0; i < UUID_BUCKETS; i++)
 		list_init(&s->buckets[i]);
 	list_init(&s->ghosts);
+	list_init(&s->block_matches);
 	list_init(&s->makers);
 	list_init(&s->forgotten);
 	list_init(&s->stage_makers);
@@ -212,6 +214,7 @@ void store_free(struct store **sp)
 	twins_close(&s->twins);
 	past_close(&s->past);
 	merge_close(&s->merge);
+	block_matches_free(s);
 	fold_close(&s->fold);
 	checkpoint_close(&s->checkpoint);
 	beside_close(&s->beside);
@@ -353,6 +356,8 @@ void store_status_brief(const struct store *s, struct store_status *ret)
 	ret->recovery_read_bytes = s->recovery_read_bytes;
 	ret->checkpoint_seq = checkpoint_seq(&s->progress);
 	ret->stalled_replicas = store_stalled_replicas(s);
+	ret->map_miss_percent = read_stats_miss_percent(&s->read_stats);
+	ret->duplicate_bytes = s->snapshots.duplicate_blocks * BLOCK_BYTES;
 	ret->failed = s->failed;
 }
 

@@ -5,7 +5,11 @@
  * A block that was written while a snapshot held its place is packed elsewhere.  Once the snapshot
  * is gone, we move the block back, so that sequential reads are sequential on the disk again and
  * the chunks used for packing become empty.  If its place has been reused, we move the whole entry
- * to an empty chunk.  Shared blocks never move, and shared subtrees are not even read.
+ * to an empty chunk.
+ *
+ * A volume with backups always has a newer snapshot that shares the block.  So the round after a
+ * snapshot was freed also moves shared blocks back, as far as duplicates.c allows.  It reads only the
+ * shared subtrees that were written after that snapshot, and other rounds read none.
  *
  * A round visits each volume that may have such blocks.  It also converts leaves that hold whole
  * chunks, and recounts the blocks that a thick volume can overwrite in place, or a new clone that may
@@ -17,11 +21,13 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/port/clock.h"
 #include "engine/store/admission.h"
 #include "engine/store/destage/fold.h"
 #include "engine/store/destage/fold_batch.h"
 #include "engine/store/map/map_edit.h"
+#include "engine/store/snapshot/duplicates.h"
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
@@ -33,6 +39,7 @@
 #define TURN_LEAVES 32u /* no more than one destaging batch takes */
 #define TURN_BLOCKS 1024u
 #define TURNS_PER_CHECKPOINT 16u
+#define PATH_BLOCKS 4u	       /* both copies of a leaf and of its address page */
 #define RELOCATE_BLOCKS_MIN 4u /* a sparser entry gains nothing from a chunk of its own */
 
 enum merge_wait { WAIT_LOAD = 1, WAIT_BATCH = 2 };
@@ -53,6 +60,7 @@ struct merge {
 	struct replica *r;
 	uint32_t slot, leaves, count;
 	bool moving, changed;
+	uint64_t allowance, duplicates; /* blocks; without an allowance, no shared block moves */
 	struct map *maps[VOLUMES_MAX];
 	struct leaf_load load;
 	struct index_item items[TURN_BLOCKS];
@@ -128,6 +136,37 @@ bool merge_wants_turn(struct merge *m)
 	return m->running;
 }
 
+/* Leave the remaining shared blocks to the round after the next snapshot is freed. */
+static void shared_postpone(struct merge *m)
+{
+	struct vacated *v = &m->r->snaps.vacated;
+
+	v->since = lsn_min(v->since, v->round_since);
+	m->allowance = 0;
+}
+
+static void shared_begin_turn(struct merge *m, const struct map *map)
+{
+	struct vacated *v = &m->r->snaps.vacated;
+
+	m->allowance = m->duplicates = 0;
+	if (v->round != m->round) {
+		v->round = m->round;
+		v->round_since.v = UINT64_MAX;
+		if (v->due && !store_gives_back(m->s)) {
+			v->round_since = v->since;
+			v->since.v = UINT64_MAX;
+			v->due = false;
+		}
+	}
+	if (v->round_since.v == UINT64_MAX || map->usage.merged)
+		return;
+	m->allowance = duplicates_allowance(m->s);
+	if (m->allowance < CHUNK_BLOCKS + PATH_BLOCKS || !duplicates_are_temporary(m->r, m->slot) ||
+	    space_spare_pages(m->s->space) < m->s->ledger.pages + TURN_LEAVES * PATH_BLOCKS * 2)
+		shared_postpone(m);
+}
+
 /* The blocks of entry i that should move now. */
 static uint16_t entry_moves(struct merge *m, const struct leaf *l, uint32_t i, uint16_t unshared)
 {
@@ -136,8 +175,11 @@ static uint16_t entry_moves(struct merge *m, const struct leaf *l, uint32_t i, u
 
 	if (away == 0)
 		return 0;
+	if (m->allowance > 0 && m->duplicates + CHUNK_BLOCKS + PATH_BLOCKS > m->allowance)
+		shared_postpone(m);
 	if (c->chunk != DISK_NONE)
-		back = away & unshared & space_vacant(m->s->space, c->chunk);
+		back = away & (m->allowance > 0 ? WHOLE_CHUNK : unshared) &
+		       space_vacant(m->s->space, c->chunk);
 	if (back == away || mask_count(stored) < RELOCATE_BLOCKS_MIN ||
 	    mask_count(stored) < leaf_chunk_blocks_min(l))
 		return back;
@@ -147,7 +189,8 @@ static uint16_t entry_moves(struct merge *m, const struct leaf *l, uint32_t i, u
 	return back;
 }
 
-static void entry_gather(struct merge *m, const struct leaf *l, uint32_t i, uint16_t moves)
+/* Returns false if the blocks cannot move now. */
+static bool entry_gather(struct merge *m, const struct leaf *l, uint32_t i, uint16_t moves)
 {
 	uint64_t need = store_admitted_bytes(m->s) + 2ull * TURN_BLOCKS * BLOCK_BYTES;
 	uint32_t count = m->count;
@@ -162,7 +205,7 @@ static void entry_gather(struct merge *m, const struct leaf *l, uint32_t i, uint
 		if (index_get(m->r->index, m->slot, block).kind != INDEX_NONE ||
 		    space_free_bytes(m->s->space) < need) {
 			l->page.map->recount.merged = false;
-			return;
+			return false;
 		}
 		m->items[count++] = (struct index_item){.volume = m->slot,
 							.kind = INDEX_DATA,
@@ -173,43 +216,54 @@ static void entry_gather(struct merge *m, const struct leaf *l, uint32_t i, uint
 							.checksum = place.checksum};
 	}
 	m->count = count;
+	return true;
 }
 
 static void leaf_visit(struct merge *m, struct leaf *l)
 {
 	const struct disk_leaf *leaf = cpage_leaf(&l->page);
+	bool is_private = leaf_is_private(l);
+	uint32_t count = m->count;
 
 	for (uint32_t i = 0; i < LEAF_CHUNKS; i++) {
 		const struct disk_chunk *c = &leaf->chunks[i];
-		uint16_t unshared = leaf_unshared(l, i, WHOLE_CHUNK);
+		uint16_t unshared = is_private ? leaf_unshared(l, i, WHOLE_CHUNK) : 0, moves;
 
 		if (leaf->flags != LEAF_BY_BLOCK && c->chunk != DISK_NONE &&
 		    c->valid != WHOLE_CHUNK) {
-			leaf_count_by_block(l);
-			m->changed = true;
+			if (is_private)
+				leaf_count_by_block(l);
+			m->changed |= is_private;
+			l->page.map->recount.merged &= is_private;
 		}
 		l->page.map->recount.owned_blocks += mask_count(unshared);
-		entry_gather(m, l, i, entry_moves(m, l, i, unshared));
+		moves = entry_moves(m, l, i, unshared);
+		if (entry_gather(m, l, i, moves))
+			m->duplicates += mask_count(moves & (uint16_t)~unshared);
 	}
+	if (!is_private && m->count > count)
+		m->duplicates += PATH_BLOCKS;
 }
 
-/* The end of the shared subtree that contains this leaf, as far as the cache shows; or leaf_no. */
-static uint64_t shared_end(const struct map *map, uint64_t leaf_no)
+/* The end of a shared subtree with this leaf and nothing to move, as far as the cache shows; or leaf_no. */
+static uint64_t shared_end(const struct merge *m, const struct map *map, uint64_t leaf_no)
 {
-	uint64_t address = map->root.address;
+	struct disk_inner_entry entry = {.address = map->root.address, .newest = UINT64_MAX};
+	bool shared = false;
 
 	for (uint32_t level = map->depth;; level--) {
 		uint32_t shift = level * MAP_FAN_SHIFT;
 		const struct cpage *p = cache_find(map->cache, map, level, leaf_no >> shift);
+		uint64_t address = p != NULL ? p->address : entry.address;
 
-		address = p != NULL ? p->address : address;
-		if (address != DISK_NONE && space_refs(map->cache->opts.space, address) > 1)
+		shared |= address != DISK_NONE && space_refs(map->cache->opts.space, address) > 1;
+		if (shared &&
+		    (m->allowance == 0 || entry.newest < m->r->snaps.vacated.round_since.v))
 			return ((leaf_no >> shift) + 1) << shift;
 		if (p == NULL || p->loading || level == 0)
 			return leaf_no;
-		address = ((const struct disk_inner *)(const void *)p->image)
-				  ->entries[(leaf_no >> (shift - MAP_FAN_SHIFT)) % MAP_FAN]
-				  .address;
+		entry = ((const struct disk_inner *)(const void *)p->image)
+				->entries[(leaf_no >> (shift - MAP_FAN_SHIFT)) % MAP_FAN];
 	}
 }
 
@@ -221,7 +275,7 @@ static bool map_step(struct merge *m, struct map *map)
 	struct leaf *l;
 
 	if (end == at->leaf_no) {
-		end = m->load.done.rc < 0 ? at->leaf_no + 1 : shared_end(map, at->leaf_no);
+		end = m->load.done.rc < 0 ? at->leaf_no + 1 : shared_end(m, map, at->leaf_no);
 		at->merged &= end == at->leaf_no;
 	}
 	m->load.done.rc = 0;
@@ -244,14 +298,32 @@ static bool map_step(struct merge *m, struct map *map)
 	return true;
 }
 
+/* Moves take the disk from the clients of every group. */
+static bool clients_are_active(const struct merge *m)
+{
+	uint64_t last = m->r->commit_time.v;
+
+	if (m->moving) {
+		last = max_u64(last, m->s->read_stats.last.v);
+		FOR_EACH_ACTIVE(e, m->s)
+			last = max_u64(last, e->r->commit_time.v);
+	}
+	return now_ns(m) < last + BUSY_NS;
+}
+
 static void turn_end(struct merge *m, struct map *map)
 {
 	struct completion *done = m->done;
 
 	if (m->moving && m->moved.rc == -ERR_IO)
 		store_fail(m->s, -ERR_IO, "write of merged data");
-	if (m->moving && (m->moved.rc < 0 || fold_batch_more(m->batch)))
+	if (m->moving && (m->moved.rc < 0 || fold_batch_more(m->batch))) {
 		map->recount.merged = false;
+		shared_postpone(m);
+	}
+	if (m->moving && m->moved.rc == 0 && !replica_is_deleted(m->r))
+		duplicates_charge(m->r, (struct snapshot_duplicates){
+						m->duplicates, m->r->snaps.vacated.round_since});
 	if (map->recount.leaf_no == UINT64_MAX) {
 		map_note_change(map);
 		map->usage.owned_blocks = map->recount.owned_blocks;
@@ -261,9 +333,9 @@ static void turn_end(struct merge *m, struct map *map)
 		usage_refresh(m->s);
 	}
 	m->changes += m->changed || m->moving;
-	/* Take at most half of the time, and a twentieth while the group is being written. */
-	m->resume.v = now_ns(m) + (now_ns(m) - m->began.v + MS_NS) *
-					  (now_ns(m) < m->r->commit_time.v + BUSY_NS ? 19 : 1);
+	/* Take at most half of the time, and a twentieth while clients are active. */
+	m->resume.v =
+		now_ns(m) + (now_ns(m) - m->began.v + MS_NS) * (clients_are_active(m) ? 19 : 1);
 	replica_release(m->r);
 	m->done = NULL;
 	completion_fire(done, 0);
@@ -304,6 +376,7 @@ void merge_turn(struct merge *m, struct fold_batch *batch, struct completion *do
 	m->done = done;
 	m->leaves = m->count = 0;
 	m->moving = m->changed = false;
+	shared_begin_turn(m, map);
 	op_wake(&m->op);
 }
 

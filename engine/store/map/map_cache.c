@@ -176,6 +176,7 @@ struct cpage *cache_slot_take(struct map_cache *c)
 
 	if (list_empty(&c->free) && c->page_count < c->page_count_max)
 		slot_add(c);
+	c->has_evicted |= list_empty(&c->free);
 	p = slot_evict(c);
 	if (p != NULL)
 		memset(p->image, 0, PAGE_BYTES);

@@ -27,6 +27,7 @@
 #include "engine/store/common/gather.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/repair/rewrite.h"
 #include "engine/store/snapshot/snapshot_state.h"
 
@@ -182,6 +183,10 @@ static int read_plan(struct replica_read *rd, struct read_job *job)
 		leaf_unpin(leaf);
 	if (rc != -ERR_AGAIN)
 		return rc;
+	/* A scan misses at the start of each leaf, with any cache. */
+	if (wait_of(rd)->snap == NULL && !rd->no_repair && rd->block > leaf_no * LEAF_BLOCKS &&
+	    r->s->cache->has_evicted)
+		r->s->read_stats.map_misses++;
 	completion_arm(&job->load.done, &rd->op, WAIT_LOAD);
 	job->load.leaf_no = leaf_no;
 	job->load.level = 0; /* the job may have served replica_compare.c */
@@ -485,6 +490,8 @@ static void read_begin(struct replica *r, struct snapshot *snap, struct replica_
 
 void replica_read(struct replica *r, struct replica_read *rd)
 {
+	if (!rd->no_repair)
+		read_stats_count(&r->s->read_stats, clock_now(r->env->clock));
 	read_begin(r, NULL, rd);
 }
 

@@ -22,6 +22,7 @@
 #include "engine/store/common/breath.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/state/replica_state.h"
+#include "engine/store/snapshot/block_match.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/state/store_parts.h"
 
@@ -30,6 +31,7 @@
 #define LEAVES_PER_STEP 32u
 #define TURN 65536u /* leaves passed over, or LEAVES_PER_STEP looked at */
 #define LOADS_MAX 64u
+#define MATCH_LEAVES 16u /* what a comparison of blocks counts as */
 
 enum fill { FILL_DONE, FILL_LOADING, FILL_TURN }; /* or negative */
 
@@ -62,6 +64,7 @@ static void runs_begin(struct replica *r, struct snapshot *snap, struct replica_
 	q->at = q->block;
 	q->run_count = q->leaves = q->loads = 0;
 	q->held = NULL;
+	q->match = NULL;
 	op_init(&q->op, r->env->ready, runs_step);
 	read_wait_begin(r, wait_of(q), &q->op);
 	wait_of(q)->snap = snap;
@@ -94,6 +97,7 @@ static void runs_step(struct op *op)
 	if (rc > 0)
 		return; /* wait: a page, our next turn */
 	leaf_release(&q->held);
+	block_match_free(&q->match);
 	read_wait_end(q->r, w);
 	completion_fire(&q->done, rc);
 }
@@ -174,7 +178,7 @@ static int runs_fill(struct replica_runs *q)
 		rc = runs_pass(q, &s);
 		if (rc != 0 || q->at != before || s.full)
 			continue;
-		if (q->leaves == RUNS_LEAVES_MAX)
+		if (q->leaves >= RUNS_LEAVES_MAX && q->run_count > 0)
 			break; /* enough for one call */
 		rc = runs_leaf(q, &s);
 	}
@@ -231,12 +235,34 @@ static void leaf_release(struct leaf **l)
 	*l = NULL;
 }
 
+/* Compare the next blocks below `end` that may only have moved.  Returns false without memory. */
+static bool match_start(struct replica_runs *q, const struct leaf *now, const struct leaf *then,
+			uint64_t end)
+{
+	bool journal = journal_has(q, q->at / LEAF_BLOCKS);
+
+	if (!block_match_begin(q->r->s, &q->match))
+		return false;
+	for (uint64_t block = q->at; block < end; block++) {
+		struct block_pair pair = {block, place_at(then, block), place_at(now, block)};
+
+		if (journal && index_get(q->r->index, q->volume, block).kind != INDEX_NONE)
+			continue; /* destaging can overwrite it, and its checksum can stay */
+		if (!block_match_add(q->match, &pair) ||
+		    (q->runs_max == 1 && block_match_result(NULL, &pair) == MATCH_DIFFERENT))
+			break;
+	}
+	block_match_run(q->match, &q->op, WAIT_LOAD);
+	return true;
+}
+
 /* The blocks of one leaf, one by one. */
 static int runs_leaf(struct replica_runs *q, struct sides *s)
 {
 	uint64_t leaf_no = q->at / LEAF_BLOCKS, end = (leaf_no + 1) * LEAF_BLOCKS;
 	struct leaf *now = NULL, *then = NULL;
 	bool journal = journal_has(q, leaf_no);
+	int rc = FILL_DONE;
 
 	if (s->then != NULL && map_leaf_get(s->then, leaf_no, &then) < 0)
 		return runs_load(q, s->then, leaf_no, 0);
@@ -249,17 +275,24 @@ static int runs_leaf(struct replica_runs *q, struct sides *s)
 	while (q->at < end && !s->full) {
 		struct index_hit hit = {.kind = INDEX_NONE};
 		struct block_place is = place_at(now, q->at), was = place_at(then, q->at);
+		enum match_result match = MATCH_DIFFERENT;
 
 		if (journal)
 			hit = index_get(q->r->index, q->volume, q->at);
-		s->full = !run_add(q, 1, block_flags(q, &hit, &is, &was));
+		if (q->by_content && then != NULL && hit.kind == INDEX_NONE)
+			match = block_match_result(q->match, &(struct block_pair){q->at, was, is});
+		if (match == MATCH_UNKNOWN && match_start(q, now, then, end)) {
+			rc = FILL_LOADING;
+			break;
+		}
+		s->full = !run_add(q, 1, match == MATCH_EQUAL ? 0 : block_flags(q, &hit, &is, &was));
 	}
 	leaf_release(&now);
 	leaf_release(&then);
 	leaf_release(&q->held);
-	q->leaves++;
+	q->leaves += rc == FILL_DONE ? 1 : MATCH_LEAVES;
 	s->turn += TURN / LEAVES_PER_STEP;
-	return 0;
+	return rc;
 }
 
 static uint32_t block_flags(const struct replica_runs *q, const struct index_hit *hit,

@@ -22,6 +22,7 @@
 #include "engine/port/clock.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/map/map_cache.h"
+#include "engine/store/snapshot/block_match.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/state/replica_state.h"
 
@@ -30,11 +31,13 @@
 #define AHEAD_INNER 2u	/* on each level above */
 #define HELD_MAX (2u * (MAP_DEPTH_MAX + 1))
 #define LEAVES_PER_STEP 64u
+#define MATCHES_MAX 32u /* in one call, which cannot be canceled; it may then have no runs */
 #define RETRY_NS (5 * MS_NS)
 
 #define BIT_LOAD(i) (1u << (i))
 #define BIT_TIMER (1u << DELTA_LOADS)
-_Static_assert(DELTA_LOADS < 32, "a bit for each load and one for the timer");
+#define BIT_MATCH (2u << DELTA_LOADS)
+_Static_assert(DELTA_LOADS < 31, "a bit for each load, the timer and a comparison");
 _Static_assert(DELTA_LOADS <= CACHE_LOADS_MIN, "reads ahead do not starve the cache");
 
 enum delta_side { SIDE_FROM, SIDE_TO, SIDES };
@@ -64,6 +67,8 @@ struct delta_state {
 	struct cpage *held[HELD_MAX], *before[HELD_MAX]; /* DL3 */
 	uint32_t held_count, before_count;
 	struct delta_load loads[DELTA_LOADS];
+	struct block_match *match;
+	uint32_t matches;
 };
 _Static_assert(sizeof(struct delta_state) <= sizeof(((struct snapshot_delta *)0)->private),
 	       "private");
@@ -125,6 +130,8 @@ static void delta_step(struct op *op)
 		st->rc = rc;
 		st->over = true;
 	}
+	if ((op->waits & BIT_MATCH) != 0)
+		return; /* wait: blocks */
 	for (uint32_t n = 0; !st->over; n++) {
 		enum delta_look found;
 
@@ -146,6 +153,7 @@ static void delta_step(struct op *op)
 	if (op->waits != 0)
 		return; /* wait: what was read ahead */
 	held_release(st->held, &st->held_count);
+	block_match_free(&st->match);
 	op_unqueue(op);
 	completion_fire(&d->done, st->rc);
 }
@@ -328,6 +336,25 @@ static bool run_add(struct snapshot_delta *d, uint64_t block, enum delta_kind ki
 	return true;
 }
 
+/* Compare the next blocks below `end` that may only have moved.  Returns false without memory. */
+static bool match_start(struct snapshot_delta *d, const struct delta_path *p, uint64_t end)
+{
+	struct delta_state *st = state_of(d);
+
+	if (!block_match_begin(d->to->r->s, &st->match))
+		return false;
+	for (uint64_t block = d->block; block < end; block++) {
+		uint32_t i = (uint32_t)(block % LEAF_BLOCKS);
+		struct block_pair pair = {block, place_at(p->pages[0][SIDE_FROM], i),
+					  place_at(p->pages[0][SIDE_TO], i)};
+
+		if (!block_match_add(st->match, &pair))
+			break;
+	}
+	block_match_run(st->match, &d->op, BIT_MATCH);
+	return true;
+}
+
 static enum delta_look leaves_compare(struct snapshot_delta *d, const struct delta_path *p)
 {
 	uint64_t end = (d->block / LEAF_BLOCKS + 1) * LEAF_BLOCKS;
@@ -337,9 +364,19 @@ static enum delta_look leaves_compare(struct snapshot_delta *d, const struct del
 		uint32_t i = (uint32_t)(d->block % LEAF_BLOCKS);
 		struct block_place from = place_at(p->pages[0][SIDE_FROM], i);
 		struct block_place to = place_at(p->pages[0][SIDE_TO], i);
+		enum match_result match = MATCH_DIFFERENT;
 		enum delta_kind kind;
 
-		if (block_differs(d, &from, &to, &kind) && !run_add(d, d->block, kind))
+		if (!block_differs(d, &from, &to, &kind))
+			continue;
+		if (d->by_content)
+			match = block_match_result(state_of(d)->match,
+						   &(struct block_pair){d->block, from, to});
+		if (match == MATCH_UNKNOWN && state_of(d)->matches++ == MATCHES_MAX)
+			return LOOK_FULL;
+		if (match == MATCH_UNKNOWN && match_start(d, p, end))
+			return LOOK_WAIT;
+		if (match != MATCH_EQUAL && !run_add(d, d->block, kind))
 			return LOOK_FULL;
 	}
 	return LOOK_ON;

@@ -174,6 +174,7 @@ static void count(struct snapshot *snap, bool in)
 	n->pasts += one * snap->past;
 	n->unpinned += one * (!snap->pinned && !snap->past && !snap->missing);
 	all->roots += one * snap->volume_count;
+	all->duplicate_blocks += in ? snap->duplicates.blocks : -snap->duplicates.blocks;
 	all->memory_bytes = in ? all->memory_bytes + bytes : all->memory_bytes - bytes;
 	all->cursor.snap = NULL;
 	snapshot_changed(snap);
@@ -226,6 +227,9 @@ static void snapshot_give(struct snapshot *snap)
 		else
 			store_fail(s, rc, "freeing a snapshot"); /* reopening does it */
 	}
+	duplicates_release(snap);
+	snap->r->snaps.vacated.due = true;
+	snap->r->snaps.vacated.since = lsn_min(snap->r->snaps.vacated.since, snap->lsn);
 	snapshot_unlink(snap);
 	slots_release_snapshot(s, snap);
 	snapshot_free(&snap);
@@ -857,6 +861,7 @@ void replica_snaps_move(struct replica *from, struct replica *to)
 		clone_base_set(to, &from->snaps.base);
 	to->snaps.base_entry = from->snaps.base_entry;
 	to->snaps.table_group = from->snaps.table_group;
+	to->snaps.vacated = from->snaps.vacated;
 	from->snaps.base_entry.slot = SLOT_NONE;
 	replica_snaps_changed(to);
 	tombstones_move(from, to);

@@ -10,6 +10,7 @@
 #include "proto/store.h"
 #include "engine/store/journal/journal.h"
 #include "engine/store/map/map_root.h"
+#include "engine/store/snapshot/duplicates.h"
 #include "engine/store/state/label_state.h"
 
 #define ALLOCATION_BYTES 16u /* what malloc adds */
@@ -51,6 +52,7 @@ struct snapshot {
 	struct packed_root *packed;
 	uint64_t used_bytes; /* of all volumes, once pinned */
 	struct snapshot_slots slots;
+	struct snapshot_duplicates duplicates;
 	struct snapshot *hash_next;
 	struct map **maps;	     /* of each volume, while it is open */
 	bool scrub_failed; /* the running scrub could not read all of its maps */

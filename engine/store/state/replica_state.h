@@ -127,6 +127,12 @@ struct replica_snaps {
 	uint32_t serial;     /* the last one given out */
 	struct stored_tombstone *tombstones;
 	uint32_t tombstone_count;
+	struct vacated {     /* where freed snapshots may have left room for merge.c */
+		bool due;	  /* a snapshot was freed after `round` began */
+		struct lsn since; /* the next round visits the leaves written from here on */
+		uint64_t round;
+		struct lsn round_since;
+	} vacated;
 	/* snapshot_slots.c */
 	struct table_entry base_entry;
 	uint32_t table_group; /* the index that its entries have in the table */

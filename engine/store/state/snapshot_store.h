@@ -32,10 +32,11 @@ struct stored_tombstone {
 };
 
 struct snapshot_store {
-	uint32_t roots;	       /* volumes of all snapshots */
-	uint32_t rounds;       /* listed snapshots of proto/round.h */
-	uint32_t claims;       /* volume_create.c */
-	uint64_t memory_bytes; /* of snapshots and their tables */
+	uint32_t roots;		   /* volumes of all snapshots */
+	uint32_t rounds;	   /* listed snapshots of proto/round.h */
+	uint32_t claims;	   /* volume_create.c */
+	uint64_t memory_bytes;	   /* of snapshots and their tables */
+	uint64_t duplicate_blocks; /* duplicates.c */
 	struct slot_table entries, volumes;
 	struct snapshot_member *members[MEMBER_BUCKETS]; /* snapshot_roots.c */
 

@@ -21,6 +21,7 @@
 #include "engine/store/state/requests.h"
 #include "engine/store/state/replica_store.h"
 #include "engine/store/state/budget.h"
+#include "engine/store/state/read_stats.h"
 #include "engine/store/state/sweep.h"
 #include "engine/store/state/watermark_state.h"
 
@@ -96,6 +97,7 @@ struct store {
 	struct spill *spill;
 	struct record_pool *records;
 	struct read_pool *read_pool;
+	struct read_stats read_stats;
 	struct checkpoint *checkpoint;
 	struct checkpoint_progress progress;
 	struct fold *fold;
@@ -126,6 +128,7 @@ struct store {
 	struct list stage_makers; /* replica_maker.sharing: in the next capture */
 	struct list shelvings;	  /* shelving.link: the same */
 	struct list ghosts;	  /* ghost.link */
+	struct list block_matches;
 	bool snapshots_changed;	  /* since their tables were assigned */
 	struct snapshot_store snapshots;
 	struct store_labels labels;

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from cluster import wait_for
+
 from advice import problems
 from marks import needs_root
 from name_service import CLONE_NEWNS, LIBC, MS_BIND, MS_PRIVATE, MS_REC
@@ -48,3 +50,16 @@ def test_a_configured_size_is_kept_and_reported_if_it_exceeds_the_limit(cluster,
     c.wait_admin("east")
     assert ("memory-over-limit" in problems(c, "east")) == warns
     assert ("set 'memory: 192MiB'" in Path(c.path("east", "log")).read_text()) == warns
+
+
+def test_doctor_reports_a_map_cache_that_misses(cluster):
+    c = cluster(sites=("east",), size="1GiB", memory="64MiB", stores=1)
+    c.create_local("16GiB")
+
+    def touch_each_leaf(rw):
+        c.sh(["fio", "--name=leaves", "--ioengine=nbd", f"--uri={c.uri('east')}", f"--rw={rw}:2044k", "--bs=4k",
+              "--offset=4k", "--size=15g", "--io_size=30m", "--iodepth=32"])
+        wait_for("destaging", 120, lambda: (g := c.group("east"))["fold_lsn"] == g["commit_lsn"])
+        return str(c.run("east", "doctor", "--config", c.path("east", "config")))
+    assert "do not fit their cache" not in touch_each_leaf("write")
+    assert "do not fit their cache" in touch_each_leaf("read")

@@ -3,6 +3,7 @@
 #include "tests/unit/store/scatter_bench.h"
 
 #include <check.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,7 @@
 #include "engine/store/record.h"
 #include "engine/store/state/replica_state.h"
 #include "tests/unit/store/check_bench.h"
+#include "tests/unit/store/snapshot_bench.h"
 
 #define MODEL_SLOTS (1U << 20)
 #define WAITS_MAX 100000U /* of a millisecond each */
@@ -189,6 +191,16 @@ void scatter_delete(struct scatter *b, uint32_t slot)
 	for (uint32_t i = 0; i < MODEL_SLOTS; i++)
 		if (b->model[i].key >> 48 == key_of(b->group, slot, 0) >> 48)
 			b->model[i].key = 1; /* in use, but of no volume */
+}
+
+void scatter_snapshot(struct scatter *b, enum record_snap_op op, uint32_t id)
+{
+	struct record_snap snap = {.op = op, .uuid = sb_uuid(id)};
+	uint8_t body[RECORD_BODY_BYTES_MAX];
+
+	if (op == RECORD_SNAP_CREATE)
+		snprintf(snap.name, sizeof(snap.name), "s%u", id);
+	append_body(b, RECORD_SNAP, body, record_snap_encode(&snap, body));
 }
 
 enum admit_result scatter_change(struct scatter *b, enum extent_kind kind, uint32_t slot,

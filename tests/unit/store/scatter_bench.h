@@ -39,6 +39,8 @@ uint64_t scatter_random(struct scatter *b, uint64_t end);
 
 void scatter_create(struct scatter *b, uint32_t slot, uint64_t bytes);
 void scatter_delete(struct scatter *b, uint32_t slot);
+/* Create or delete the snapshot sb_uuid(id). */
+void scatter_snapshot(struct scatter *b, enum record_snap_op op, uint32_t id);
 /* One record that writes or discards `length` blocks at each of `count` places, and its commit. */
 enum admit_result scatter_change(struct scatter *b, enum extent_kind kind, uint32_t slot,
 				 const uint64_t *blocks, uint32_t count, uint32_t length);

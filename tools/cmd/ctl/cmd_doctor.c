@@ -26,6 +26,7 @@
 #include "tools/lib/common/double_failure.h"
 
 #define TIMEOUT_DEFAULT_MS 3000u
+#define MAP_MISS_PERCENT_MAX 25U
 #define CLOCK_AHEAD_MAX_S 2
 
 static const char *const level_names[DOCTOR_LEVELS] = {"ok", "warning", "error"};
@@ -192,6 +193,17 @@ static void check_double_failures(struct doctor *d, const struct snapshot *s)
 	}
 }
 
+static void check_map_cache(struct doctor *d, const Adm__Store *store)
+{
+	if (store != NULL && store->map_miss_percent >= MAP_MISS_PERCENT_MAX)
+		doctor_report(
+			d, DOCTOR_WARNING, "memory",
+			"%u%% of recent reads needed an additional disk read, because the block maps "
+			"do not fit their cache; set 'memory' to 9 GiB for each TiB that is read at "
+			"random, or twice that with snapshots, and restart the daemon",
+			store->map_miss_percent);
+}
+
 static void check_status(struct doctor *d, struct snapshot s)
 {
 	doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
@@ -203,6 +215,7 @@ static void check_status(struct doctor *d, struct snapshot s)
 		report_problem(d, NULL, s.head->problems[i]);
 	for (size_t i = 0; i < s.group_count; i++)
 		check_group(d, s.groups[i]);
+	check_map_cache(d, s.head->store);
 	check_double_failures(d, &s);
 }
 

@@ -56,7 +56,8 @@ static void store_json(struct json *j, const char *key, const Adm__Store *s)
 	json_fields(
 		j, &s->base,
 		"path size used state free room "
-		"journal_size journal_used volume_snapshots volume_snapshots_limit incarnation uuid");
+		"journal_size journal_used volume_snapshots volume_snapshots_limit incarnation uuid "
+		"duplicated map_miss_percent");
 	if (key == NULL) {
 		json_fields(j, &s->base, "groups problem draining");
 	}

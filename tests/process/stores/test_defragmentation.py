@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Blocks that the store moves back under a snapshot are no change to anything that copies changes."""
+import os
+
+import pytest
+
+from cluster import wait_for
+from volume_data import BLOCK, read_blocks, self_checksummed, write_blocks
+
+SCATTERED = [f"write -P 2 {block * BLOCK} {BLOCK}" for block in range(1, 1024, 8)]
+
+
+def aged(c):
+    """The snapshot b has blocks that are out of order because of a."""
+    c.create_local()
+    c.do_io("east", "write -P 1 0 4M")
+    c.snapshot("east", "a")
+    c.do_io("east", *SCATTERED)
+    write_blocks(c, "east", 2, self_checksummed())
+    c.snapshot("east", "b")
+    return c
+
+
+def defragment(c):
+    c.ctl("east", "snapshot", "delete", "pg@a")
+    wait_for("the blocks have moved", 60, lambda: c.status("east")["store"]["duplicated"] > len(SCATTERED) * BLOCK)
+
+
+@pytest.mark.parametrize("xxh3", [True, False])
+def test_only_the_written_block_is_listed_exported_and_shipped(cluster, tmp_path, xxh3):
+    c = aged(cluster(south="pair", config={"xxh3": xxh3}))
+    c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
+    wait_for("south has a snapshot", 60, lambda: c.snapshots("south"))
+    defragment(c)
+    shipped, data = c.metric("east", "twinshore_ship_data_bytes_total"), self_checksummed()
+    write_blocks(c, "east", 2, data)
+    c.snapshot("east", "c")
+    for name in "pg", "pg/db":
+        assert c.ctl("east", "diff", f"{name}@b", f"{name}@c")["bytes"] == BLOCK
+    c.ctl("east", "snapshot", "export", "pg@c", str(tmp_path / "c"), "--since", "b")
+    assert os.path.getsize(tmp_path / "c") < 2 * BLOCK
+    wait_for("the switchover", 60, lambda: c.run("east", "switchover", "pg", "--to", "south")[0] == 0)
+    c.wait_serving("south")
+    assert read_blocks(c, "south", 2) == data
+    assert c.metric("east", "twinshore_ship_data_bytes_total") - shipped <= 2 * BLOCK
+
+
+def test_an_imported_group_still_takes_the_next_archive(cluster, tmp_path):
+    source, target = aged(cluster(sites=("east",))), cluster(sites=("east",))
+    source.snapshot("east", "same")
+    source.do_io("east", "write -P 3 0 4k")
+    source.snapshot("east", "c")
+    for name, base in ("a", ""), ("b", "a"), ("same", "b"), ("c", "b"):
+        source.ctl("east", "snapshot", "export", f"pg@{name}", str(tmp_path / name), *["--since", base] * bool(base))
+        if name == "c":
+            defragment(target)
+        target.ctl("east", "snapshot", "import", str(tmp_path / name))
+    assert target.ctl("east", "diff", "pg/db@b", "pg/db@c")["bytes"] == BLOCK
