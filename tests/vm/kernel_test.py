@@ -130,6 +130,21 @@ def lost_direct_socket(b):
     b.sh(until("grep -qx 1000 /sys/block/nbd4/queue/io_timeout"))
 
 
+def large_file(b):
+    """XFS puts the file off the store's grid of chunks.  Whatever is journaled is written again by destaging."""
+    def written():
+        return sum(times * b.c.metric(primary, f"twinshore_{name}_bytes_total")
+                   for name, times in (("journal", 2), ("journal_chunk", 1)))
+    b.sh("touch /tmp/stop; wait")
+    primary = b.c.in_sync()
+    before = written()
+    b.sh("yes | head -c 1048576 > /tmp/piece; for i in $(seq 24); do cat /tmp/piece; done > /mnt/1/large",
+         "sync /mnt/1/large")
+    ratio = (written() - before) / (24 << 20)
+    print(f"{ratio:.2f} bytes written per byte")
+    assert 1 <= ratio <= 1.25
+
+
 def verify(b):
     """The last line of each file is only cached when its device is disconnected."""
     b.sh("touch /tmp/stop; wait")
@@ -164,7 +179,7 @@ def stores(b):
                  "twinshore detach g/v && kill $site && wait $site")
 
 
-SCENES = (mount, failover, growth, killed_helper, lost_socket, lost_direct_socket, verify, stores)
+SCENES = (mount, failover, growth, killed_helper, lost_socket, lost_direct_socket, large_file, verify, stores)
 
 
 def create_volumes(c):
