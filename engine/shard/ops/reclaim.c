@@ -21,6 +21,7 @@
 #include "engine/shard/ops/kept_table.h"
 #include "engine/shard/ops/request_volume.h"
 #include "engine/shard/ops/restore_space.h"
+#include "engine/store/headroom.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/protect.h"
 #include "proto/repl.h"
@@ -605,16 +606,9 @@ static bool a_copy_is_under_way(const struct conductor *c)
 static uint64_t missing_headroom(struct conductor *c)
 {
 	struct reclaim *x = c->reclaim;
-	uint64_t missing = sub_or_zero(store_room_threshold(c->store, STORE_ROOM_LITTLE),
-				       store_writable_bytes(c->store));
+	uint64_t missing = store_missing_headroom(c->store);
 	uint64_t now = now_ns(c);
 
-	if (missing > 0) { /* merging must not cause a purge */
-		struct store_status status;
-
-		store_status_brief(c->store, &status);
-		missing = sub_or_zero(missing, status.duplicate_bytes);
-	}
 	if (missing == 0 || a_copy_is_under_way(c)) {
 		x->almost_full_since.v = 0;
 		return 0;

@@ -8,6 +8,7 @@
  * the margin, so that a secondary accepts whatever a primary with an equal store has accepted.
  */
 #include "engine/base/saturate.h"
+#include "engine/store/headroom.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
@@ -176,6 +177,12 @@ uint64_t store_room_threshold(const struct store *s, enum store_room level)
 uint64_t store_spare_bytes(const struct store *s)
 {
 	return sub_or_zero(store_writable_bytes(s), store_room_threshold(s, STORE_ROOM_LOW));
+}
+
+uint64_t store_missing_headroom(const struct store *s)
+{
+	return sub_or_zero(store_room_threshold(s, STORE_ROOM_LITTLE),
+			   store_writable_bytes(s) + s->snapshots.duplicate_blocks * BLOCK_BYTES);
 }
 
 enum store_room store_room(const struct store *s)

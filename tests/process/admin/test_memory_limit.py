@@ -7,9 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster import wait_for
-
 from advice import problems
+from cluster import wait_for
 from marks import needs_root
 from name_service import CLONE_NEWNS, LIBC, MS_BIND, MS_PRIVATE, MS_REC
 from reloading import reload

@@ -2,6 +2,7 @@
 /* A volume that always has snapshots is defragmented, within a limit of space and without seeming to change. */
 #include <stdlib.h>
 
+#include "engine/store/headroom.h"
 #include "engine/store/runs.h"
 #include "tests/lib/test_main.h"
 #include "tests/unit/store/scatter_bench.h"
@@ -219,6 +220,21 @@ START_TEST(nothing_is_duplicated_in_a_crowded_store_or_beside_a_clone)
 }
 END_TEST
 
+START_TEST(duplicates_do_not_call_for_a_purge)
+{
+	struct scatter *b = open_full(128 * MIB);
+
+	change(b, 40);
+	back_up(b, 2, 1);
+	fill(b, 1, store_writable_bytes(b->store) / MIB * MIB - 3 * MIB);
+	ck_assert_int_eq(store_room(b->store), STORE_ROOM_LITTLE);
+	ck_assert_uint_eq(store_missing_headroom(b->store), 0);
+	fill(b, 2, store_writable_bytes(b->store) / (MIB / 4) * (MIB / 4) - MIB);
+	ck_assert_uint_gt(store_missing_headroom(b->store), 0);
+	scatter_close(&b);
+}
+END_TEST
+
 /* One block in each leaf, and more leaves than the cache holds. */
 static struct scatter *open_sparse(uint64_t leaves)
 {
@@ -287,6 +303,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(tests, duplicates_stay_within_a_twentieth_of_the_store_across_restarts);
 	tcase_add_loop_test(tests, nothing_is_duplicated_in_a_crowded_store_or_beside_a_clone, 0,
 			    2);
+	tcase_add_test(tests, duplicates_do_not_call_for_a_purge);
 	tcase_add_test(tests, a_backup_does_not_make_merging_read_the_whole_map);
 	tcase_add_test(tests, random_reads_of_128_gib_read_no_map_unless_the_cache_is_reported);
 	suite_add_tcase(suite, tests);
