@@ -1,15 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """The cases of bench/fio with random overwrites of a full volume on disks that limit operations.
 
-Each server process may read and write 3,000 times a second, which needs root.
+Each server process may read and write 3,000 times and 125 MiB a second, which needs root.
 
 In `capped-disk`, the volume is large for the memory, as 16 GiB is for the default. Every write is flushed, so that
 the QEMU pair is as durable as Twinshore, whose time also includes the destaging of what it has accepted.
 
 In `capped-snapshot`, a writer runs alone, beside a database's log in another group, and after a snapshot. The
 phases follow each other without a pause, so each inherits the backlog of the one before.
+
+In `capped-aged`, a volume is scanned after 20 backups, which each replace the snapshot of the one before.
 """
 import contextlib
+import itertools
 import os
 import statistics
 import time
@@ -20,21 +23,23 @@ from typing import Any
 
 from contenders import Failed, QemuPair, Sync, wait_for
 
-IOPS = 3000
+IOPS, BYTES_PER_SECOND = 3000, 125 << 20
+IDLE_GROUPS, BACKUPS, AGED_VOLUME_BYTES = 16, 20, 256 << 20
 VOLUME_BYTES, SECONDS = 2 << 30, 60
-PHASE_VOLUME_BYTES, LOG_BYTES, PHASE_SECONDS = 1 << 30, 16 << 20, 15
+PHASE_VOLUME_BYTES, LOG_BYTES, PHASE_SECONDS = 1 << 30, 64 << 20, 15
 
 
 @contextlib.contextmanager
 def slow_disk(pid: int, directory: str, per_second: int, unit: str = "bps",
-              kinds: tuple[str, ...] = ("write",)) -> Iterator[None]:
+              kinds: tuple[str, ...] = ("write",), bytes_per_second: int = 0) -> Iterator[None]:
     """Limits the I/O of a process to the device of `directory`."""
     device = os.stat(directory).st_dev
     root = next(path for path in (Path("/sys/fs/cgroup/blkio"), Path("/sys/fs/cgroup")) if path.is_dir())
     group = root / f"twinshore-bench-{pid}"
     group.mkdir()
     try:
-        for kind in kinds:
+        limits = {unit: per_second, **({"bps": bytes_per_second} if bytes_per_second else {})}
+        for kind, (unit, per_second) in itertools.product(kinds, limits.items()):
             name, key = ((f"blkio.throttle.{kind}_{unit}_device", "") if root.name == "blkio"
                          else ("io.max", f"{kind[0]}{unit}="))
             (group / name).write_text(f"{os.major(device)}:{os.minor(device)} {key}{per_second}")
@@ -50,7 +55,7 @@ def slow_disk(pid: int, directory: str, per_second: int, unit: str = "bps",
 def capped(contender: Any) -> Iterator[None]:
     with contextlib.ExitStack() as limits:
         for pid in contender.pids():
-            limits.enter_context(slow_disk(pid, contender.dir, IOPS, "iops", ("read", "write")))
+            limits.enter_context(slow_disk(pid, contender.dir, IOPS, "iops", ("read", "write"), BYTES_PER_SECOND))
         yield
 
 
@@ -59,8 +64,8 @@ class SmallSync(Sync):
 
 
 class RoomySync(Sync):
-    """The store has room for a second version of every block."""
-    store_factor = 4
+    """The default journal, in a store with room for a second version of every block."""
+    tls, journal_percent, store_factor = True, 25, 4
 
 
 def measure(contender: Any, fio: Callable[..., Any], seconds: float) -> float:
@@ -105,14 +110,17 @@ def phases(c: Sync, fio: Callable[..., Any], seconds: float) -> dict[str, float]
         return float(fio(c, c.bytes, ["--bs=4k", "--time_based", f"--runtime={int(seconds * 1000)}ms",
                                       *args])["write"]["iops"])
 
-    c.ctl("group", "create", "db", "--sync", "west")
-    c.ctl("volume", "create", "db/log", "--size", str(LOG_BYTES))
-    wait_for("both groups are in sync", 60, lambda: all(
+    sizes = {"db": LOG_BYTES, **{f"idle{i}": LOG_BYTES // 4 for i in range(IDLE_GROUPS)}}
+    for group, size in sizes.items():
+        c.ctl("group", "create", group, "--sync", "west")
+        c.ctl("volume", "create", f"{group}/log", "--size", str(size))
+        fio(c, size, ["--rw=write", "--bs=1m", "--iodepth=8", f"--uri={c.cluster.uri('east', f'{group}/log')}"])
+    wait_for("all groups are in sync", 60, lambda: all(
         g["state"] == "in-sync" for g in c.cluster.status("east")["groups"]))
     writer = "--rw=randwrite", "--iodepth=32"
     log = "--rw=write", "--iodepth=1", f"--size={LOG_BYTES}", f"--uri={c.cluster.uri('east', 'db/log')}"
     with capped(c), ThreadPoolExecutor() as pool:
-        result = {"log alone": job(*log), "writer alone": job(*writer)}
+        result = {"log alone": job(*log), "writer alone": statistics.mean(job(*writer) for _ in range(2))}
         beside = pool.submit(job, *log)
         result.update({"writer beside the log": job(*writer), "log beside the writer": beside.result()})
         c.ctl("snapshot", "create", "pg", "--name", "s")
@@ -135,12 +143,39 @@ def snapshot(folder: str, builds: dict[str, str], turns: int, scale: int, fio: C
             finally:
                 c.stop()
     for name, rows in results.items():
-        print(f"capped-snapshot: {name}, per second:",
-              ", ".join(f"{key} {statistics.median(row[key] for row in rows):.0f}" for key in rows[0]), flush=True)
+        for row in rows:
+            print(f"capped-snapshot: {name}, per second:", ", ".join(f"{key} {row[key]:.0f}" for key in row))
     return results
 
 
-CASES = {"capped-disk": overwrite, "capped-snapshot": snapshot}
+def aged(folder: str, builds: dict[str, str], turns: int, scale: int, fio: Callable[..., Any]) -> dict[str, Any]:
+    """5% of the pages of 8 KiB change between backups, and the store then has a few seconds to itself."""
+    pairs = {name: RoomySync(os.path.join(folder, name), AGED_VOLUME_BYTES // scale, build)
+             for name, build in builds.items()}
+    results = {}
+    with contextlib.ExitStack() as running:
+        for c in pairs.values():
+            running.callback(c.stop)
+            c.start()
+            fio(c, c.bytes, ["--rw=write", "--bs=1m", "--iodepth=8"])
+            c.ctl("snapshot", "create", "pg", "--name", "s0")
+        for i in range(BACKUPS):
+            for c in pairs.values():
+                fio(c, c.bytes, ["--rw=randwrite", "--bs=8k", "--iodepth=32", f"--io_size={c.bytes // 20}"])
+                c.ctl("snapshot", "create", "pg", "--name", f"s{i + 1}")
+                c.ctl("snapshot", "delete", f"pg@s{i}")
+            time.sleep(4)
+        for name, c in pairs.items():
+            with capped(c):
+                before = disk_reads(c.dir)
+                job = fio(c, c.bytes, ["--rw=read", "--bs=1m", "--iodepth=8", f"--loops={turns}"])["read"]
+            reads = (disk_reads(c.dir) - before) / job["total_ios"]
+            results[name] = {"mib_s": job["iops"], "reads_per_mib": reads}
+            print(f"capped-aged: {name}: {job['iops']:.0f} MiB/s, {reads:.1f} disk reads per MiB", flush=True)
+    return results
+
+
+CASES = {"capped-disk": overwrite, "capped-snapshot": snapshot, "capped-aged": aged}
 
 
 def run(case: str, folder: str, builds: dict[str, str], turns: int, scale: int,

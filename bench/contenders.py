@@ -125,11 +125,16 @@ class QemuPair(Contender):
     def file(path):
         return f"driver=file,filename={path},cache.direct=on,aio={aio()}"
 
+    def route(self, far):
+        """The socket through which the far copy is reached."""
+        return far
+
     def start(self):
         far, near = self.path("far"), self.path("nbd")
         self.run(["qemu-storage-daemon", "--blockdev", f"{self.file(self.disk('disk-far'))},node-name=d",
                   "--nbd-server", f"addr.type=unix,addr.path={far}",
                   "--export", "type=nbd,id=e,node-name=d,name=d,writable=on"], far)
+        far = self.route(far)
         time.sleep(0.3)  # the socket is there before the export
         self.run(["qemu-storage-daemon", "--blockdev", f"{self.file(self.disk('disk'))},node-name=a",
                   "--blockdev", f"driver=nbd,node-name=b,server.type=unix,server.path={far},export=d",
@@ -203,11 +208,13 @@ class Sync(Twinshore):
     """East serves, west must have every write on its disk, a witness looks on; loopback TCP."""
     name = "sync"
     tls, io = False, None
+    link: dict[str, int] | None = None
     memory, journal_percent, store_factor = "512MiB", JOURNAL_PERCENT, STORE_FACTOR
 
     def start(self):
         self.cluster = Cluster(self.build, size=str(self.bytes * self.store_factor), memory=self.memory,
-                               base=self.dir, tls=self.tls, journal=f"{self.journal_percent}%", stores=1, io=self.io)
+                               base=self.dir, tls=self.tls, journal=f"{self.journal_percent}%", stores=1, io=self.io,
+                               link=self.link)
         self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
 

@@ -101,6 +101,10 @@ def phases(first: str, second: str, results: Results) -> list[str]:
     return [f"{rounded(rates[first])} and {rounded(rates[second])} a second"]
 
 
+def aged_scan(key: str, results: Results) -> list[str]:
+    return [*(rounded(large(results, "aged")["iops"][name][key]) for name in ("sync", "old-sync")), "-"]
+
+
 def latency(beside: str, results: Results) -> list[str]:
     measured = results["load"][f"database {beside}"]
     return [f"{rounded(measured['median_ms'])} ms; 99th percentile {rounded(measured['p99_ms'])} ms"]
@@ -145,6 +149,11 @@ TABLES = [
             partial(phases, "writer alone", "writer after the snapshot"),
         "On 3,000 IOPS: a log at depth 1, alone and beside a random writer":
             partial(phases, "log alone", "log beside the writer")}),
+    Table(["Load", "This version", "0.7.0", "QEMU pair"], {
+        "Disk reads per MiB of a scan, after 20 backups": partial(aged_scan, "reads_per_mib"),
+        "MiB a second of that scan, on 3,000 IOPS and 125 MiB/s": partial(aged_scan, "mib_s"),
+        "pgbench transactions a second, with a round trip of 2 ms": lambda r: [
+            rounded(median(turns(r["metro"], "pgbench", name))) for name in ("metro", "old-metro", "qemu-metro")]}),
     Table(["Measurement", "Result"], {
         "The database's write, alone": partial(latency, "alone"),
         "Beside 8 copiers that fill 1 Gbit/s": partial(latency, "beside 8 copiers"),
