@@ -9,5 +9,7 @@ struct store;
 
 /* How much is missing to STORE_ROOM_LITTLE.  What merging has duplicated is no reason to purge. */
 uint64_t store_missing_headroom(const struct store *s);
+/* Something waits for space: for the next minutes, merging takes none of what deletions free. */
+void store_note_space_claim(struct store *s);
 
 #endif

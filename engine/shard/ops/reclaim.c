@@ -629,6 +629,7 @@ static bool may_begin_round(struct conductor *c)
 		x->claimed_since.v = now_ns(c);
 	x->claimed_at.v = now_ns(c);
 	room_note_demand(c); /* the snapshots of rounds go first */
+	store_note_space_claim(c->store);
 	if (x->round.active || !is_quiet(c, x->claimed_since) || a_volume_is_being_deleted(c))
 		return false;
 	reclaim_survey(c);

@@ -26,6 +26,7 @@
 #include "engine/store/admission.h"
 #include "engine/store/destage/fold.h"
 #include "engine/store/destage/fold_batch.h"
+#include "engine/store/headroom.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/snapshot/duplicates.h"
 #include "engine/store/space/space_blocks.h"
@@ -36,6 +37,7 @@
 #define LEAF_DELAY_NS \
 	MS_NS /* for each leaf of the last round, so that large maps are read rarely */
 #define BUSY_NS (500 * MS_NS)
+#define CLAIM_NS (600 * SEC_NS)
 #define TURN_LEAVES 32u /* no more than one destaging batch takes */
 #define TURN_BLOCKS 1024u
 #define TURNS_PER_CHECKPOINT 16u
@@ -50,6 +52,7 @@ struct merge {
 	uint64_t round;
 	bool running, recounts; /* this round */
 	struct mono_ns resume;
+	struct mono_ns claimed_until;
 	uint64_t visited; /* leaves, in this round */
 	uint32_t changes; /* turns that have changed a map since we asked for a checkpoint */
 
@@ -136,6 +139,12 @@ bool merge_wants_turn(struct merge *m)
 	return m->running;
 }
 
+void store_note_space_claim(struct store *s)
+{
+	if (s->merge != NULL)
+		s->merge->claimed_until.v = now_ns(s->merge) + CLAIM_NS;
+}
+
 /* Leave the remaining shared blocks to the round after the next snapshot is freed. */
 static void shared_postpone(struct merge *m)
 {
@@ -161,7 +170,7 @@ static void shared_begin_turn(struct merge *m, const struct map *map)
 	}
 	if (v->round_since.v == UINT64_MAX || map->usage.merged)
 		return;
-	m->allowance = duplicates_allowance(m->s);
+	m->allowance = now_ns(m) < m->claimed_until.v ? 0 : duplicates_allowance(m->s);
 	if (m->allowance < CHUNK_BLOCKS + PATH_BLOCKS || !duplicates_are_temporary(m->r, m->slot) ||
 	    space_spare_pages(m->s->space) < m->s->ledger.pages + TURN_LEAVES * PATH_BLOCKS * 2)
 		shared_postpone(m);

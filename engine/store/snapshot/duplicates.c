@@ -24,7 +24,7 @@
 
 uint64_t duplicates_allowance(const struct store *s)
 {
-	uint64_t bytes = super_disk_bytes(supers_content(s->supers));
+	uint64_t bytes = space_segment_count(s->space) * space_segment_bytes(s->space);
 	uint64_t spare = sub_or_zero(store_writable_bytes(s),
 				     bytes / WRITABLE_PART + s->ledger.blocks * BLOCK_BYTES);
 

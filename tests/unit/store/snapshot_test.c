@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/store/headroom.h"
 #include "engine/store/admission.h"
 #include "engine/store/release_size.h"
 #include "engine/port/clock.h"
@@ -204,6 +205,7 @@ START_TEST(a_release_size_is_what_each_deletion_frees)
 	uint64_t before, total = 0;
 	struct op op;
 
+	store_note_space_claim(b->store); /* as before a purge */
 	for (uint32_t id = 1; id <= 5; id++) {
 		ck_assert_int_eq(sb_create(b, id), 0);
 		rb_settle(b);
@@ -256,6 +258,7 @@ START_TEST(owned_is_what_deleting_one_gives_back)
 	rb_crash(b);
 	ck_assert_uint_eq(check_bench_run(b->f, &c), 0);
 	ck_assert_int_eq(rb_reopen(b), 0);
+	store_note_space_claim(b->store); /* as before a purge */
 	freed = stored(b);
 	ck_assert_int_eq(sb_delete(b, 2), 0);
 	rb_settle(b);
