@@ -31,6 +31,8 @@
 #define SERVICE_UNIT_BYTES (SERVICE_NAME_BYTES + 32)
 #define DROP_IN "twinshore-service.conf"
 #define DEVICE_DIRECTORY "/dev/twinshore"
+#define SYSTEMD_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#define SHELL_SYNTAX "|&;<>()$`\\\"'*?[#~={"
 #define SYSTEMCTL_MS 120000U
 #define STOP_MS 1260000U /* longer than the unit's TimeoutStopSec */
 #define PROPERTIES_BYTES 8192U
@@ -341,11 +343,54 @@ static int check_health_port(const char *text, struct ts_error *error)
 	return 0;
 }
 
+static bool is_on_a_volume(const struct service_definition *d, const char *path)
+{
+	for (uint32_t i = 0; i < d->mounts.count; i++) {
+		const char *mount = d->mounts.items[i];
+
+		if (mount[0] != '\0' && starts_with(path, mount) && path[strlen(mount)] == '/')
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A check that cannot run looks like a long recovery, and on a standby nobody would see it before a takeover.  It must
+ * not run without the volumes, so we only parse it, and look for its first program where the runner will.
+ */
+static int check_command(const struct service_definition *d, struct ts_error *error)
+{
+	static const char search[] =
+		"cd /; PATH=" SYSTEMD_PATH "\n"
+		"case $0 in */*) test -f $0 && test -x $0 ;; *) command -v -- $0 ;; esac";
+	char program[sizeof(d->check)], output[SERVICE_TEXT_BYTES] = "";
+	struct child shell = {.argv = (const char *[]){"/bin/sh", "-n", "-c", d->check, NULL},
+			      .timeout_ms = SYSTEMCTL_MS,
+			      .output = output,
+			      .output_bytes = sizeof(output)};
+
+	if (child_run(&shell, error) < 0)
+		return shell.exit_status == CHILD_NO_STATUS
+			       ? -1
+			       : FAIL(error, "usage", "invalid --check: %.*s",
+				      (int)strcspn(output, "\n"), output);
+	FORMAT(program, "%.*s", (int)strcspn(d->check, " "), d->check);
+	shell.argv = (const char *[]){"/bin/sh", "-c", search, program, NULL};
+	if (program[0] == '\0' || strpbrk(program, SHELL_SYNTAX) != NULL ||
+	    is_on_a_volume(d, program) || child_run(&shell, error) == 0)
+		return 0;
+	return FAIL_HINT(
+		error, "invalid",
+		"Install it, or give its full path. If it exists only while the service runs, put 'env' before it.",
+		"the check's program %.200s is missing or not executable", program);
+}
+
 int service_check_machine(const struct service_definition *d, struct ts_error *error)
 {
 	struct service_address address;
 
-	if (check_other_services(d, error) < 0 || check_health_port(d->health_listen, error) < 0)
+	if (check_other_services(d, error) < 0 || check_health_port(d->health_listen, error) < 0 ||
+	    (d->check[0] != '\0' && check_command(d, error) < 0))
 		return -1;
 	for (uint32_t i = 0; i < d->units.count; i++)
 		if (check_unit(d->units.items[i], error) < 0)

@@ -212,8 +212,8 @@ static void poll_check(struct service_monitor *m)
 		end_check(m, now_ns);
 	} else {
 		m->killed_check = 0;
-		service_task_start(&m->check,
-				   (const char *[]){"/bin/sh", "-c", m->definition->check, NULL});
+		service_task_start(&m->check, (const char *[]){"env", "HOME=/root", "/bin/sh", "-c",
+							       m->definition->check, NULL});
 		if (m->check.pid == 0)
 			end_check(m, now_ns);
 	}
