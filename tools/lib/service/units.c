@@ -11,8 +11,9 @@
 #include <stdlib.h>
 
 #define ANSWER_NS (60 * SEC_NS)
+#define STATUS_AFTER_SIGTERM "143" /* of Java and shells; systemd calls such a stop a failure */
 #define PROPERTIES \
-	"--property=LoadState,ActiveState,SubState,Job,NRestarts,InvocationID,ConsistsOf,Wants,Requires"
+	"--property=LoadState,ActiveState,SubState,ExecMainStatus,Job,NRestarts,InvocationID,ConsistsOf,Wants,Requires"
 
 const char *unit_property(const char *properties, const char *name)
 {
@@ -89,7 +90,8 @@ static enum unit_state state_of(struct watched_unit *u, const char *properties, 
 	if (has_word(properties, "SubState", "auto-restart"))
 		return UNIT_RESTARTING;
 	if (!has_job && has_word(properties, "ActiveState", "failed"))
-		return UNIT_FAILED;
+		return has_word(properties, "ExecMainStatus", STATUS_AFTER_SIGTERM) ? UNIT_STOPPED
+										    : UNIT_FAILED;
 	if (is_member && !u->was_active)
 		return UNIT_UP;
 	return !has_job && has_word(properties, "ActiveState", "inactive") ? UNIT_STOPPED
