@@ -5,11 +5,13 @@
  * Three machines follow the real decisions of tools/lib/service against real sites.  Their addresses are only times: until
  * when the kernel would keep them.  No two of those may overlap, also if a release arrives late.  A machine may lose the
  * service only after a command, or after the primary has not heard it for the whole lease, or when its own link
- * to the clients stays down while that of another machine is up.
+ * to the clients stays down while that of another machine is up.  The application fails its check during its recovery
+ * and while it waits for the storage, but may be stopped for that only if it hangs.
  */
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/service.h"
 #include "tests/sim/cluster_run.h"
@@ -19,6 +21,7 @@
 #define STEPS 600U
 #define MACHINES 3U
 #define AFTER_MS 5000U
+#define HANGS UINT64_MAX
 #define KERNEL_LATE_NS SEC_NS
 
 #define ACTION(name) ADM__SERVICE_REQUEST__ACTION__##name
@@ -29,7 +32,8 @@ static struct runner_kind kinds[KINDS] = {{"takeovers", 0, true},
 					  {"revocations", 0, true},
 					  {"late releases", 0, true}};
 
-static const char *const mutants[] = {"none", "no-lease", NULL};
+enum { NO_LEASE = VERDICT_MUTANT_CHECK_EARLY + 1 };
+static const char *const mutants[] = {"none", "blame-pause", "check-early", "no-lease", NULL};
 
 struct machine {
 	struct reply reply;
@@ -37,6 +41,7 @@ struct machine {
 	struct service_facts facts;
 	struct service_history history;
 	uint64_t unplugged_until_ns;
+	uint64_t works_ns; /* from when its application passes the check, or HANGS */
 	uint64_t asked_ns, cut_until_ns, address_until_ns;
 	uint64_t released; /* the generation of its last release, which the network may repeat */
 };
@@ -80,11 +85,15 @@ static void report(struct service_run *w, struct machine *m)
 static void act(struct service_run *w, struct machine *m, bool is_cut)
 {
 	struct service_facts *f = &m->facts;
-	enum service_action action = service_decide(f).action;
+	struct service_decision d = service_decide(f);
+	enum service_action action = d.action;
 
+	if (action == SERVICE_STOP && d.is_failure && f->verdict.hangs && m->works_ns != HANGS)
+		pool_fail(&w->r->pool, "%s stops a healthy application", m->runner.machine);
 	if (action == SERVICE_START) {
 		f->phase = SERVICE_RUNNING;
 		f->tokens = f->view.tokens;
+		m->works_ns = f->now_ns + run_draw(w->r, 20) * SEC_NS;
 	} else if (action == SERVICE_STOP || action == SERVICE_ABORT) {
 		f->phase = SERVICE_IDLE;
 		f->tokens = (struct service_tokens){0};
@@ -104,8 +113,17 @@ static void judge(struct machine *m)
 {
 	struct service_facts *f = &m->facts;
 	struct service_symptoms symptoms = {.now_ns = f->now_ns,
-					    .in_maintenance = f->view.maintenance};
+					    .in_maintenance = f->view.maintenance,
+					    .start_timeout_ns = UINT64_MAX,
+					    .has_check = true,
+					    .is_started = f->phase == SERVICE_RUNNING,
+					    .storage_paused =
+						    f->now_ns - f->view.asked_ns >= SEC_NS};
 
+	if (symptoms.storage_paused)
+		m->works_ns = max_u64(m->works_ns, f->now_ns + 2 * SEC_NS);
+	symptoms.check = (struct check_symptoms){
+		f->now_ns < m->works_ns ? CHECK_FAILED : CHECK_PASSED, f->now_ns, f->now_ns};
 	symptoms.machine_fault[0] = f->now_ns < m->unplugged_until_ns ? 'x' : '\0';
 	f->verdict = service_judge(&symptoms, &m->history);
 	f->verdict.reason = "";
@@ -230,6 +248,25 @@ static void step_for(struct service_run *w, uint64_t ns)
 		step_all(w);
 }
 
+static void expect_a_stop_only_for_a_hang(struct service_run *w)
+{
+	const struct machine *owner = sole_owner(w);
+	uint64_t generation;
+
+	if (owner == NULL || !run_heal(w->r))
+		return;
+	generation = owner->facts.view.generation;
+	for (uint32_t i = 0; i < 2; i++)
+		pool_crash(&w->r->pool.nodes[i], WORLD_CRASH_POWER, 20 * SEC_NS);
+	step_for(w, 40 * SEC_NS);
+	if (sole_owner(w) != owner || owner->facts.view.generation != generation)
+		pool_fail(&w->r->pool, "a long pause has restarted the service");
+	w->machines[owner - w->machines].works_ns = HANGS;
+	step_for(w, 30 * SEC_NS);
+	if (sole_owner(w) == NULL || sole_owner(w)->works_ns == HANGS)
+		pool_fail(&w->r->pool, "an application that hangs was not replaced");
+}
+
 static void expect_only_useful_moves(struct service_run *w)
 {
 	const struct machine *owner = sole_owner(w), *fit;
@@ -252,11 +289,12 @@ static void expect_only_useful_moves(struct service_run *w)
 			  "the service has not moved straight to the only fit machine");
 }
 
-static void add_machines(struct service_run *w)
+static void add_machines(struct service_run *w, enum verdict_mutant mutant)
 {
 	for (uint32_t i = 0; i < MACHINES; i++) {
 		struct machine *m = &w->machines[i];
 
+		m->history.mutant = mutant;
 		m->reply.send = take_reply;
 		m->facts.after_ms = AFTER_MS;
 		snprintf(m->runner.machine, sizeof(m->runner.machine), "m%u", i);
@@ -268,19 +306,20 @@ static void add_machines(struct service_run *w)
 
 static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
 {
-	struct cluster_run *r =
-		run_open(seed, POOL_RAFT, 2, 4, opts->mutant != 0 ? SERVICE_MUTANT_NO_LEASE : 0);
+	struct cluster_run *r = run_open(seed, POOL_RAFT, 2, 4,
+					 opts->mutant == NO_LEASE ? SERVICE_MUTANT_NO_LEASE : 0);
 	struct service_run w = {r, run_create_group(r, r->pool.nodes)};
 
 	if (run_await(r, run_has_copies, "the new group has its copies")) {
 		run_create_volume(r, w.g, "v");
-		add_machines(&w);
+		add_machines(&w, opts->mutant == NO_LEASE ? VERDICT_MUTANT_NONE : opts->mutant);
 		for (uint32_t i = 0; i < STEPS && !r->pool.failed; i++) {
 			disturb_storage(r, w.g, run_draw(r, 80));
 			disturb_service(&w, run_draw(r, 80));
 			step_all(&w);
 		}
 		expect_only_pauses(&w);
+		expect_a_stop_only_for_a_hang(&w);
 		expect_only_useful_moves(&w);
 	}
 	*ret = (struct runner_result){

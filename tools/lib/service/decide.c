@@ -26,8 +26,6 @@
 /* After a cut, `attach` may need its own timeout to notice that its connection is dead. */
 #define RECONNECT_MS 15000U
 #define EXIT_WAIT_NS (5 * SEC_NS)
-#define BACKOFF_NS_MIN (5 * SEC_NS)
-#define BACKOFF_NS_MAX (300 * SEC_NS)
 
 void service_view_from_reply(const Adm__ServiceReply *reply, const char *machine, uint64_t asked_ns,
 			     struct service_view *ret)
@@ -55,9 +53,14 @@ void service_view_from_reply(const Adm__ServiceReply *reply, const char *machine
 	ret->maintenance = s->maintenance_due_ns != 0;
 	ret->io_pending = reply->io_pending;
 	ret->written_bytes = reply->written_bytes;
-	for (size_t i = 0; i < s->n_machines; i++)
-		ret->fit_standbys += strcmp(s->machines[i]->state, "standby") == 0 &&
-				     strcmp(s->machines[i]->name, machine) != 0;
+	for (size_t i = 0; i < s->n_machines; i++) {
+		const Adm__ServiceMachine *m = s->machines[i];
+
+		if (strcmp(m->name, machine) != 0)
+			ret->fit_standbys += strcmp(m->state, "standby") == 0;
+		else if (!reply->owner && m->reason[0] != '\0')
+			ret->shares_fault = strcmp(m->reason, s->reason) == 0;
+	}
 	for (size_t i = 0; i < reply->n_tokens && i < SERVICE_VOLUMES_MAX; i++)
 		snprintf(ret->tokens.items[ret->tokens.count++], sizeof(ret->tokens.items[0]), "%s",
 			 reply->tokens[i]);
@@ -75,15 +78,6 @@ uint32_t service_lease_s(const struct service_facts *f)
 
 	return has_holds(f) ? (uint32_t)(sub_or_zero(end_ns, f->now_ns + LEASE_MARGIN_NS) / SEC_NS)
 			    : 0;
-}
-
-uint64_t service_backoff_ns(uint32_t failures)
-{
-	uint64_t ns = BACKOFF_NS_MIN;
-
-	while (failures-- > 1 && ns < BACKOFF_NS_MAX)
-		ns *= 2;
-	return min_u64(ns, BACKOFF_NS_MAX);
 }
 
 static bool is_wanted_here(const struct service_facts *f)
@@ -115,8 +109,8 @@ static enum service_action decide_idle(const struct service_facts *f)
 		return SERVICE_WAIT;
 	if (v->moves_here)
 		return SERVICE_TAKE;
-	if (f->now_ns < f->backoff_ns && (v->available_ms < BACKOFF_YIELD_MS ||
-					  f->now_ns < f->retry_ns + BACKOFF_YIELD_MS * MS_NS))
+	if (f->now_ns < f->backoff.until_ns && (v->available_ms < BACKOFF_YIELD_MS ||
+						f->now_ns < f->retry_ns + BACKOFF_YIELD_MS * MS_NS))
 		return SERVICE_WAIT;
 	return v->distant || (v->yields && v->available_ms < YIELD_MS) ? SERVICE_WAIT
 								       : SERVICE_TAKE;

@@ -5,6 +5,7 @@
 
 #include "proto/admin.pb-c.h"
 #include "proto/label_terms.h"
+#include "tools/lib/service/backoff.h"
 #include "tools/lib/service/verdict.h"
 
 struct service_tokens {
@@ -20,6 +21,7 @@ struct service_view {
 	uint32_t fit_standbys; /* other machines that stand by and have not failed lately */
 	bool member, owner, stopped, available, distant, yields;
 	bool moves_here, moves_away, is_running, maintenance, io_pending;
+	bool shares_fault; /* another machine owns it, and reports the same fault as this one */
 	struct service_tokens tokens;
 };
 
@@ -34,7 +36,6 @@ struct service_facts {
 	uint64_t changed_ns;	      /* when its last request for a change ended */
 	uint64_t answered_ns; /* since when a primary has answered without a gap; 0: none does */
 	uint64_t denied_ns;   /* since when the primary has denied it access; 0: it does not */
-	uint64_t backoff_ns;  /* until when it lets others go first */
 	uint64_t retry_ns;    /* until when it does not start the service again */
 	uint64_t standby_ns;  /* since when a machine has stood by without a gap; 0: none does */
 	uint64_t exit_ns;     /* when it was told to exit, or later became idle; 0: never */
@@ -42,6 +43,7 @@ struct service_facts {
 	bool attachment_failed;
 	bool aborting;
 	struct service_verdict verdict;
+	struct service_backoff backoff;
 };
 
 enum service_action {
@@ -69,7 +71,5 @@ struct service_decision service_decide(const struct service_facts *f);
 bool service_stays(const struct service_facts *f);
 /* For how many whole seconds the addresses may stay without a further answer; 0: not at all. */
 uint32_t service_lease_s(const struct service_facts *f);
-/* How long a machine lets others go first after it has failed that often in a row. */
-uint64_t service_backoff_ns(uint32_t failures);
 
 #endif

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The decisions do no I/O, and the simulator links them alone.
-service_decide_lib = static_library('ts_service_decide', 'decide.c', 'verdict.c', include_directories: root_inc, dependencies: [admin_pb_dep])
+service_decide_lib = static_library('ts_service_decide', 'backoff.c', 'decide.c', 'verdict.c', include_directories: root_inc,
+                                    dependencies: [admin_pb_dep])
 service_decide_dep = declare_dependency(link_with: service_decide_lib, dependencies: [admin_pb_dep])
 service_deps = [service_decide_dep, common_dep, attach_helper_dep, proto_dep]
 service_lib = static_library('ts_service',

@@ -30,6 +30,7 @@
 #define STOP_UNSERVED_NS (120 * SEC_NS)
 #define FLUSH_TIMEOUT "2m" /* as long */
 #define ABORT_NS (10 * SEC_NS)
+#define FSCK_CORRECTED 1
 #define FSCK_UNCORRECTED 4
 #define FSCK_NO_REPLAY 64   /* of our script */
 #define EXIT_CANNOT_RUN 126 /* and above, of a shell */
@@ -209,6 +210,7 @@ static void write_plan(struct resources *r, enum resource_plan plan)
 	r->leased_ns = monotonic_ns();
 	if (plan == PLAN_START) {
 		r->forced[0] = '\0';
+		r->volume_is_at_fault = false;
 		add_forward(r, STEP_ATTACH, volumes);
 		add_forward(r, STEP_FSCK, volumes);
 		add_forward(r, STEP_MOUNT, volumes);
@@ -367,6 +369,8 @@ static bool check_mount(struct resources *r, uint32_t index)
 	if (!find_attachment(r, index, &a) || strcmp(source, a.device) != 0)
 		fail(r, "cannot use %s: %s is mounted there, which is not its volume", path,
 		     source);
+	else
+		r->was_mounted[index] = true;
 	return true;
 }
 
@@ -571,6 +575,9 @@ static void judge_fsck(struct resources *r, uint32_t index)
 	int status = r->task.status;
 
 	fputs(r->task.output, stderr);
+	/* An e2fsck that is too old for the filesystem sets a further bit. */
+	r->volume_is_at_fault = (status & ~FSCK_CORRECTED) == FSCK_UNCORRECTED ||
+				(status == FSCK_NO_REPLAY && r->was_mounted[index]);
 	if (status == FSCK_NO_REPLAY)
 		fail(r, "cannot replay the journal of %s (is the store full?): %s",
 		     r->definition->mounts.items[index], r->task.output);

@@ -22,6 +22,7 @@ struct resources {
 	/* The results. */
 	bool has_addresses; /* they are to be renewed */
 	bool attachment_failed, is_served;
+	bool volume_is_at_fault;		     /* the start would fail on any machine */
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* "": none */
 	char forced[SERVICE_FAILURE_BYTES_MAX + 1];  /* how the stop was forced; "": it was not */
 	/* Private. */
@@ -31,6 +32,7 @@ struct resources {
 	} steps[RESOURCE_STEPS_MAX];
 	uint32_t step_count, next;
 	bool began, timed_out;
+	bool was_mounted[SERVICE_VOLUMES_MAX]; /* so this kernel supports its filesystem */
 	struct service_task task;
 	uint64_t step_ns, leased_ns;
 	struct attachment

@@ -28,7 +28,7 @@
 #define WATCHDOG_NS (2 * SEC_NS)
 #define CHANGE_TIMEOUT_MS 3000U
 #define STABLE_NS (600 * SEC_NS)
-#define PROVEN_NS (15 * SEC_NS) /* of good health, which shows that the service can work */
+#define STEADY_NS (4 * SEC_NS)
 #define RETRY_NS (3 * SEC_NS)
 #define RECORDED_FAILURES 2U /* further retries in place would only flood the events */
 #define STOP_SICK_NS (10 * SEC_NS)
@@ -51,15 +51,13 @@ struct runner {
 	struct health_port health_port;
 	struct runner_report report;
 	char last_fault[SERVICE_REASON_BYTES]; /* until the next start is complete */
-	enum service_remedy remedy;	       /* for which it is stopping */
+	struct service_verdict cause;	       /* for which it is stopping */
 	bool has_worked;		       /* since its last start */
-	uint64_t outage_ns;		       /* when the service last ran nowhere */
 	struct site_cache sites;
 	char state_path[PATH_BYTES];
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* for the release */
 	bool restart;				     /* likewise */
 	bool is_outsider;			     /* it has said so */
-	uint32_t failures;			     /* in a row on this machine */
 	uint64_t unfit_ns, notified_ns, heard_ns, sites_version;
 	uint64_t renewed_ns; /* the view from which the addresses have their lifetime */
 	uint64_t lapse_ns, announced_ns;
@@ -146,7 +144,7 @@ static void begin_start(struct runner *r, const struct service_tokens *tokens)
 	r->facts.phase = SERVICE_STARTING;
 	r->failure[0] = r->resources.failure[0] = '\0';
 	r->restart = r->has_worked = r->resources.attachment_failed = false;
-	r->remedy = REMEDY_NONE;
+	r->cause = (struct service_verdict){0};
 	r->resources.kill_ns = 0;
 	r->renewed_ns = r->lapse_ns = 0;
 	resources_plan(&r->resources, PLAN_START);
@@ -157,24 +155,19 @@ static void begin_start(struct runner *r, const struct service_tokens *tokens)
 		FORMAT(r->resources.failure, "%.200s", error.message);
 }
 
-/*
- * A standby cannot tell whether the units would work now.  If they never did here, or kept crashing, the machine
- * therefore stays in backoff until another one has shown that the fault is not shared.  A link needs no such guess.
- */
+/* A standby sees its own link, and so needs no backoff for that. */
 static void note_failure(struct runner *r)
 {
 	struct service_facts *f = &r->facts;
 	bool is_clean = r->resources.forced[0] == '\0' && !f->aborting;
-	bool persists = is_clean && (!r->has_worked || r->remedy == REMEDY_MOVE);
+	bool persists = is_clean && (!r->has_worked || r->cause.persists);
 
-	if (r->remedy == REMEDY_EVACUATE)
+	if (r->cause.remedy == REMEDY_EVACUATE)
 		return;
-	r->failures++;
-	r->outage_ns = f->now_ns;
 	f->retry_ns = f->now_ns + RETRY_NS;
-	f->backoff_ns = f->now_ns + (persists ? STABLE_NS : service_backoff_ns(r->failures));
+	service_backoff_begin(&f->backoff, persists, r->cause.crash_period_ns, f->now_ns);
 	r->restart |= !f->aborting && service_stays(f);
-	if (r->restart && is_clean && r->failures > RECORDED_FAILURES) {
+	if (r->restart && is_clean && f->backoff.failures > RECORDED_FAILURES) {
 		f->must_release = r->restart = false;
 		r->failure[0] = '\0';
 	}
@@ -218,7 +211,7 @@ static void act(struct runner *r, struct service_decision d)
 		if (is_active || d.restart)
 			service_make_label(d.is_failure ? d.reason : "", r->failure);
 		if (d.action == SERVICE_STOP && d.is_failure) {
-			r->remedy = r->facts.verdict.remedy;
+			r->cause = r->facts.verdict;
 			r->resources.kill_ns =
 				r->facts.now_ns +
 				(r->facts.verdict.hangs ? STOP_HUNG_NS : STOP_SICK_NS);
@@ -228,6 +221,7 @@ static void act(struct runner *r, struct service_decision d)
 			   d.is_failure && is_active ? r->failure : d.reason);
 	} else if (is_active && r->resources.failure[0] != '\0') {
 		COPY(r->failure, r->resources.failure);
+		r->restart = r->resources.volume_is_at_fault;
 		begin_stop(r, PLAN_STOP, r->failure);
 	}
 }
@@ -350,7 +344,7 @@ static void update_verdict(struct runner *r)
 	f->verdict = service_judge(&m->symptoms, &r->history);
 	if (f->phase != SERVICE_RUNNING || f->verdict.health != SERVICE_FIT)
 		r->unfit_ns = f->now_ns;
-	r->has_worked |= f->now_ns - r->unfit_ns >= PROVEN_NS;
+	r->has_worked |= f->now_ns - r->unfit_ns >= SERVICE_PROVEN_NS;
 }
 
 static void note_other_machines(struct runner *r)
@@ -361,11 +355,7 @@ static void note_other_machines(struct runner *r)
 		f->standby_ns = 0;
 	else if (f->standby_ns == 0)
 		f->standby_ns = f->now_ns;
-	if (!f->view.is_running)
-		r->outage_ns = f->now_ns;
-	else if (f->now_ns - r->outage_ns >=
-		 max_u64(PROVEN_NS, service_backoff_ns(f->view.failures)))
-		f->backoff_ns = 0;
+	service_backoff_update(&f->backoff, &f->view, f->now_ns);
 }
 
 static void gather_facts(struct runner *r)
@@ -384,11 +374,10 @@ static void gather_facts(struct runner *r)
 	if (f->view.asked_ns != 0 && !f->view.owner && f->must_release) {
 		f->must_release = r->restart = false;
 		r->failure[0] = '\0';
-		f->backoff_ns = f->view.failures != 0 ? f->backoff_ns : 0;
 	}
 	/* `service start` and a stable run both clear the count. */
 	if (f->view.asked_ns != 0 && f->view.failures == 0 && !f->must_release)
-		f->backoff_ns = r->failures = 0;
+		f->backoff = (struct service_backoff){0};
 	COPY(r->resources.primary, r->news.nbd);
 	r->resources.in_maintenance = f->view.maintenance;
 	note_contact(r);
@@ -422,7 +411,7 @@ static Adm__ServiceRequest__Phase reported_phase(const struct service_facts *f)
 	    (f->phase == SERVICE_IDLE && (f->exit_ns != 0 || f->must_release)))
 		return PHASE(STOPPING);
 	if (f->phase == SERVICE_IDLE && (!is_fit || !f->view.owner))
-		return is_fit && f->now_ns >= f->backoff_ns ? PHASE(STANDBY) : PHASE(BACKOFF);
+		return is_fit && f->now_ns >= f->backoff.until_ns ? PHASE(STANDBY) : PHASE(BACKOFF);
 	return f->phase == SERVICE_RUNNING && is_fit ? PHASE(RUNNING) : PHASE(STARTING);
 }
 
@@ -445,7 +434,13 @@ static void report(struct runner *r)
 				     .stable = f->now_ns - r->unfit_ns >= STABLE_NS,
 				     .unfit = f->verdict.health == SERVICE_UNFIT,
 				     .in_maintenance = f->view.maintenance};
+	bool serves = f->phase == SERVICE_RUNNING &&
+		      (f->verdict.health == SERVICE_FIT || f->verdict.may_work);
 
+	/* A unit that crashes is active for a moment at each retry, which must not end the outage's alert. */
+	if (next.phase == PHASE(RUNNING) && f->now_ns < f->backoff.until_ns &&
+	    f->now_ns - r->unfit_ns < STEADY_NS)
+		next.phase = PHASE(STARTING);
 	if (next.phase == PHASE(STANDBY))
 		r->last_fault[0] = '\0';
 	service_make_label(f->verdict.health != SERVICE_FIT ? f->verdict.reason : r->last_fault,
@@ -454,9 +449,7 @@ static void report(struct runner *r)
 	log_change(r, &next);
 	r->report = next;
 	primary_watch_set_report(r->watch, &next);
-	health_port_serve(&r->health_port, next.phase == PHASE(RUNNING)
-						   ? f->now_ns + service_lease_s(f) * SEC_NS
-						   : 0);
+	health_port_serve(&r->health_port, serves ? f->now_ns + service_lease_s(f) * SEC_NS : 0);
 	if (f->now_ns - r->notified_ns >= WATCHDOG_NS) {
 		uring_notify("WATCHDOG=1");
 		r->notified_ns = f->now_ns;

@@ -46,17 +46,26 @@ struct service_symptoms {
 	struct check_symptoms check;
 };
 
+enum verdict_mutant {
+	VERDICT_MUTANT_NONE,
+	VERDICT_MUTANT_BLAME_PAUSE, /* the check counts while the storage is paused */
+	VERDICT_MUTANT_CHECK_EARLY, /* it counts before its first success */
+};
+
 /* All zero at first.  A time of 0 means that the condition does not hold. */
 struct service_history {
-	uint64_t machine_fault_ns;
+	enum verdict_mutant mutant;
+	uint64_t judged_ns, machine_fault_ns;
+	uint64_t flapping_ns; /* the length of recent brief faults, less the time between them */
 	struct run_history {
 		uint64_t paused_ns; /* the last moment at which the application could not work */
-		uint64_t waiting_ns, down_ns, failing_ns;
+		uint64_t outage_ns; /* the same, without the pauses that no application notices */
+		uint64_t stalled_ns, waiting_ns, down_ns, failing_ns;
 		uint64_t
 			changed_ns; /* checks that began earlier say nothing about the present units */
 		uint64_t first_crash_ns, last_crash_ns, unsteady_ns;
 		uint32_t starts, crashes, series;
-		bool check_counts, must_resume;
+		bool check_counts, must_resume, failed_in_outage, was_fit;
 	} run;
 };
 
@@ -76,8 +85,11 @@ enum service_remedy {
 struct service_verdict {
 	enum service_health health;
 	enum service_remedy remedy;
-	const char *reason; /* static, or part of the symptoms; "" if it is fit */
-	bool hangs;	    /* the units will probably not obey a stop */
+	const char *reason;	  /* static, or part of the symptoms; "" if it is fit */
+	bool hangs;		  /* the units will probably not obey a stop */
+	bool may_work;		  /* the only fault is that the units cannot be watched */
+	bool persists;		  /* systemd's restarts have not helped */
+	uint64_t crash_period_ns; /* then the mean time between those */
 };
 
 /* Call it at least once for each check that ends.  It updates the history. */
