@@ -72,7 +72,7 @@ class Machine:
             f"DefaultEnvironment={key}={os.environ[key]}\n" for key in INHERITED if key in os.environ))
         self.write("/etc/systemd/system/service.d/log.conf", LOGGING)
         self.path("/etc/systemd/system/modprobe@.service").symlink_to("/dev/null")
-        self.write_unit(UNIT, f"ExecStartPre=test ! -e /etc/refuse-{UNIT}",
+        self.write_unit(UNIT, f"ExecStartPre=test ! -e /etc/refuse-{UNIT}", "ExecStartPre=flock /run/gate true",
                         f"ExecStart={HERE}/counter.py {SOCKET} {bed.work}/writes")
         self.install_runner(bed.twinshore)
 
@@ -142,11 +142,14 @@ class Machine:
         wait_for("networkd configures eth1", 60, lambda: self.has_address(f"10.79.0.{HOSTS[self.name]}"))
 
     def start_server(self, build=None):
-        """It is only in the machine's network, so that the test remains its parent."""
+        """It is only in the machine's network, so that the test remains its parent.
+
+        Like a unit, it has its own session.  Linux shares the CPU among sessions, so the units would starve it.
+        """
         program, config = ("twinshore-witness", "witness") if self.name == "witness" else ("twinshored", "twinshored")
         self.server = Daemon(["nsenter", "--net", "-t", str(self.pid), find_bin(str(build or self.bed.build), program),
                               "--config", self.bed.work / f"cluster/{self.name}/{config}.yaml"],
-                             self.directory / "server.log")
+                             self.directory / "server.log", start_new_session=True)
 
     def stop_server(self, how=signal.SIGTERM):
         self.server.send_signal(how)
@@ -165,6 +168,13 @@ class Machine:
         self.init.send_signal(signal.SIGCONT)
         self.init.communicate(timeout=120)
         remove_cgroup(self.cgroup.name)
+
+    def shut_down(self):
+        """Its server outlives the runner, as the packaged units arrange."""
+        self.run("systemctl", "start", "--no-block", "--job-mode=replace-irreversibly", "poweroff.target")
+        self.init.wait(180)
+        self.stop_server()
+        self.power_off()
 
     def signal_all(self, how):
         """Its kernel keeps running."""
@@ -238,6 +248,14 @@ class Machine:
         with open(self.path("/var/lib/dpkg/lock-frontend"), "wb") as lock:
             fcntl.lockf(lock, fcntl.LOCK_EX)
             yield
+
+    @contextlib.contextmanager
+    def restarting_slowly(self):
+        with open(self.path("/run/gate"), "wb") as gate:
+            fcntl.flock(gate, fcntl.LOCK_EX)
+            self.sh(f"systemctl restart --no-block {UNIT}")
+            yield
+        self.sh(f"systemctl start {UNIT}")
 
     def journal(self):
         path = self.directory / "root/var/lib/journal"

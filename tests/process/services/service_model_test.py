@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""A service on three machines, through random cuts, freezes, reboots, moves, sicknesses and events of the storage.
+"""A service on three machines, through random cuts, freezes, reboots, shutdowns, moves, sicknesses and storage events.
 
 usage: service_model_test.py BUILD [--seeds A..B] [--steps N] [--events NAME,...] [--jobs N]
 
@@ -59,6 +59,16 @@ class Run:
     def reboot(self):
         self.outage(lambda m: m.power_off(), lambda m: m.boot())
 
+    def shut_down(self):
+        m, failure = self.victim(), self.bed.service()["last_failure"]
+        m.shut_down()
+        self.bed.await_service([name for name in MACHINES if name != m.name])
+        service = wait_for("the primary answers", 60, self.bed.service)
+        expect("a shutdown is no failure", service["last_failure"] == failure, service)
+        expect("the runner has finished its stop", m.name != self.owner or
+               "pg/db: stopped" in m.journal().rpartition("told to exit")[2])
+        m.boot()
+
     def move(self):
         target = self.rng.choice(MACHINES)
         self.rng.choice([self.bed, *self.bed.machines.values()]).ok("service", "move", "pg/db", "--to", target)
@@ -110,6 +120,26 @@ class Run:
         self.sicken(lambda m: m.write("/etc/crash", ""), lambda m: m.sh("rm /etc/crash"))
         m.extend_unit(UNIT)
 
+    def shared_crash_loop(self):
+        """Each machine may try it once."""
+        machines = self.bed.machines.values()
+        self.bed.ok("service", "start", "pg/db")
+        for m in machines:
+            m.extend_unit(UNIT, "Restart=always", "RestartSec=3")
+        before = [m.journal().count(": starting\n") for m in machines]
+        for m in machines:
+            m.write("/etc/crash", "")
+        wait_for("it stays on the last machine", 300, lambda: ["backoff", "backoff", "failing"] == sorted(
+            m["state"] for m in self.bed.service().get("machines", ())))
+        self.bed.expect_no_start(self.rng.uniform(10, 25))
+        expect("it does not rotate", all(m.journal().count(": starting\n") - starts == (m.name != self.owner)
+                                         for m, starts in zip(machines, before)))
+        for m in machines:
+            m.sh("rm /etc/crash")
+        self.bed.await_service()
+        for m in machines:
+            m.extend_unit(UNIT)
+
     def links_down(self, names, seconds):
         for name in names:
             self.bed[name].unplug()
@@ -125,9 +155,8 @@ class Run:
 
     def slow_restart(self):
         m = self.bed[self.owner]
-        m.extend_unit(UNIT, f"ExecStartPre=sleep {self.rng.randrange(25)}")
-        m.sh(f"systemctl restart {UNIT}")
-        m.extend_unit(UNIT)
+        with m.restarting_slowly():
+            self.bed.expect_no_start(self.rng.randrange(25))
 
     def stop_by_hand(self):
         self.bed[self.owner].sh(f"systemctl stop {UNIT}")
@@ -181,7 +210,8 @@ class Run:
 PAUSES = ("restart_site", "freeze_sites", "switchover", "kill_runner", "kill_helper", "flap", "reboot_switch")
 IN_PLACE = ("slow_restart", "upgrade", "maintain")
 EVENTS = ("cut", "cut", "freeze", "freeze", "reboot", "reboot", "move", "move", "stop", "crash", "rollback",
-          "pull_cable", "cut_storage", "hang", "crash_loop", *PAUSES, *IN_PLACE)
+          "pull_cable", "cut_storage", "hang", "crash_loop", "shared_crash_loop", "shut_down", "shut_down",
+          *PAUSES, *IN_PLACE)
 
 
 def run_seed(args, seed):
@@ -190,8 +220,9 @@ def run_seed(args, seed):
         events = args.events.split(",") if args.events else rng.choices(EVENTS, k=args.steps)
         with Bed(args.build) as bed:
             bed[rng.choice(MACHINES)].use_networkd()
+            order = rng.choice([(), ("--address-last",)])
             bed.add(*rng.sample(MACHINES, len(MACHINES)),
-                    options=("--after", f"{AFTER_S}s", *CHECK, "--health-listen", f"0.0.0.0:{HEALTH_PORT}"))
+                    options=("--after", f"{AFTER_S}s", *CHECK, "--health-listen", f"0.0.0.0:{HEALTH_PORT}", *order))
             run = Run(bed, rng)
             run.owner = bed.await_settled(len(MACHINES))
             for event in events:

@@ -3,13 +3,14 @@
 import os
 import re
 import signal
+import time
 
 import pytest
 
 from cluster import ROOT, find_bin, wait_for
 from marks import needs_root
 from releases import release_build
-from service_bed import CHECK, HEALTH_PORT, HOSTS, OPTIONS, RUNNER, SOCKET, UNIT, Bed
+from service_bed import ADDRESS, CHECK, HEALTH_PORT, HOSTS, OPTIONS, RUNNER, SOCKET, UNIT, Bed
 from test_service import await_problem, refused
 
 pytestmark = needs_root("/usr/bin/systemd-nspawn")
@@ -58,6 +59,19 @@ def test_a_crash_loop_moves_it_once_even_if_every_machine_has_it(bed):
         m.sh("rm /etc/crash")
     assert bed.await_settled(2) == "west"
     bed.await_state("east", "standby")
+
+
+@pytest.mark.full
+def test_a_shared_crash_that_exhausts_the_start_limit_moves_it_only_once(bed):
+    for name in PAIR:
+        bed[name].extend_unit(UNIT, "Restart=always", "[Unit]", "StartLimitIntervalSec=1h")
+    east, west = start(bed)
+    bed.expect_no_start(BEYOND_GRACE_S)  # a machine on which it never worked would wait anyway
+    for m in west, east:
+        m.write("/etc/crash", "")
+    wait_for("west keeps trying", 180, lambda: west.journal().count(": starting\n") > 3)
+    await_problem(bed, "service-down")
+    assert east.journal().count(": starting\n") == 1
 
 
 @pytest.mark.full
@@ -127,6 +141,20 @@ def test_a_flap_and_a_reboot_of_the_switch_move_nothing(bed):
     assert bed.await_settled(2) == "east" and len(bed.starts()) == 1
 
 
+@pytest.mark.full
+def test_it_leaves_a_link_that_keeps_flapping(bed):
+    east, west = start(bed)
+
+    def flap():
+        returns, end = east.journal().count(": running"), time.monotonic() + 7
+        east.unplug()
+        wait_for("the flap is over", 60, lambda: west.is_active() or time.monotonic() > end)
+        east.unplug(False)
+        wait_for("east sees its link", 60, lambda: west.is_active() or east.journal().count(": running") > returns)
+        return west.is_active()
+    wait_for("it moves", 90, flap)
+
+
 def test_it_leaves_an_application_that_hangs_also_in_its_stop(bed):
     bed["east"].extend_unit(UNIT, "ExecStop=sleep infinity", "TimeoutStopSec=1h", "Restart=always")
     east, _ = start(bed, *CHECK)
@@ -168,6 +196,65 @@ def test_a_pause_of_the_storage_is_no_failed_check(bed):
 
 
 @pytest.mark.full
+def test_a_unit_that_gives_up_during_a_pause_starts_again_in_place(bed):
+    bed.add("witness", "east")
+    for name in PAIR:
+        bed[name].server.send_signal(signal.SIGSTOP)
+    wait_for("the runner has lost the primary", 60, lambda: "no primary answers" in bed["witness"].journal())
+    bed["witness"].signal_unit(UNIT, signal.SIGKILL)
+    wait_for("it has seen the unit", 60, lambda: "has failed" in bed["witness"].journal())
+    for name in PAIR:
+        bed[name].server.send_signal(signal.SIGCONT)
+    assert bed.await_settled(2) == "witness" and bed.service()["last_failure"] is None
+
+
+@pytest.mark.full
+def test_a_busy_reader_is_no_pause_of_the_storage(bed):
+    """The limit keeps reads in flight at all times, as a slow disk does."""
+    bed.ok("volume", "set", "pg/db", "--iops", "100")
+    east, _ = start(bed, *CHECK)
+    east.write_unit("reader.service",
+                    f"ExecStart=stdbuf -oL qemu-img bench -f raw -c 1000000 -d 16 nbd+unix:///?socket={SOCKET}")
+    east.sh("systemctl start reader")
+    wait_for("the reader runs", 60, lambda: "Sending 1000000 read requests" in east.journal())
+    east.signal_unit(UNIT, signal.SIGSTOP)
+    bed.await_service(["west"])
+
+
+@pytest.mark.full
+def test_the_check_may_do_what_the_clients_of_applications_do(bed):
+    """mysqladmin reads ~/.my.cnf, `podman exec` enters namespaces, and mongosh compiles at run time."""
+    start(bed, "--timeout", "1m", "--check",
+          "test ~ = /root && nsenter -t 1 --uts python3 -c 'import mmap; mmap.mmap(-1, 1, mmap.MAP_PRIVATE, 7)'")
+
+
+@pytest.mark.full
+def test_a_load_balancer_keeps_an_application_whose_systemd_hangs(bed):
+    east, _ = start(bed, *CHECK, "--health-listen", f"0.0.0.0:{HEALTH_PORT}")
+    os.kill(east.pid, signal.SIGSTOP)
+    bed.await_state("east", "failing", "systemd does not answer")
+    assert east.is_healthy()
+    os.kill(east.pid, signal.SIGCONT)
+    assert bed.await_settled(2) == "east" and len(bed.starts()) == 1
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("options, seen", [((), "with"), (("--address-last",), "without")])
+def test_the_units_start_and_stop_with_the_address_unless_it_is_last(bed, options, seen):
+    probe = f"sh -c 'ip address | grep -q {ADDRESS} && echo probe: with || echo probe: without'"
+    for name in PAIR:
+        bed[name].extend_unit(UNIT, f"ExecStartPost={probe}", f"ExecStop={probe}")
+    east, west = start(bed, *options)
+    bed.ok("service", "move", "pg/db", "--to", "west")
+    west.signal_unit(RUNNER, signal.SIGKILL)
+    wait_for("the new runner has adopted it", 60, lambda: west.journal().count(": running") == 2)
+    assert bed.await_settled(2) == "west"
+    west.sh(f"systemctl stop {RUNNER}")
+    assert bed.await_service() == "east"
+    assert re.findall(r"probe: (\w+)", east.journal() + west.journal()) == [seen] * 5
+
+
+@pytest.mark.full
 def test_a_write_that_waits_for_space_is_no_failed_check(bed):
     bed.ok("group", "set", "pg", "--on-full", "stop", "--quota", "2MiB")
     write = f"qemu-io -f raw -c 'write 1M 6M' 'nbd+unix:///?socket={SOCKET}' && touch /run/grown"
@@ -194,20 +281,18 @@ def test_a_slow_restart_moves_nothing_and_a_shutdown_keeps_the_order(bed):
     for name in PAIR:
         m = bed[name]
         m.write_unit("web.service", "ExecStart=sleep infinity", "[Unit]", f"Requires={UNIT}", f"After={UNIT}")
-        m.write_unit("last.service", "ExecStart=sleep infinity", "ExecStop=sh -c 'sleep 2; echo last ends'")
+        m.write_unit("last.service", "ExecStart=sleep infinity",
+                     f"ExecStop=sh -c 'echo last ends while the first is $(systemctl is-active {UNIT})'")
         m.write("/etc/systemd/system/last.socket", "[Socket]\nListenStream=/run/last\nService=idle.service\n")
         m.write_unit("idle.service", "ExecStart=sleep infinity")
-        m.extend_unit(UNIT, "ExecStartPre=sh -c 'while test -e /run/slow; do sleep 1; done'",
-                      "ExecStop=echo first ends")
+        m.extend_unit(UNIT, "ExecStop=echo first ends")
     east, _ = start(bed, "--start", "web", "--start", "last", "--start", "last.socket")
     assert UNIT not in east.sh("systemctl show -P After last.socket"), "that would be a cycle"
-    east.sh(f"touch /run/slow; systemctl restart --no-block {UNIT}")
-    bed.expect_no_start(BEYOND_GRACE_S)
-    east.sh("rm /run/slow")
+    with east.restarting_slowly():
+        bed.expect_no_start(BEYOND_GRACE_S)
     assert bed.await_settled(2) == "east"
-    east.run("systemctl", "start", "--no-block", "--job-mode=replace-irreversibly", "poweroff.target")
-    east.init.wait(120)
-    assert east.journal().rindex("last ends") < east.journal().rindex("first ends")
+    east.shut_down()
+    assert east.journal().rindex("last ends while the first is active") < east.journal().rindex("first ends")
     assert bed.await_service() == "west" and bed.service()["last_failure"] is None
 
 
@@ -227,10 +312,14 @@ def test_a_load_balancer_never_finds_two_machines(bed):
 
 
 @pytest.mark.full
-def test_an_upgrade_of_the_application_moves_nothing(bed):
-    east, _ = start(bed)
+@pytest.mark.parametrize("status", [0, 143])
+def test_an_upgrade_of_the_application_moves_nothing(bed, status):
+    """Java answers SIGTERM with the status 143, which systemd takes for a failure."""
+    for name in PAIR:
+        bed[name].write_unit("java.service", f"ExecStart=sh -c 'trap \"exit {status}\" TERM; sleep infinity & wait'")
+    east, _ = start(bed, "--start", "java")
     with east.installing_packages():
-        east.sh(f"systemctl stop {UNIT}")
+        east.sh(f"systemctl stop {UNIT} java")
         bed.expect_no_start(BEYOND_GRACE_S)
     assert bed.await_settled(2) == "east" and bed.service()["last_failure"] is None
 
