@@ -33,6 +33,7 @@ def stage_package(build, stage):
         files[f"lib/systemd/system/{unit}.service"] = build / f"tools/deploy/systemd/{unit}.service"
         files[f"lib/systemd/system/{unit}.service.d/service-user.conf"] = PACKAGING / "service-user.conf"
     files["lib/systemd/system/twinshored.service.d/site-user.conf"] = PACKAGING / "site-user.conf"
+    files["lib/systemd/system/twinshore-service@.service"] = build / "tools/deploy/systemd/twinshore-service@.service"
     files["lib/twinshore/prepare-service"] = PACKAGING / "prepare-service"
     for kind in "sysusers", "tmpfiles":
         files[f"lib/{kind}.d/twinshore.conf"] = PACKAGING / f"twinshore.{kind}"
@@ -77,7 +78,11 @@ class Scenes:
                    "twinshore wait --for sites-up --timeout 5m", "twinshore group create pg --primary east --sync west",
                    "twinshore volume create pg/db --size 8MiB", IN_SYNC)
 
-            m.desk("twinshore machine upgrade cluster --release release", IN_SYNC)
+            m.desk("twinshore allow add client", f"tar -cf - -C cluster client | ssh {SERVERS['east']} 'tar -xf - && "
+                   "sh client/install.sh && twinshore service add pg/db --socket /run/db.sock'")
+            said = m.desk("twinshore machine upgrade cluster --release release", IN_SYNC)
+            expect("it warns of the service's only machine", re.findall(r"do not reboot (\w+)", said) == ["east"], said)
+            m.run("test $(journalctl -u twinshore-service@pg:db | grep -c 'pg/db: starting') = 1", on="east")
             # The unit's sandbox makes /data read-only, unless the command adds an exception.
             m.desk(f"twinshore machine add cluster --site north={ADDRESSES['north']} --release release "
                    "--store /data/twinshore/store")
