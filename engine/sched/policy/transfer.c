@@ -42,6 +42,8 @@ static void measure(struct transfer *t, const struct transfer_facts *f, uint64_t
 	if (f->attempt != was->attempt || f->session != was->session || f->session == 0 ||
 	    f->link_bytes < was->link_bytes / 2)
 		return; /* another source */
+	if (f->ships && f->attempt == 0)
+		return; /* the pause between two rounds says nothing about the link */
 	if (was->received != 0 && !f->ships)
 		data += sub_or_zero(f->received, was->received);
 	t->seconds = t->seconds * kept + seconds;

@@ -93,6 +93,18 @@ static bool describe_copy(const struct repl_source *source, const char *kind,
 	return true;
 }
 
+static void describe_backfill(const struct group *g, uint32_t site, struct transfer_status *ret)
+{
+	struct repl_source_status ss;
+	uint64_t ms;
+
+	if (!describe_copy(earlier_source(g, site), "snapshot", ret))
+		return;
+	repl_source_status(earlier_source(g, site), &ss);
+	ms = (clock_now(g->c->env->clock).v - ss.copy_begun.v) / MS_NS;
+	ret->link_bytes_s = ss.link_bytes * 1000 / max_u64(ms, 1000);
+}
+
 static void describe(struct group *g, const struct transfer *t, struct group_peer_status *p)
 {
 	const struct repl_source *source = group_source(g, p->site);
@@ -107,7 +119,7 @@ static void describe(struct group *g, const struct transfer *t, struct group_pee
 		s->done_bytes = sub_or_zero(t->last.held, t->held_before);
 		s->left_bytes = p->lag_bytes;
 	} else {
-		(void)describe_copy(earlier_source(g, p->site), "snapshot", s);
+		describe_backfill(g, p->site, s);
 		return;
 	}
 	if (s->link_bytes_s != 0 || transfer_is_stalled(t))

@@ -112,6 +112,19 @@ START_TEST(a_shipment_must_cross_in_half_the_goal)
 }
 END_TEST
 
+START_TEST(the_pause_after_a_round_does_not_lower_the_rate)
+{
+	struct transfer_facts f = RUNNING;
+	struct transfer t = {0};
+
+	f.ships = true;
+	copy(&t, &f, 10);
+	f.attempt = f.done_bytes = f.left_bytes = 0;
+	pass(&t, &f, 20);
+	ck_assert_double_eq_tol((double)transfer_link_bytes_s(&t), 1000, 10);
+}
+END_TEST
+
 Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("transfer");
@@ -122,6 +135,7 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(t, outages_and_completed_copies_are_no_restarts);
 	tcase_add_test(t, a_stream_needs_the_rate_of_its_writers);
 	tcase_add_test(t, a_shipment_must_cross_in_half_the_goal);
+	tcase_add_test(t, the_pause_after_a_round_does_not_lower_the_rate);
 	suite_add_tcase(s, t);
 	return s;
 }
