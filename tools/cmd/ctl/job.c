@@ -60,6 +60,8 @@ static bool has_caught_up(const Adm__Group *g, const char *site)
 
 	for (size_t i = 0; i < g->n_in_sync; i++)
 		joined |= strcmp(g->in_sync[i], site) == 0;
+	if (p != NULL && p->rounds != NULL) /* it may never stream */
+		return ts_peer_state(p) == TS_PEER_CATCHING_UP;
 	return p != NULL ? ts_peer_state(p) == TS_PEER_STREAMING && joined
 			 : ts_group_role(g) == TS_ROLE_PRIMARY;
 }

@@ -247,7 +247,7 @@ static bool replicas_need_attention(const Adm__Group *g)
 		bool unknown = ts_peer_mode(p) == TS_MODE_SNAPSHOT && !g->is_stale &&
 			       p->shipped_name[0] == '\0';
 
-		if (unknown ||
+		if (unknown || p->rounds != NULL ||
 		    (p->recovery_site[0] != '\0' && (p->recovery_time_ns == 0 || p->lag_unknown)) ||
 		    ts_peer_state(p) == TS_PEER_DOWN || ts_peer_state(p) == TS_PEER_PAUSED ||
 		    (p->rpo[0] != '\0' && strcmp(p->rpo, "ok") != 0))
