@@ -5,6 +5,7 @@
  * ship.c sends a round like any snapshot, but the snapshot's record and the group's labels are captured when it
  * is taken.  The round can thus be resumed after the journal has been trimmed, and its labels are never newer than
  * its data.  The source pins the later records within the usual quota, so that it can turn into a stream.
+ * A replica that already has the round gets a stream that stands still at its end, and keeps its staging area.
  */
 #include "engine/repl/round.h"
 
@@ -38,6 +39,7 @@ struct repl_round *repl_round_capture(const struct replica *r, const struct reco
 	       sizeof(round->record) - rec->view.logical_bytes);
 	replica_status(r, &st);
 	round->previous_chain = rec->view.prev_chain;
+	round->chain = rec->view.chain;
 	round->content_generation = st.content_generation;
 	return round;
 }
@@ -48,6 +50,7 @@ struct repl_round *round_copy(const struct repl_round *from)
 
 	if (round != NULL) {
 		round->previous_chain = from->previous_chain;
+		round->chain = from->chain;
 		round->content_generation = from->content_generation;
 	}
 	return round;
@@ -73,6 +76,17 @@ void round_pin(struct repl_source *s)
 		return;
 	s->pin = pin;
 	repl_pin(s);
+}
+
+bool round_continue_pause(struct repl_source *s)
+{
+	struct lsn end = {s->base_lsn.v + BLOCK_BYTES};
+
+	if (!s->common_known || s->common.v != end.v || s->attach->body.tail.v != end.v)
+		return false;
+	s->next = s->commit = end;
+	source_send_start(s, s->round->chain);
+	return true;
 }
 
 void round_switched(struct repl_source *s)

@@ -9,7 +9,7 @@
 /* The state of a group at a snapshot's record, apart from its volumes. */
 struct repl_round {
 	uint8_t record[RECORD_HEADER_BYTES];
-	uint64_t previous_chain, content_generation;
+	uint64_t previous_chain, chain, content_generation;
 	struct label_set labels;
 };
 

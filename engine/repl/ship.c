@@ -118,7 +118,8 @@ void ship_begin(struct repl_source *s)
 	}
 	if (s->round != NULL) {
 		round_pin(s);
-		ship_tell(s, s->round->previous_chain);
+		if (!round_continue_pause(s))
+			ship_tell(s, s->round->previous_chain);
 		return;
 	}
 	s->pin = info.lsn;

@@ -53,7 +53,6 @@ static void source_find_common(struct repl_source *s);
 static void source_decide(struct repl_source *s);
 static void source_read_chain(struct repl_source *s, struct lsn lsn);
 static void source_chain_read(struct repl_source *s);
-static void source_send_start(struct repl_source *s, uint64_t chain);
 static void source_begin_base(struct repl_source *s);
 static void source_begin_sending(struct repl_source *s);
 static int source_ack(struct repl_source *s, const struct conn_frame *f);
@@ -391,7 +390,7 @@ static void source_chain_read(struct repl_source *s)
 		source_send_start(s, s->chain.chain);
 }
 
-static void source_send_start(struct repl_source *s, uint64_t chain)
+void source_send_start(struct repl_source *s, uint64_t chain)
 {
 	struct replica_status st;
 	struct frame_start m;
@@ -562,6 +561,10 @@ int source_frame(struct repl_member *m, const struct conn_frame *f)
 		if (s->phase != SOURCE_STARTED ||
 		    frame_number_decode(f->head, f->h.head_bytes, &number) < 0)
 			return -ERR_PROTOCOL;
+		if (s->round != NULL) { /* the next session brings a new round */
+			source_fail(s, -ERR_AGAIN, "starting a resync between two rounds");
+			return 0;
+		}
 		s->asked = number == 1;
 		s->why = "the secondary requested it";
 		s->common = s->common_first; /* surely common only up to there */

@@ -130,6 +130,7 @@ static inline bool source_record_is_bad(int rc)
 /* source.c */
 void source_fail(struct repl_source *s, int rc, const char *what);
 void source_fill_full(struct repl_source *s, const struct replica_status *st);
+void source_send_start(struct repl_source *s, uint64_t chain);
 void source_send_full(struct repl_source *s, uint64_t chain);
 /* tail.c: send what can be sent; may fail the source. */
 void tail_pump(struct repl_source *s);
@@ -142,6 +143,7 @@ uint64_t record_bytes_all(const struct record *rec);
 /* round.c */
 struct repl_round *round_copy(const struct repl_round *from); /* NULL: no memory */
 void round_pin(struct repl_source *s);
+bool round_continue_pause(struct repl_source *s); /* false: the follower lacks the round */
 void round_switched(struct repl_source *s);
 
 /* pace.c */

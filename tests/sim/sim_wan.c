@@ -29,9 +29,13 @@ static struct runner_kind kinds[KINDS] = {
 	{"events in rounds", 0, true}, {"switchovers", 0, true},    {"audits", 0, true},
 	{"checks of the age", 0, true}};
 
-static const char *const mutants[] = {
-	"none", "no-rounds", "round-late-labels", "round-keeps-space", "round-skips-snapshots",
-	NULL};
+static const char *const mutants[] = {"none",
+				      "no-rounds",
+				      "round-late-labels",
+				      "round-keeps-space",
+				      "round-skips-snapshots",
+				      "round-drops-backfill",
+				      NULL};
 
 struct scenario {
 	struct wan_run run;
@@ -186,6 +190,34 @@ static void toggle_snapshot(struct scenario *s, uint32_t i)
 		pool_fail(&r->pool, "status does not name the lacking snapshot");
 }
 
+static bool backfill_has_advanced(struct scenario *s)
+{
+	struct transfer_status t = wan_status(wan_primary(&s->run)).transfer;
+
+	return has_snapshots(s) || (t.kind != NULL && strcmp(t.kind, "snapshot") == 0 &&
+				    t.done_bytes >= WAN_BLOCKS / 8 * BLOCK_BYTES);
+}
+
+/* No session lasts as long as the copy of a snapshot, so the work must add up. */
+static void interrupt_backfill(struct scenario *s)
+{
+	struct wan_run *r = &s->run;
+
+	r->hot_blocks = WAN_BLOCKS;
+	wan_run_for(r, 2 * link_ns(r, WAN_BLOCKS));
+	toggle_snapshot(s, 0);
+	for (uint32_t cuts = 0; !r->pool.failed && !has_snapshots(s); cuts++) {
+		if (cuts > 12)
+			pool_fail(&r->pool, "a snapshot never arrives on a flapping link");
+		await(s, backfill_has_advanced, 5 * link_ns(r, WAN_BLOCKS) + 60 * SEC_NS,
+		      "a part of the snapshot has arrived");
+		outage(r, 20 * SEC_NS);
+	}
+	if (!r->pool.failed && s->snapshots[0].exists &&
+	    wan_audit(r, &s->snapshots[0].uuid) != s->snapshots[0].written)
+		pool_fail(&r->pool, "the resumed snapshot has another state");
+}
+
 static void change_snapshots(struct scenario *s)
 {
 	struct wan_run *r = &s->run;
@@ -257,6 +289,8 @@ static void event(struct scenario *s, uint32_t kind)
 		flap(s);
 	} else if (kind == SNAPSHOT) {
 		change_snapshots(s);
+		if (!r->pool.failed)
+			interrupt_backfill(s);
 	} else if (kind == SHORTAGE) {
 		shortage(s);
 	} else {

@@ -108,6 +108,12 @@ static bool fits(const struct rounds_policy *p, const struct rounds_sample *from
 						 usable_ns) <= p->stream_lsn_s);
 }
 
+bool rounds_policy_converges(const struct rounds_policy *p, const struct rounds_sample *s,
+			     const struct rounds_sample *delivered)
+{
+	return fits(p, delivered, s, s->now_ns - delivered->now_ns);
+}
+
 bool rounds_policy_may_stream(struct rounds_policy *p, const struct rounds_sample *s,
 			      const struct rounds_sample *delivered)
 {

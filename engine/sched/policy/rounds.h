@@ -38,6 +38,9 @@ enum rounds_verdict rounds_policy_judge(struct rounds_policy *p, const struct ro
 void rounds_policy_interrupt(struct rounds_policy *p); /* the stream has no session */
 void rounds_policy_begin(struct rounds_policy *p, const struct rounds_sample *s);
 void rounds_policy_delivered(struct rounds_policy *p, uint64_t data_bytes, uint64_t copy_ns);
+/* Have clients written so little since `delivered` that the rounds will become shorter? */
+bool rounds_policy_converges(const struct rounds_policy *p, const struct rounds_sample *s,
+			     const struct rounds_sample *delivered);
 /* Between two rounds: can a stream continue from `delivered`? */
 bool rounds_policy_may_stream(struct rounds_policy *p, const struct rounds_sample *s,
 			      const struct rounds_sample *delivered);

@@ -7,6 +7,8 @@
  *                  nothing once the room was needed: then it compares, as without this.
  *              AW2 Only while this site is primary and that one is not attached: its source holds the journal for itself.  Whoever else
  *                  is attached, an async site, does not matter.
+ *              AW3 While no sync site needs it, it is kept for an async one that is in rounds, which may turn out not to fit there,
+ *                  or that is away and lacks snapshots: a comparison would discard what has arrived of one.
  */
 #include "engine/base/saturate.h"
 #include "engine/shard/group/features.h"
@@ -41,6 +43,30 @@ static bool retention_start(const struct group *g, const struct replica *r, uint
 	return g->open_phase != OPEN_DONE || g->opened_at.v > oldest.v;
 }
 
+/* AW3.  Records beyond the mark may have been on their way, so it can be before the journal. */
+static struct lsn async_retention_start(struct group *g, const struct replica *r)
+{
+	struct lsn pin = {UINT64_MAX}, mark, *full_at = &g->features->shipping.journal_full_at;
+	struct replica_status st;
+
+	if (g->open_phase != OPEN_DONE)
+		full_at->v = 0;
+	else if (replica_pin_broken(r, REPLICA_PIN_AWAY))
+		*full_at = group_local_status(g).tail; /* AW1 */
+	for (uint32_t i = 0; i < g->view.site_count && g->open_phase == OPEN_DONE; i++) {
+		uint32_t site = g->view.site[i].id;
+
+		if (!rounds_are_active(g, site) &&
+		    !(rounds_replica_lacks_snapshots(g, site) && is_away(g, site)))
+			continue;
+		replica_status(r, &st);
+		if (group_mark(g, site, &mark) && mark.v >= full_at->v &&
+		    mark.v + replica_pin_quota_bytes(r) >= st.tail.v)
+			pin = lsn_min(pin, lsn_max(mark, st.trim));
+	}
+	return pin;
+}
+
 void away_keep(struct group *g)
 {
 	struct replica *r = replica_find(g->c->store, &g->uuid);
@@ -57,6 +83,8 @@ void away_keep(struct group *g)
 		else
 			p->away_lost = true; /* AW1 */
 	}
+	if (r != NULL && pin.v == UINT64_MAX)
+		pin = async_retention_start(g, r);
 	if (r != NULL && (pin.v != UINT64_MAX || g->send.away_kept))
 		replica_pin(r, REPLICA_PIN_AWAY, pin);
 	g->send.away_kept = pin.v != UINT64_MAX;

@@ -440,7 +440,7 @@ void earlier_attach(struct group *g, const struct repl_attach *a)
 	};
 	int place = site_place(g, a->site);
 
-	if (!rounds_admit_backfill(g, a->site)) {
+	if (!rounds_admit_backfill(g, a->site, &a->snapshot)) {
 		repl_attach_refuse(g->c->repl, a, "the snapshot follows after the next round");
 		return;
 	}

@@ -30,6 +30,7 @@ struct group_shortage {
 	bool fits;	 /* the next attempt is a comparison, which should fit */
 	bool fell_short; /* an attempt has failed although it seemed to fit */
 	bool in_place;	 /* an operator has allowed the replica to be discarded (in_place.c) */
+	bool in_round;	 /* a round did not fit, but the journal may: it overwrites in place */
 	bool discard_snapshots;
 	bool discarded; /* and it was: the copy has first claim on the freed space */
 	struct space_warning {
@@ -58,7 +59,8 @@ struct group_peer_room {
 struct group_shipping {
 	struct group_ship ships[GROUP_SOURCES_MAX]; /* ship.c */
 	struct mono_ns ship_prune;
-	struct mono_ns ship_since; /* this site has served since then; 0: not yet told */
+	struct mono_ns ship_since;  /* this site has served since then; 0: not yet told */
+	struct lsn journal_full_at; /* nothing before it is kept for async sites: away.c */
 };
 
 /* Replicas that lack free space (shortage.c). */

@@ -169,7 +169,8 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 	spec.want_full |= purpose == REPL_STREAM && is_fresh_seed(g);
 	if (g->features->space.shortage.is && purpose == REPL_STREAM) {
 		spec.measure = g->features->space.shortage.measure;
-		spec.want_full |= spec.measure || g->features->space.shortage.fits;
+		spec.want_full |= !g->features->space.shortage.in_round &&
+				  (spec.measure || g->features->space.shortage.fits);
 	}
 	if (repl_follow(c->repl, &spec, c->store, &g->follow.follower) < 0) {
 		g->follow.follower = NULL;
@@ -353,6 +354,8 @@ static void group_follower_progress(struct group *g)
 		g->follow.refused.v = 0;
 		shortage_end(g);
 	}
+	if (fs.state == REPL_CATCHING_UP && g->features->space.shortage.in_round)
+		shortage_end(g);
 	over = fs.state == REPL_REFUSED || fs.state == REPL_FAILED || fs.state == REPL_CLOSED ||
 	       fs.state == REPL_DONE || fs.state == REPL_FORKED;
 	if (!over)

@@ -7,6 +7,7 @@
  * They leave no tombstones, which would displace those of users' snapshots.  A site that has missed a deletion
  * learns of it from snapshot_sync.c, because the primary no longer lists the snapshot.
  */
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/random.h"
 #include "engine/repl/round.h"
@@ -37,6 +38,18 @@ static bool reservation_fits(const struct group *g)
 			return false;
 	}
 	return store_writable_bytes(g->c->store) >= usage.snapshot_bytes + margin;
+}
+
+/* As much again remains for the other groups of its store. */
+bool round_fits_replica(const struct group *g, uint32_t site, uint64_t held_lsn)
+{
+	const struct peer_space *space = peer_space_of(g, site, false);
+	uint64_t backlog = sub_or_zero(group_local_status(g).tail.v, held_lsn);
+	struct replica_usage usage;
+
+	replica_usage(group_replica(g), &usage);
+	return space == NULL || usage.snapshot_bytes + 2 * min_u64(backlog, usage.live_bytes) <=
+					space->writable_bytes;
 }
 
 const char *round_obstacle(const struct group *g, bool another)

@@ -8,7 +8,11 @@
  * A delivered round keeps its session open as a stream that stands still.  In this pause snapshot_sync.c and
  * earlier.c exchange users' snapshots and their deletions, as beside any stream.  The replica has only one staging
  * area, so they take turns with the rounds: a copy may begin until the pause is as long as the round was.
- * The pause ends with the next round, or the session continues as a real stream.
+ * The pause ends with the next round, or the session continues as a real stream.  A round discards an
+ * unfinished copy, so a session that breaks during one continues with the pause.
+ *
+ * The replica stages a round beside its data, whereas a stream overwrites in place.  A replica without the space
+ * for that therefore streams for as long as the journal reaches back to it.
  *
  * Nothing but the snapshots is stored.  A new primary keeps them until its asynchronous replicas have attached.
  */
@@ -33,21 +37,29 @@
 #define INHERITED_NS (60 * SEC_NS)   /* for which an earlier primary's snapshots are kept */
 #define ABSENCE_NS (600 * SEC_NS)    /* for which an absent replica keeps its round */
 #define RETRY_NS (30 * SEC_NS)	     /* after giving up */
+#define CONVERGING_ROUNDS_MAX 32U    /* for which older snapshots wait for the stream */
+
+static const char replica_is_short[] = "its store is short of space";
 
 /* The current or last round. */
 struct round {
-	struct repl_round *captured; /* NULL once it has been delivered */
+	struct repl_round *captured;
 	struct uuid snapshot;
 	struct rounds_sample taken; /* head_lsn is the end of its record */
 	uint64_t catalog_digest;
-	uint64_t delivered_ns, backfill_began_ns;
+	uint64_t delivered_ns, paused_ns, backfill_began_ns;
+	struct uuid backfill; /* the last one admitted */
 	bool switched, backfill_refused;
+	bool backfill_advanced; /* in this session, so that the pause is worth continuing */
+	bool backfill_resumes;	/* it is admitted once more */
 };
 
 struct site_rounds {
 	uint32_t site;
 	struct rounds_policy policy;
 	bool attached, active;
+	bool left_stream;     /* the rounds have replaced a stream that still had its journal */
+	uint64_t began_lsn;   /* snapshots before it were not missed because of the lag */
 	const char *obstacle; /* why a replica that lags gets no rounds */
 	uint64_t retry_ns, present_ns, completed;
 	struct round round;
@@ -118,6 +130,15 @@ bool rounds_are_received(const struct group *g)
 	       is_stream_mode(g, g->c->o.site);
 }
 
+bool rounds_replica_lacks_snapshots(const struct group *g, uint32_t site)
+{
+	struct mono_ns progress;
+	uint32_t lacking;
+
+	return is_stream_mode(g, site) && earlier_lacks_of(g, site, &lacking, &progress) &&
+	       lacking != 0;
+}
+
 static void round_clear(struct site_rounds *s)
 {
 	repl_round_free(&s->round.captured);
@@ -140,6 +161,7 @@ static void begin(struct group *g, struct site_rounds *s)
 {
 	const struct rounds_sample now = sample(g);
 	const char *obstacle = round_obstacle(g, true);
+	struct lsn held;
 
 	if (s->active || vg_is_demoted(&g->view) || SEEDED_BUG(g->c->o.mutant, ROUNDS_MUTANT_NEVER))
 		return;
@@ -148,6 +170,8 @@ static void begin(struct group *g, struct site_rounds *s)
 	if (obstacle != NULL || now.now_ns < s->retry_ns)
 		return;
 	s->active = true;
+	s->left_stream = false;
+	s->began_lsn = group_mark(g, s->site, &held) && held.v != 0 ? held.v : now.head_lsn;
 	s->obstacle = NULL;
 	s->completed = s->reconciled_digest = 0;
 	s->present_ns = now.now_ns;
@@ -185,6 +209,9 @@ void rounds_attach(struct group *g, const struct repl_attach *a)
 	    a->tail.v + ROUNDS_BACKLOG_BYTES_MIN < group_local_status(g).tail.v)
 		begin(g, s);
 	s->attached = true;
+	if (s->active && shortage_missing(g, s->site) != 0 &&
+	    a->tail.v >= group_local_status(g).trim.v)
+		give_up(g, s, replica_is_short);
 	if (!s->active)
 		rounds_policy_interrupt(&s->policy);
 	if (a->tail.v != s->round.taken.head_lsn)
@@ -199,6 +226,24 @@ void rounds_journal_lost(struct group *g, uint32_t site)
 		begin(g, s);
 }
 
+static void leave_stream(struct group *g, struct site_rounds *s,
+			 const struct repl_source_status *source)
+{
+	bool in_place = source->state != REPL_STAGING;
+
+	if (earlier_source(g, s->site) != NULL)
+		return; /* the copy would start again, and hold up the rounds */
+	if (in_place && !round_fits_replica(g, s->site, source->received.v))
+		report_obstacle(g, s, replica_is_short);
+	else
+		begin(g, s);
+	if (!s->active)
+		return;
+	s->left_stream = in_place;
+	away_keep(g);
+	group_source_end(g, s->site);
+}
+
 static void watch_stream(struct group *g, struct site_rounds *s,
 			 const struct repl_source_status *source)
 {
@@ -211,13 +256,12 @@ static void watch_stream(struct group *g, struct site_rounds *s,
 	}
 	verdict = rounds_policy_judge(&s->policy, &now, source->received.v,
 				      g->view.config.history_s != 0 ||
-					      g->view.config.history_bytes != 0);
+					      g->view.config.history_bytes != 0 ||
+					      rounds_replica_lacks_snapshots(g, s->site));
 	if (verdict == ROUNDS_KEEPS_UP && source->state == REPL_STREAMING)
 		s->obstacle = NULL;
 	if (verdict == ROUNDS_LAGS)
-		begin(g, s);
-	if (s->active)
-		group_source_end(g, s->site);
+		leave_stream(g, s, source);
 }
 
 /* --- one round --- */
@@ -240,16 +284,20 @@ static uint64_t catalog_digest(const struct group *g)
 	return digest | 1U;
 }
 
+/* A round that did not fit is replaced, so that trims and deletions since then count. */
 static bool can_resume(const struct group *g, const struct round *round,
 		       const struct repl_attach *a)
 {
 	const struct replica_status st = group_local_status(g);
+	bool is_unfinished =
+		round->delivered_ns != 0
+			? round->backfill_advanced && a->tail.v == round->taken.head_lsn
+			: a->tail.v != round->taken.head_lsn &&
+				  a->tail.v + BLOCK_BYTES != round->taken.head_lsn;
 	struct snapshot_info info;
 
-	return round->captured != NULL &&
+	return round->captured != NULL && is_unfinished && shortage_missing(g, a->site) == 0 &&
 	       round->captured->content_generation == st.content_generation &&
-	       a->tail.v != round->taken.head_lsn &&
-	       a->tail.v + BLOCK_BYTES != round->taken.head_lsn &&
 	       (st.commit.v < round->taken.head_lsn ||
 		(replica_snapshot_by_uuid(group_replica(g), &round->snapshot, &info) == 0 &&
 		 !info.damaged));
@@ -285,6 +333,11 @@ bool rounds_choose(struct group *g, const struct repl_attach *a, struct uuid *re
 	assert(s != NULL && s->active);
 	if (!can_resume(g, &s->round, a) && !take(g, s))
 		return false;
+	if (s->round.delivered_ns != 0) {
+		s->round.switched = s->round.backfill_advanced = s->round.backfill_refused = false;
+		s->round.backfill_resumes = true;
+		s->round.paused_ns = now_ns(g);
+	}
 	if (SEEDED_BUG(g->c->o.mutant, ROUNDS_MUTANT_LATE_LABELS) &&
 	    label_set_merge(&s->round.captured->labels, replica_labels(group_replica(g))) < 0)
 		return false;
@@ -323,9 +376,23 @@ bool rounds_need(const struct group *g, const struct uuid *snapshot)
 
 /* --- the pause after a round --- */
 
-bool rounds_admit_backfill(struct group *g, uint32_t site)
+/* An older snapshot can be of any size, and beside a stream it does not stop the recovery point. */
+static bool awaits_stream(const struct group *g, const struct site_rounds *s,
+			  const struct uuid *snapshot)
+{
+	const struct rounds_sample now = sample(g);
+	struct snapshot_info info;
+
+	return s->completed < CONVERGING_ROUNDS_MAX &&
+	       rounds_policy_converges(&s->policy, &now, &s->round.taken) &&
+	       replica_snapshot_by_uuid(group_replica(g), snapshot, &info) == 0 &&
+	       info.lsn.v < s->began_lsn;
+}
+
+bool rounds_admit_backfill(struct group *g, uint32_t site, const struct uuid *snapshot)
 {
 	struct round *round = rounds_are_active(g, site) ? &find(g, site)->round : NULL;
+	bool is_overdue;
 
 	if (round == NULL)
 		return true;
@@ -333,10 +400,15 @@ bool rounds_admit_backfill(struct group *g, uint32_t site)
 		return false;
 	if (round->backfill_began_ns == 0)
 		round->backfill_began_ns = now_ns(g);
+	is_overdue = group_local_status(g).tail.v != round->taken.head_lsn &&
+		     now_ns(g) - round->backfill_began_ns >
+			     max_u64(round->delivered_ns - round->taken.now_ns, INTERVAL_NS);
 	round->backfill_refused =
-		group_local_status(g).tail.v != round->taken.head_lsn &&
-		now_ns(g) - round->backfill_began_ns >
-			max_u64(round->delivered_ns - round->taken.now_ns, INTERVAL_NS);
+		!(round->backfill_resumes && uuid_equal(snapshot, &round->backfill)) &&
+		(is_overdue || awaits_stream(g, find(g, site), snapshot));
+	round->backfill_resumes = false;
+	if (!round->backfill_refused)
+		round->backfill = *snapshot;
 	return !round->backfill_refused;
 }
 
@@ -354,7 +426,7 @@ static bool is_reconciling(const struct group *g, struct site_rounds *s)
 		return false;
 	if (!earlier_lacks_of(g, s->site, &lacking, &progress) ||
 	    !snapshot_sync_is_reconciled(g, s->site))
-		return now_ns(g) < s->round.delivered_ns + LISTING_NS;
+		return now_ns(g) < s->round.paused_ns + LISTING_NS;
 	if (lacking == 0)
 		s->reconciled_digest = s->round.catalog_digest;
 	return lacking != 0 && !s->round.backfill_refused &&
@@ -373,6 +445,17 @@ static bool next_round_is_due(const struct group *g, struct site_rounds *s,
 	       now->now_ns >= s->round.taken.now_ns + interval_ns;
 }
 
+static void watch_backfill(const struct group *g, struct site_rounds *s)
+{
+	struct repl_source_status copy;
+
+	if (s->round.backfill_advanced || earlier_source(g, s->site) == NULL ||
+	    SEEDED_BUG(g->c->o.mutant, ROUNDS_MUTANT_DROP_BACKFILL))
+		return;
+	repl_source_status(earlier_source(g, s->site), &copy);
+	s->round.backfill_advanced = copy.base_bytes_done != 0;
+}
+
 static void pause_progress(struct group *g, struct site_rounds *s, struct repl_source *source)
 {
 	const struct rounds_sample now = sample(g);
@@ -387,7 +470,14 @@ static void pause_progress(struct group *g, struct site_rounds *s, struct repl_s
 		end(g, s);
 		conductor_event(g->c, EVENT_POLICY, g, "rounds", "streaming", 0, 0,
 				"%s follows the journal again", conductor_site_name(g->c, s->site));
-	} else if (next_round_is_due(g, s, &now)) {
+	} else if (!next_round_is_due(g, s, &now)) {
+		watch_backfill(g, s);
+	} else if (s->left_stream && !round_fits_replica(g, s->site, s->round.taken.head_lsn) &&
+		   repl_round_resume_stream(source)) {
+		ships_release(g, s->site);
+		give_up(g, s, replica_is_short);
+	} else {
+		s->round.backfill_advanced = false;
 		group_source_end(g, s->site);
 	}
 }
@@ -404,9 +494,8 @@ static void watch_round(struct group *g, struct site_rounds *s, struct repl_sour
 	s->round.switched = true;
 	if (ships_delivered(g, s->site).v != s->round.taken.head_lsn)
 		return;
-	if (s->round.captured != NULL) {
-		repl_round_free(&s->round.captured);
-		s->round.delivered_ns = now_ns(g);
+	if (s->round.delivered_ns == 0) {
+		s->round.delivered_ns = s->round.paused_ns = now_ns(g);
 		s->completed++;
 		repl_round_measure(source, &bytes, &ns);
 		rounds_policy_delivered(&s->policy, bytes, ns);
@@ -485,34 +574,47 @@ static void count_lacking(const struct group *g, struct group_peer_status *p)
 	}
 }
 
+/* Each round has its own session, but the gap between two is no disconnection. */
+static bool is_catching_up(const struct group *g, const struct site_rounds *s)
+{
+	const struct conductor_peer *peer = group_peer(g, s->site);
+	struct repl_source_status source;
+
+	if (group_source(g, s->site) == NULL)
+		return s->completed != 0 && peer != NULL && peer->up &&
+		       !site_set_has(&g->send.paused, s->site) &&
+		       now_ns(g) < s->present_ns + INTERVAL_NS;
+	repl_source_status(group_source(g, s->site), &source);
+	return source.state != REPL_STAGING || source.rung == REPL_RUNG_DELTA ||
+	       (source.rung == REPL_RUNG_NONE && s->completed != 0);
+}
+
+/* At the replica: no first copy, comparison or rebuild is unfinished. */
+static bool has_whole_round(const struct group *g)
+{
+	struct repl_follower_status follower;
+
+	repl_follower_status(g->follow.follower, &follower);
+	return !g->follow.rebuild &&
+	       (follower.rung == REPL_RUNG_DELTA || follower.state == REPL_CATCHING_UP ||
+		follower.state == REPL_STREAMING);
+}
+
 static void peer_status(const struct group *g, struct group_peer_status *p)
 {
 	const struct site_rounds *s = find(g, p->site);
-	struct repl_follower_status follower;
-	struct repl_source_status source;
-	enum repl_rung rung;
-	bool staging;
 
 	p->rounds.obstacle = s != NULL ? s->obstacle : NULL;
 	if (s != NULL && s->active) {
 		p->rounds.active = true;
 		p->rounds.completed = s->completed;
 		count_lacking(g, p);
-		if (group_source(g, p->site) == NULL)
-			return;
-		repl_source_status(group_source(g, p->site), &source);
-		rung = source.rung;
-		staging = source.state == REPL_STAGING;
+		if (is_catching_up(g, s))
+			p->state = "catching-up";
 	} else if (p->site == g->view.primary && rounds_are_received(g)) {
 		p->rounds.active = true;
-		repl_follower_status(g->follow.follower, &follower);
-		rung = follower.rung;
-		staging = follower.state == REPL_STAGING;
-	} else {
-		return;
+		p->state = has_whole_round(g) ? "catching-up" : "resyncing";
 	}
-	if (!staging || rung == REPL_RUNG_DELTA)
-		p->state = "catching-up";
 }
 
 void rounds_status(const struct group *g, struct group_status *s)

@@ -7,10 +7,11 @@
 #include "engine/shard/state/status.h"
 
 enum {
-	ROUNDS_MUTANT_NEVER = 7200,  /* a lagging replica keeps streaming */
-	ROUNDS_MUTANT_LATE_LABELS,   /* a resumed round carries today's labels */
-	ROUNDS_MUTANT_KEEP_SPACE,    /* a store that lacks space keeps the snapshots */
-	ROUNDS_MUTANT_SKIP_SNAPSHOTS /* the next round does not wait for users' snapshots */
+	ROUNDS_MUTANT_NEVER = 7200,   /* a lagging replica keeps streaming */
+	ROUNDS_MUTANT_LATE_LABELS,    /* a resumed round carries today's labels */
+	ROUNDS_MUTANT_KEEP_SPACE,     /* a store that lacks space keeps the snapshots */
+	ROUNDS_MUTANT_SKIP_SNAPSHOTS, /* the next round does not wait for users' snapshots */
+	ROUNDS_MUTANT_DROP_BACKFILL   /* every session begins with a round */
 };
 
 /* At the primary. */
@@ -31,12 +32,16 @@ bool rounds_choose(struct group *g, const struct repl_attach *a, struct uuid *re
 const struct repl_round *rounds_captured(const struct group *g, uint32_t site); /* or NULL */
 struct lsn rounds_position(const struct group *g, uint32_t site); /* the end of its round */
 /* The site asks for a snapshot that it lacks.  False if the next round goes first. */
-bool rounds_admit_backfill(struct group *g, uint32_t site);
+bool rounds_admit_backfill(struct group *g, uint32_t site, const struct uuid *snapshot);
+/* By the last report of a site in stream mode. */
+bool rounds_replica_lacks_snapshots(const struct group *g, uint32_t site);
 bool rounds_need(const struct group *g, const struct uuid *snapshot);
 
 /* round_snapshots.c */
 /* Why the group can have no round now, or NULL.  With `another`, a further snapshot must fit. */
 const char *round_obstacle(const struct group *g, bool another);
+/* Has the replica ample space to stage the writes after `held_lsn`? */
+bool round_fits_replica(const struct group *g, uint32_t site, uint64_t held_lsn);
 /* Appends the snapshot's record, and returns the caller's capture of it.  NULL: try again. */
 struct repl_round *round_snapshot_take(struct group *g, struct uuid *ret_snapshot,
 				       struct lsn *ret_end);

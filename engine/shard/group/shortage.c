@@ -265,6 +265,7 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 		s->retry_ms = s->retry_ms * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : s->retry_ms * 2;
 	}
 	s->is = true;
+	s->in_round = rounds_are_received(g);
 	s->discarded = false;
 	s->measured |= fs->measured;
 	if (fs->measured) {
@@ -285,6 +286,7 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 void shortage_end(struct group *g)
 {
 	g->features->space.shortage.in_place = g->features->space.shortage.discarded = false;
+	g->features->space.shortage.in_round = false;
 	if (!g->features->space.shortage.is)
 		return;
 	g->features->space.shortage.is = false;

@@ -9,6 +9,7 @@ import nbd
 import pytest
 
 from cluster import Cluster, wait_for
+from volume_data import write_blocks
 
 PIECE = 64 << 10
 PIECES = 16
@@ -133,11 +134,30 @@ def test_rounds_carry_all_that_a_stream_does():
 def test_a_switchover_during_rounds_loses_nothing():
     with overloaded() as (c, writer):
         await_round(c)
+        assert "in rounds" in c.sh([c.bin("twinshore"), "--admin", c.path("east", "admin"), "status", "pg"])
         compared = c.run("east", "verify", "pg")[1]["sites"][1]
         assert compared["state"] == "lags" and compared["digest"]
         c.ctl("east", "switchover", "pg", "--to", "south", "--timeout", "90s", timeout=120)
         writer.stop()
         assert last_write(c, "south") >= writer.written
+
+
+@pytest.mark.full
+def test_rounds_count_as_following():
+    with overloaded() as (c, _):
+        await_round(c)
+        compared = c.log("south").count("the comparison with east is complete")
+        c.ctl("south", "resync", "pg", "--wait", "--timeout", "60s", timeout=90)
+        wait_for("it has compared", 30, lambda: c.log("south").count("the comparison with east is complete") > compared)
+        await_round(c)
+        states, last = set(), south(c)["rounds"]["completed"] + 2
+
+        def has_completed():
+            peer = south(c)
+            states.add(peer["state"])
+            return peer["rounds"]["completed"] >= last
+        wait_for("two more rounds arrive", 120, has_completed, eager=True)
+        assert "connecting" not in states
 
 
 def test_a_faster_link_ends_the_rounds():
@@ -171,3 +191,113 @@ def test_rounds_wait_for_the_upgrade():
         assert "rounds" not in south(c)
         c.upgrade("south")
         await_round(c)
+
+
+def has_all(c):
+    return c.group("south")["commit_lsn"] >= c.group("east")["commit_lsn"]
+
+
+@contextlib.contextmanager
+def small_replica(used_mib):
+    """South can hold about 100 MiB, and east's journal any burst."""
+    with Cluster(south="pair", stores=1, sizes={"east": "2GiB", "south": "128MiB"}, link={"delay_us": 5000}) as c:
+        c.create_local("256MiB")
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        wait_for("south streams", 60, lambda: south(c)["state"] == "streaming")
+        for at in range(0, used_mib, 8):
+            c.do_io("east", f"write -P 3 {at}M 8M")
+            wait_for("south has the data", 60, lambda: has_all(c))
+        c.link.say(f"--rate {LINK_BYTES_S // 2}")
+        yield c
+
+
+def burst(c, mib):
+    for at in range(0, mib, 2):
+        write_blocks(c, "east", at * 256, os.urandom(2 << 20))
+
+
+def finish_quickly(c):
+    c.link.say(f"--rate {100 * LINK_BYTES_S}")
+    wait_for("south streams and has every write", 120, lambda: has_all(c) and south(c)["state"] == "streaming")
+    c.ctl("east", "verify", "pg")
+
+
+def test_a_replica_without_space_for_a_round_keeps_streaming():
+    with small_replica(80) as c:
+        burst(c, 40)
+        wait_for("the lag is noticed", 120, lambda: "rounds" in events(c))
+        assert "its store is short of space" in str(c.run("east", "explain", "pg")[1])
+        finish_quickly(c)
+        assert "-> full" not in c.log("south")
+
+
+@pytest.mark.full
+def test_a_round_that_runs_out_of_space_gives_way_to_the_stream():
+    with small_replica(32) as c:
+        burst(c, 32)
+        wait_for("rounds begin", 120, lambda: "rounds" in south(c))
+        c.ctl("south", "group", "create", "local")
+        c.ctl("south", "volume", "create", "local/v", "--size", "52MiB", "--reserve")
+        finish_quickly(c)
+        assert "rounds -> lagging" in events(c)
+
+
+@pytest.mark.full
+def test_a_trim_makes_a_round_fit():
+    with overloaded(sizes={"south": "64MiB"}) as (c, _):
+        c.ctl("east", "volume", "create", "pg/large", "--size", "96MiB")
+        wait_for("replication is paused during rounds", 180, lambda: pause_after_round(c))
+        c.do_io("east", "write -P 1 0 80M", volume="pg/large")
+        c.ctl("east", "resume", "pg", "south")
+        wait_for("south is full", 120, lambda: "no space" in events(c))
+        c.do_io("east", "discard 0 80M", volume="pg/large")
+        await_round(c)
+
+
+@contextlib.contextmanager
+def with_older_snapshot():
+    """South is about to be added.  The snapshot shares no block with the volume."""
+    with Cluster(south="pair", stores=1, link={"delay_us": 20000, "rate": LINK_BYTES_S}) as c:
+        c.create_local("32MiB")
+        burst(c, 24)
+        c.snapshot("east", "old")
+        for _ in range(3):  # more than the journal holds
+            c.do_io("east", "write -P 1 0 24M", "discard 0 24M")
+        yield c
+
+
+def copied_of_snapshot(c):
+    transfer = south(c).get("transfer") or {}
+    return transfer["done_bytes"] if transfer.get("kind") == "snapshot" else 0
+
+
+@pytest.mark.full
+def test_an_older_snapshot_arrives_although_no_session_lasts_long_enough():
+    with with_older_snapshot() as c:
+        writer = Writer(c)
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        await_round(c)
+        for _ in range(6):
+            wait_for("a part arrives", 120, lambda: copied_of_snapshot(c) > 8 << 20 or "old" in c.snapshots("south"))
+            if "old" in c.snapshots("south"):
+                break
+            c.restart("south")
+        assert "old" in c.snapshots("south")
+        await_round(c)
+        writer.stop()
+        c.ctl("east", "verify", "pg@old", "--deep")
+
+
+@pytest.mark.full
+def test_an_older_snapshot_does_not_stop_the_recovery_point_after_a_burst():
+    with with_older_snapshot() as c:
+        burst(c, 8)
+        writer = Writer(c)
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        wait_for("rounds begin", 120, lambda: "rounds" in south(c))
+        writer.stop()
+        wait_for("the copy of the snapshot begins", 120, lambda: copied_of_snapshot(c))
+        c.do_io("east", "write 0 4k")
+        wait_for("the write arrives", 120, lambda: has_all(c))
+        assert "old" not in c.snapshots("south")
+        wait_for("the snapshot arrives", 120, lambda: "old" in c.snapshots("south"))
