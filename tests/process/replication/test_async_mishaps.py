@@ -49,8 +49,9 @@ def restore_east_from_backup(life):
 
 
 def wipe(life, site):
+    store = life.c.store_of(site)
     life.c.kill(site)
-    for name in glob.glob(life.c.path(site, "store*")):
+    for name in glob.glob(store + "*"):
         os.unlink(name)
     life.c.start_all()
 
