@@ -236,6 +236,8 @@ static bool has_caught_up(const struct report *replica)
 		return false;
 	if (ts_group_mode(status) == TS_MODE_SYNC)
 		return ts_group_has_in_sync(status, replica->site->name);
+	if (primary->rounds != NULL) /* it may never stream */
+		return ts_peer_state(primary) == TS_PEER_CATCHING_UP;
 	return ts_group_mode(status) == TS_MODE_SNAPSHOT
 		       ? primary->recovery_time_ns != 0
 		       : ts_peer_state(primary) == TS_PEER_STREAMING;
