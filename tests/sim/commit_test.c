@@ -2,6 +2,7 @@
 /* The round trips of a commit through the helper of `attach`, and its durability through power cuts. */
 #include <stdlib.h>
 
+#include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/shard/state/group.h"
 #include "tests/lib/test_main.h"
@@ -11,6 +12,7 @@
 #define ROUND_TRIP_NS (40 * MS_NS)
 #define PAGES 6U
 #define SEEDS 8
+#define STREAM_MIB 24U
 
 struct request {
 	struct op op;
@@ -96,7 +98,7 @@ static void set_up(uint64_t seed)
 	ck_assert_int_eq(pool_submit(pool->nodes), 0);
 	q = pool_request(pool, REQUEST_VOLUME_CREATE, "g");
 	q->name[0] = 'v';
-	*volume_args(q) = (struct volume_args){1U << 20, BLOCK_BYTES};
+	*volume_args(q) = (struct volume_args){(STREAM_MIB + 1) << 20, BLOCK_BYTES};
 	ck_assert_int_eq(pool_submit(await_primary()), 0);
 	client = world_env_new(world_node_new(pool->w, "client"), "helper",
 			       &(struct buf_pool_sizes){{16, 16, 2}});
@@ -254,6 +256,33 @@ START_TEST(the_seeded_bug_without_fua_is_found)
 }
 END_TEST
 
+/* XFS starts a file 96 KiB into an allocation group.  The helper splits requests at each MiB. */
+START_TEST(most_of_an_unaligned_stream_is_written_once)
+{
+	const uint64_t skew = 96 << 10;
+	struct request *r = &requests[0];
+	uint64_t once = 0;
+
+	set_up(1);
+	attach(WRITE_THROUGH_IF_FREE);
+	buf_unref(&r->io.buf);
+	r->io.buf = buf_take(client->env.bufs, IO_BYTES_MAX);
+	memset(r->io.buf->data, 1, IO_BYTES_MAX);
+	for (uint64_t i = 0, off = skew; i < 2 * STREAM_MIB; i++, off += r->io.bytes) {
+		r->io = (struct volume_io){.kind = VOLUME_WRITE,
+					   .off = off,
+					   .bytes = i % 2 == 0 ? IO_BYTES_MAX - skew : skew,
+					   .buf = r->io.buf};
+		completion_arm(&r->io.done, &r->op, 1);
+		remote_submit(remote, &r->io);
+		finish(0);
+	}
+	once = pool_conductor(pool->nodes)->env->counters->v[CTR_CHUNK_BYTES];
+	ck_assert_uint_ge(once * 100 / (STREAM_MIB << 20), 78);
+	tear_down();
+}
+END_TEST
+
 Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("sim/commit");
@@ -263,6 +292,7 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(c, the_last_of_staggered_pages_takes_one_round_trip);
 	tcase_add_loop_test(c, a_remote_commit_takes_two_round_trips_only_where_that_is_safe, 0, 3);
 	tcase_add_loop_test(c, a_flushed_write_survives_a_power_cut, 0, SEEDS);
+	tcase_add_test(c, most_of_an_unaligned_stream_is_written_once);
 	tcase_add_test(c, the_seeded_bug_without_fua_is_found);
 	suite_add_tcase(s, c);
 	return s;

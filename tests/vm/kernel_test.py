@@ -69,13 +69,27 @@ def until(condition):
     return f"until {condition}; do sleep 0.3; done"
 
 
+def write_large_file(b):
+    """XFS sends large requests.  A starved site splits them, so commit_test.c checks what the store then writes."""
+    def written():
+        return sum(times * b.c.metric(site, f"twinshore_{name}_bytes_total")
+                   for name, times in (("journal", 2), ("journal_chunk", 1)))
+    site = b.c.in_sync()
+    before = written()
+    b.sh("yes | head -c 1048576 > /tmp/piece; for i in $(seq 24); do cat /tmp/piece; done > /mnt/1/large",
+         "sync /mnt/1/large; set -- $(cat /sys/block/nbd1/stat); [ $5 -lt 64 ]")
+    return (written() - before) / (24 << 20)
+
+
 def mount(b):
     b.attach()
     b.sh("grep -x 'path direct' /run/twinshore/attached/pg+v2 && grep -x 'forwarded 1' /run/twinshore/attached/pg+v4",
-         *(f"mkdir /mnt/{i} && mount -t {kind} /dev/nbd{i} /mnt/{i}" for i, (kind, _) in enumerate(DEVICES)),
-         f"{EACH} ({WRITER}) & done")
-    b.await_writes()
+         *(f"mkdir /mnt/{i} && mount -t {kind} /dev/nbd{i} /mnt/{i}" for i, (kind, _) in enumerate(DEVICES)))
     b.check_queues()
+    ratio = write_large_file(b)
+    b.sh(f"{EACH} ({WRITER}) & done")
+    b.await_writes()
+    return f"{ratio:.2f} bytes written per byte of a large file"
 
 
 def failover(b):
@@ -130,21 +144,6 @@ def lost_direct_socket(b):
     b.sh(until("grep -qx 1000 /sys/block/nbd4/queue/io_timeout"))
 
 
-def large_file(b):
-    """XFS puts the file off the store's grid of chunks.  Whatever is journaled is written again by destaging."""
-    def written():
-        return sum(times * b.c.metric(primary, f"twinshore_{name}_bytes_total")
-                   for name, times in (("journal", 2), ("journal_chunk", 1)))
-    b.sh("touch /tmp/stop; wait")
-    primary = b.c.in_sync()
-    before = written()
-    b.sh("yes | head -c 1048576 > /tmp/piece; for i in $(seq 24); do cat /tmp/piece; done > /mnt/1/large",
-         "sync /mnt/1/large")
-    ratio = (written() - before) / (24 << 20)
-    print(f"{ratio:.2f} bytes written per byte")
-    assert 1 <= ratio <= 1.25
-
-
 def verify(b):
     """The last line of each file is only cached when its device is disconnected."""
     b.sh("touch /tmp/stop; wait")
@@ -179,7 +178,7 @@ def stores(b):
                  "twinshore detach g/v && kill $site && wait $site")
 
 
-SCENES = (mount, failover, growth, killed_helper, lost_socket, lost_direct_socket, large_file, verify, stores)
+SCENES = (mount, failover, growth, killed_helper, lost_socket, lost_direct_socket, verify, stores)
 
 
 def create_volumes(c):

@@ -31,6 +31,7 @@
 #include "engine/store/store.h"
 
 #define CHUNKS_MIN 4u /* of a record: below, a second write costs less than the wait for two */
+#define STREAM_BLOCKS 128u /* after a large record: the rest of its write, and the start of the next */
 #define NAMES_MAX (1u << 20) /* 64 GiB of content, 8 MiB of memory, touched as used */
 #define ROOM_SHARE 16u	     /* of the disk stays free for what cannot go elsewhere */
 
@@ -70,15 +71,27 @@ static uint64_t names_room(const struct journal *j)
 
 /* --- choosing --- */
 
+/* Splitting an unaligned stream leaves short records, which nobody waits for by themselves. */
+static uint32_t chunks_min(const struct journal *j, const struct record *rec)
+{
+	struct record_extent first = record_extent_at(rec->head->data, &rec->view, 0);
+	uint64_t end = j->stream.block + j->stream.count;
+	bool continues = j->stream.count > 0 && first.volume == j->stream.volume &&
+			 first.block >= end && first.block < end + STREAM_BLOCKS;
+
+	return continues ? CHUNKS_MIN / 2 : CHUNKS_MIN;
+}
+
 uint32_t journal_chunks_want(const struct journal *j, const struct record *rec)
 {
 	struct record_runs runs;
 	uint64_t need;
 
-	if (rec->view.type != RECORD_WRITE || rec->view.payload_blocks < CHUNKS_MIN * CHUNK_BLOCKS)
+	if (rec->view.type != RECORD_WRITE || rec->view.payload_blocks < CHUNKS_MIN / 2 * CHUNK_BLOCKS)
 		return 0;
 	record_runs(rec->head->data, &rec->view, &runs);
-	if (runs.chunks < CHUNKS_MIN || record_runs_gaps(&runs, &rec->view) + 1 > JOURNAL_PIECES ||
+	if (runs.chunks < chunks_min(j, rec) ||
+	    record_runs_gaps(&runs, &rec->view) + 1 > JOURNAL_PIECES ||
 	    runs.chunks > names_room(j))
 		return 0;
 	need = j->o.disk->bytes / ROOM_SHARE + (uint64_t)runs.chunks * CHUNK_BYTES;
@@ -97,6 +110,8 @@ void journal_chunks_take(struct journal *j, struct jpending *p, uint32_t want)
 			space_chunk_unname(j->o.space, p->chunks.at[--n]);
 		return;
 	}
+	if (want >= CHUNKS_MIN)
+		j->stream = record_extent_at(p->rec->head->data, &p->view, p->view.extent_count - 1);
 	p->chunks.count = p->chunks_left = want;
 	for (uint32_t i = 0; i < want; i++)
 		*name_at(j, j->names.tail++) = p->chunks.at[i]; /* JC2 */

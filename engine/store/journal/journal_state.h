@@ -135,6 +135,7 @@ struct journal {
 	uint64_t
 		chunk_at; /* queue position: everything before it has its chunks written or in flight */
 	uint32_t chunk_next; /* of the record there */
+	struct record_extent stream; /* the last extent of the last large record */
 
 	struct jfooter footers[2];
 	uint32_t footer_now;
