@@ -48,9 +48,9 @@ def chart_values(node, cluster):
                            "nodeSelector": {"kubernetes.io/hostname": node.name}}}
 
 
-def host_controller(pool, plane, cluster, entry=None, options=("--node-failover=30s",)):
+def host_controller(pool, plane, cluster, entry=None, options=("--node-failover=30s",), url=None):
     """A controller with node failover and the chart's service account, which outlives the nodes."""
-    config = plane.config(plane.url)
+    config = plane.config(url or plane.url)
     config["users"][0]["user"]["token"] = plane.as_account(SYSTEM, f"{SYSTEM}-controller").token
     controller = Controller(pool.build, entry or pool.entry(local=True), options=options, cluster=cluster)
     controller.command[:0] = "env", "KUBECONFIG=" + write(f"{plane.dir}/controller.kubeconfig", config)

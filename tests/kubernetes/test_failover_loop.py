@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from api_relay import ApiRelay
 from bed_images import CLUSTER, ROOT, install, write
 from cluster import BUILD, Failed
 from csi_driver import Controller, Pool
@@ -27,9 +28,9 @@ class Bed:
     def __init__(self, pool: Pool, plane: ControlPlane, sidecars: StandIn) -> None:
         self.pool, self.plane, self.sidecars, (self.port,) = pool, plane, sidecars, free_ports(1)
 
-    def loop(self, entry: dict | None = None) -> Controller:
+    def loop(self, entry: dict | None = None, url: str | None = None) -> Controller:
         return host_controller(self.pool, self.plane, "test", entry,
-                               ("--node-failover=5s", f"--metrics=127.0.0.1:{self.port}"))
+                               ("--node-failover=5s", f"--metrics=127.0.0.1:{self.port}"), url)
 
     def wait_ok(self, value: int) -> None:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -63,7 +64,7 @@ class Bed:
                 "spec": {"nodeName": node, "containers": [{"name": "main", "image": "none", "volumeMounts": [
                     {"name": name, "mountPath": f"/{name}"} for name in names]}],
                          "volumes": [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]}})
-        wait("attached volumes", lambda: all(map(self.token, claims)))
+        wait("attached volumes", lambda: all(map(self.token, claims)), 2 * PATIENCE_S)
         self.plane.patch(f"/api/v1/nodes/{node}/status", status={
             "volumesInUse": [f"kubernetes.io/csi/{DRIVER}^{self.handle(name)}" for name in claims]})
 
@@ -196,3 +197,21 @@ def test_a_removed_persistent_volume_holds_up_only_its_own_pod(bed: Bed) -> None
         bed.wait_moved("healthy", "needed")
         bed.wait_event("damaged", "FailoverSkipped", "its claim removed has lost its volume")
     assert "deletionTimestamp" not in bed.pod("damaged")
+
+
+def test_a_volume_leaves_a_node_that_was_deleted(bed: Bed) -> None:
+    bed.add_node("deleted", {"orphan": ["stranded"]})
+    bed.add_node("replacement", {})
+    bed.plane.kubectl("delete", "node/deleted", "csinode/deleted")
+    with bed.loop():
+        bed.wait_moved("orphan", "stranded")
+        bed.add_pods("replacement", {"orphan": ["stranded"]})
+
+
+def test_the_loop_leaves_an_api_server_that_has_fallen_silent(bed: Bed) -> None:
+    bed.add_node("master", {"colocated": ["beside"]})
+    with ApiRelay(bed.plane.port) as relay, bed.loop(url=relay.url):
+        bed.wait_event("colocated", "FailoverSkipped", "is silent at the storage, but is Ready")
+        relay.silence()
+        bed.set_ready("master", "Unknown")
+        bed.wait_moved("colocated", "beside")

@@ -2,7 +2,7 @@
 /*
  * Moving pods off a failed node, and restarting those whose attachment has failed.
  *
- * Each round looks for nodes that are not Ready, or that have an attachment whose hold is silent or gone.
+ * Each round looks for nodes that are not Ready or deleted, or that have an attachment whose hold is silent or gone.
  * failover_rules.c decides for each of their pods.  A move has three steps: revoke the node's holds, delete
  * the pod without a grace period, and remove its volumes from the node's `volumesInUse`, so that Kubernetes
  * detaches them at once.  On a Ready node, the pod gets its grace period and the VolumeAttachment is deleted.
@@ -22,6 +22,7 @@
 #define ATTACHMENTS "/apis/storage.k8s.io/v1/volumeattachments"
 #define CACHED "?resourceVersion=0"
 #define ROUND_S 2U
+#define API_PATIENCE_MS 2000U
 #define RESTARTS "twinshore/restarts" /* "COUNT TIME", of the latest one */
 #define RESTART_DELAY_S 30
 #define RESTART_DOUBLINGS_MAX 6
@@ -36,7 +37,7 @@ struct suspect {
 	struct loop *loop;
 	const char *name;
 	bool is_ready;
-	json_t *node;
+	json_t *node; /* NULL if it was deleted */
 	json_t *volumes; /* PersistentVolume: {volume, attachment, handle, state, detail, restarting} */
 	json_t *pods; /* as from failover_pods, and "deleted" once that is done */
 };
@@ -366,14 +367,19 @@ static int free_volumes(struct suspect *s)
 			   kept));
 }
 
-/* The next pod on this node must not get the token that has failed. */
+/*
+ * The next pod on a Ready node must not get the token that has failed.  A deleted Node has no `volumesInUse` to
+ * prune, but Kubernetes notices within a minute that an attachment is gone.
+ */
 static int delete_failed_attachments(struct suspect *s)
 {
 	FOR_KEYS(name, s->volumes)
 	{
 		const json_t *attachment = at(json_object_get(s->volumes, name), "attachment");
+		bool failed = s->is_ready ? failover_decide(true, state_of(s, name)) == POD_RESTART
+					  : state_of(s, name) == HOLD_REVOKED;
 
-		if (failover_decide(true, state_of(s, name)) == POD_RESTART && !is_used(s, name) &&
+		if (failed && !is_used(s, name) &&
 		    change(s, "DELETE",
 			   format(ATTACHMENTS "/%s", text_at(attachment, "metadata.name")),
 			   deletion_of(attachment)) < 0)
@@ -408,16 +414,16 @@ static int handle_node(struct loop *l, const char *name, const json_t *attachmen
 	if (examine(&s, attachment) < 0)
 		return -1;
 	s.pods = failover_pods(l->kube, l->holds.driver, name);
-	s.node = s.pods == NULL ? NULL
-				: kube_request(l->kube, "GET",
-					       format("/api/v1/nodes/%s", url_escape(name)), NULL);
-	if (s.node == NULL)
+	if (s.pods == NULL ||
+	    get_optional(l->kube, format("/api/v1/nodes/%s", url_escape(name)), &s.node) < 0)
 		return -1;
 	s.is_ready = is_ready(s.node);
 	rc = handle_pods(&s) < 0;
 	if (!s.is_ready)
 		fence_unused(&s);
-	return (s.is_ready ? delete_failed_attachments(&s) : free_volumes(&s)) < 0 ? -1 : rc;
+	if (s.is_ready || s.node == NULL)
+		return delete_failed_attachments(&s) < 0 ? -1 : rc;
+	return free_volumes(&s) < 0 ? -1 : rc;
 }
 
 static void add_token(void *tokens, const char *token)
@@ -456,6 +462,7 @@ static int run_round(struct loop *l)
 {
 	SCOPE;
 	json_t *attachments = attachments_by_node(l), *unsuspected = PACK("{}"), *nodes;
+	json_t *ready_nodes = PACK("{}");
 	bool incomplete = false;
 
 	if (json_object_size(attachments) == 0)
@@ -463,15 +470,17 @@ static int run_round(struct loop *l)
 	nodes = kube_request(l->kube, "GET", "/api/v1/nodes" CACHED, NULL);
 	if (nodes == NULL)
 		return -1;
+	FOR_ITEMS(node, at(nodes, "items"))
+	if (is_ready(node))
+		json_object_set(ready_nodes, text_at(node, "metadata.name"), node);
 	holds_list_unsuspected(&l->holds, add_token, unsuspected);
 	for (int ready = 0; ready <= 1; ready++) { /* the failed nodes come first */
-		FOR_ITEMS(node, at(nodes, "items"))
+		FOR_KEYS(name, attachments)
 		{
-			const char *name = text_at(node, "metadata.name");
 			const json_t *own = json_object_get(attachments, name);
 			int rc;
 
-			if (own == NULL || is_ready(node) != ready ||
+			if (has_key(ready_nodes, name) != ready ||
 			    (ready && !has_suspect_hold(own, unsuspected)))
 				continue;
 			rc = handle_node(l, name, own);
@@ -506,5 +515,7 @@ bool failover_start(const struct csi_config *config, const char *driver, uint32_
 	loop = (struct loop){{config, driver, after_ms}, kube_open(NULL, NULL)};
 	if (loop.kube == NULL)
 		failover_log(failure.message);
+	else
+		loop.kube->patience_ms = API_PATIENCE_MS;
 	return loop.kube != NULL && failover_spawn(run, &loop);
 }

@@ -16,6 +16,7 @@
 
 #define SETTINGS_FILE CONFIG_DIRECTORY "/operator.json"
 #define EXIT_USAGE 2
+#define API_PATIENCE_MS 5000u
 #define PROTECTION_INTERVALS 5u /* between two passes of the second process */
 
 static const char usage[] =
@@ -111,6 +112,8 @@ static int run(void)
 		return FAIL_ERRNO(&failure, "start", "the process that manages backups");
 	kube = kube_open(NULL, NULL);
 	signal(SIGTERM, stop);
+	if (kube != NULL)
+		kube->patience_ms = API_PATIENCE_MS;
 	while (kube != NULL) {
 		SCOPE;
 		json_t *settings = scoped(document_load(SETTINGS_FILE, &failure));

@@ -5,6 +5,10 @@
  * A batch keeps a fixed number of transfers in flight on one libcurl multi handle, which multiplexes
  * them over HTTP/2 and keeps the connection between batches.  Throttled and interrupted calls are
  * repeated.  That is safe because every change names its object and sets absolute values.
+ *
+ * A server that has lost power closes nothing, and libcurl keeps an HTTP/2 connection whose transfers
+ * have timed out.  So we give up on a batch that receives nothing for `patience_ms`, and repeat it on a
+ * new connection, which may lead to another server.  Each repetition waits longer, in case it was only slow.
  */
 #include "tools/lib/kube/kube.h"
 
@@ -18,7 +22,8 @@
 
 #define TRANSFERS_MAX 16u
 #define REPLY_BYTES_MAX (512u << 20)
-#define CONNECT_TIMEOUT_S 20L
+#define PATIENCE_DEFAULT_MS 20000u
+#define PATIENCE_GROWTH 4u
 #define REQUEST_TIMEOUT_S 90L
 #define THROTTLED_MS 120000u
 #define BROKEN_ATTEMPTS 3
@@ -83,6 +88,7 @@ struct kube *kube_open(const char *kubeconfig, const char *context)
 	int rc;
 
 	k->ca_fd = -1;
+	k->patience_ms = PATIENCE_DEFAULT_MS;
 	k->access = kubeconfig_load(kubeconfig, context);
 	k->kinds = PACK("{}");
 	k->unserved = PACK("{}");
@@ -148,7 +154,7 @@ static int set_tls(struct kube *k, struct http_setup *s, const json_t *credentia
 CURL *kube_handle(struct kube *k, const json_t *credentials, const char *path)
 {
 	const char *proxy = text_at(k->access, "cluster.proxy-url");
-	struct http_setup s = http_prepare(curl_easy_init(), CONNECT_TIMEOUT_S);
+	struct http_setup s = http_prepare(curl_easy_init(), k->patience_ms / 1000);
 	char cause[CURL_ERROR_SIZE];
 	int rc;
 
@@ -260,13 +266,33 @@ static int transfer_finish(struct kube *k, struct transfer *t, CURLcode result)
 	return 0;
 }
 
-static int run_once(struct kube *k, json_t *calls, const json_t *credentials)
+static uint64_t received_bytes(const struct transfer *transfers)
 {
+	uint64_t bytes = 0;
+
+	for (const struct transfer *t = transfers; t < transfers + TRANSFERS_MAX; t++)
+		if (t->curl != NULL && t->sink != NULL)
+			bytes += (uint64_t)ftell(t->sink);
+	return bytes;
+}
+
+static int abandon(struct kube *k, struct transfer *transfers)
+{
+	for (struct transfer *t = transfers; t < transfers + TRANSFERS_MAX; t++)
+		if (t->curl != NULL)
+			transfer_finish(k, t, CURLE_OPERATION_TIMEDOUT);
+	return -1;
+}
+
+static int run_once(struct kube *k, json_t *calls, const json_t *credentials, uint32_t patience_ms)
+{
+	uint64_t deadline_ns = deadline_after(patience_ms);
 	struct transfer transfers[TRANSFERS_MAX] = {0};
 	size_t started = 0, finished = 0;
 	int rc = 0, unused;
 
 	while (finished < (rc == 0 ? json_array_size(calls) : started)) {
+		uint64_t bytes_before = received_bytes(transfers);
 		size_t before = finished;
 
 		for (size_t i = 0; rc == 0 && i < TRANSFERS_MAX && started < json_array_size(calls);
@@ -285,6 +311,10 @@ static int run_once(struct kube *k, json_t *calls, const json_t *credentials)
 			curl_easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, &t);
 			rc |= transfer_finish(k, t, m->data.result);
 		}
+		if (finished != before || received_bytes(transfers) != bytes_before)
+			deadline_ns = deadline_after(patience_ms);
+		else if (monotonic_ns() > deadline_ns)
+			return abandon(k, transfers);
 		if (finished == before)
 			curl_multi_poll(k->multi, NULL, 0, 100, NULL);
 	}
@@ -294,6 +324,7 @@ static int run_once(struct kube *k, json_t *calls, const json_t *credentials)
 int kube_run(struct kube *k, json_t *calls)
 {
 	struct backoff backoff = {deadline_after(THROTTLED_MS)};
+	uint32_t patience_ms = k->patience_ms;
 
 	for (int round = 0, broken = 0; broken < BROKEN_ATTEMPTS; round++) {
 		SCOPE;
@@ -309,7 +340,12 @@ int kube_run(struct kube *k, json_t *calls)
 		credentials = kubeconfig_credentials(k->access);
 		if (credentials == NULL)
 			return -1;
-		broken = run_once(k, open, credentials) < 0 ? broken + 1 : 0;
+		broken = run_once(k, open, credentials, patience_ms) < 0 ? broken + 1 : 0;
+		if (broken > 0) {
+			curl_multi_cleanup(k->multi);
+			k->multi = curl_multi_init();
+			patience_ms = MIN(PATIENCE_GROWTH * patience_ms, THROTTLED_MS);
+		}
 	}
 	return -1;
 }
