@@ -17,6 +17,7 @@
 #include "tools/cmd/app/archive.h"
 
 #define MOUNT_POINT "/etc/twinshore"
+#define HOSTED_POOL "hosted-pool" /* a file beside csi.yaml */
 #define KEY_SECRET "twinshore-app-key"
 #define WAIT_DEFAULT_MS 600000u
 #define CONNECT_MS 2500u /* short, because a failover waits this long for the lost site */
@@ -71,6 +72,9 @@ static int project_source(const struct cluster *c, const char *root, const json_
 
 	if (object == NULL)
 		return json_is_true(at(source, "secret.optional")) ? 0 : -1;
+	if (has_key(data, HOSTED_POOL) &&
+	    link_content(root, HOSTED_POOL, at(data, HOSTED_POOL)) < 0)
+		return -1;
 	if (has_key(data, "csi.yaml"))
 		return link_content(root, "csi.yaml", json_object_get(data, "csi.yaml"));
 	FOR_ITEMS(item, at(source, "secret.items"))
@@ -259,11 +263,18 @@ struct storage_site *cluster_locate(struct cluster *c, const char *group)
 			 or_else(cluster_outage(c), failure.message));
 }
 
+static const char *read_hosted_pool(const char *config_path)
+{
+	const char *path = format("%s/" HOSTED_POOL, dirname(format("%s", config_path)));
+
+	return access(path, F_OK) == 0 ? text_of(file_content(path)) : "";
+}
+
 struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options *options)
 {
 	struct cluster *c = scope_allocate(sizeof(*c));
 	bool site_known = options->site == NULL;
-	const char *root = MOUNT_POINT;
+	const char *root = MOUNT_POINT, *path;
 	struct csi_config config = {0};
 
 	*c = (struct cluster){ctl, *options,
@@ -274,9 +285,10 @@ struct cluster *cluster_open(const struct ctl *ctl, const struct cluster_options
 		root = project_chart(c);
 	if (c->kube == NULL || root == NULL)
 		return NULL;
-	if (csi_config_load(&scope_region, or_else(options->config, format("%s/csi.yaml", root)),
-			    &config, &failure) < 0)
+	path = or_else(options->config, format("%s/csi.yaml", root));
+	if (csi_config_load(&scope_region, path, &config, &failure) < 0)
 		return NULL;
+	c->hosted_pool = read_hosted_pool(path);
 	c->name = config.cluster;
 	c->driver = config.driver;
 	c->site_capacity = config.n_pools * POOL_SITES_MAX;

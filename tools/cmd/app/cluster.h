@@ -35,6 +35,7 @@ struct cluster {
 	const struct ctl *ctl;
 	struct cluster_options options;
 	const char *name, *driver;
+	const char *hosted_pool; /* all of whose sites are pods of this cluster, or "" */
 	struct kube *kube;
 	struct storage_site *sites;
 	size_t site_count, site_capacity;

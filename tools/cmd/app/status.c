@@ -165,7 +165,8 @@ static struct survival assess_survival(const struct app_group *g, const Adm__Gro
 		return (struct survival){"none", "", ""};
 	return survival_of(&(struct survival_facts){
 		status, g->site->name, g->site->config, group_is_ours(g), pairing_state(g),
-		pairing_default_target(g->site), without_objects_s(g)});
+		pairing_default_target(g->site), without_objects_s(g),
+		is_among(g->site->pool, g->cluster->hosted_pool)});
 }
 
 const char *status_copy(const struct app_group *g)

@@ -2,10 +2,10 @@
 /*
  * What is left of an application when its cluster is lost.
  *
- * A cluster is lost together with the sites that its driver calls local.  A replica counts if it is at
- * another site and has been filled.  A backup counts if it contains the captured objects, and it is called
- * a standby if the other cluster follows it.  Pairing promises that applications can fail over, so in a
- * paired cluster, one that no schedule or replica carries away is not protected.
+ * A cluster is lost together with the sites that it runs, or that its driver calls local.  A replica counts
+ * if it is at another site and has been filled.  A backup counts if it contains the captured objects, and it
+ * is called a standby if the other cluster follows it.  Pairing promises that applications can fail over, so
+ * in a paired cluster, one that no schedule or replica carries away is not protected.
  */
 #include "tools/cmd/app/survival.h"
 
@@ -23,6 +23,8 @@ static bool is_local(const struct pool *pool, const char *name, bool synchronous
 /* Another cluster does not know the owner's local sites, so it relies only on its own. */
 static bool site_survives(const struct survival_facts *f, const char *site, bool synchronous)
 {
+	if (f->is_hosted && site_named(f->pool, site) != NULL)
+		return !f->is_owner;
 	if (f->is_owner)
 		return !is_local(f->pool, site, synchronous);
 	return f->pool->marks_local ? is_local(f->pool, site, synchronous) : f->status->n_peers > 0;

@@ -15,6 +15,7 @@ struct survival_facts {
 	struct standby_state pairing;
 	const char *paired_target; /* through which the pool pairs all groups, or "" */
 	int64_t without_objects_s; /* backups until this time contain no captured objects */
+	bool is_hosted;		   /* the listed sites are pods of the asking cluster */
 };
 
 struct survival {

@@ -15,6 +15,10 @@ kind: ConfigMap
 data:
   csi.yaml: |
     {{- include "twinshore.config" . | nindent 4 }}
+  {{- if .Values.sites.members }}
+  # Its sites are lost with this cluster. A supervisor of an earlier version would refuse a new key in csi.yaml.
+  hosted-pool: {{ include "twinshore.text" .Values.sites.pool | quote }}
+  {{- end }}
 {{- end }}
 {{- range $name, $class := .Values.storageClasses }}
 ---
