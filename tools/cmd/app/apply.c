@@ -13,7 +13,7 @@
 #define NUDGE_MS 1500u
 #define REPEAT_HINT "Inspect the objects with 'kubectl describe', then repeat the command."
 
-static json_t *apply_object(struct plan *p, const char *key)
+json_t *plan_apply(struct plan *p, const char *key)
 {
 	const json_t *existing = inventory_get(&p->existing, key);
 	const char *conflict = plan_conflict(p, key);
@@ -51,14 +51,14 @@ static json_t *apply_object(struct plan *p, const char *key)
 
 static json_t *apply_if_missing(struct plan *p, const char *key)
 {
-	return inventory_get(&p->existing, key) == NULL ? apply_object(p, key) : NULL;
+	return inventory_get(&p->existing, key) == NULL ? plan_apply(p, key) : NULL;
 }
 
 /* A claim without a volume would be provisioned, which only the running application may cause. */
 static json_t *apply_if_bound(struct plan *p, const char *key)
 {
 	return is_set(text_at(json_object_get(p->wanted, key), "spec.volumeName"))
-		       ? apply_object(p, key)
+		       ? plan_apply(p, key)
 		       : NULL;
 }
 
@@ -147,7 +147,7 @@ static int pending_claims(struct plan *p, json_t *texts)
 		p->nudge_ns = deadline_after(3 * NUDGE_MS);
 	}
 	/* The volume of a replaced claim still refers to its predecessor. */
-	return plan_run(p, volumes, apply_object);
+	return plan_run(p, volumes, plan_apply);
 }
 
 static json_t *delete_obsolete(struct plan *p, const char *key)
@@ -161,10 +161,10 @@ int plan_prepare(struct plan *p, bool standby)
 	json_t *obsolete = plan_obsolete(p);
 
 	p->stopped = true;
-	if (run_stage(p, STAGE_DEFINITIONS, "the namespace and definitions", apply_object) < 0 ||
-	    run_stage(p, STAGE_ROLES, "accounts and roles", apply_object) < 0 ||
-	    run_stage(p, STAGE_SETTINGS, "settings and policies", apply_object) < 0 ||
-	    run_stage(p, STAGE_VOLUMES, "volumes", apply_object) < 0 ||
+	if (run_stage(p, STAGE_DEFINITIONS, "the namespace and definitions", plan_apply) < 0 ||
+	    run_stage(p, STAGE_ROLES, "accounts and roles", plan_apply) < 0 ||
+	    run_stage(p, STAGE_SETTINGS, "settings and policies", plan_apply) < 0 ||
+	    run_stage(p, STAGE_VOLUMES, "volumes", plan_apply) < 0 ||
 	    plan_await(p, "the volumes", REPEAT_HINT, pending_volumes) < 0 ||
 	    run_stage(p, STAGE_CLAIMS, "claims", apply_if_bound) < 0 ||
 	    plan_await(p, "the claims", REPEAT_HINT, pending_claims) < 0)
@@ -175,9 +175,9 @@ int plan_prepare(struct plan *p, bool standby)
 						    json_array_size(obsolete)));
 	/* A repeated failover must not stop the workloads that it has already started. */
 	if (plan_run(p, obsolete, delete_obsolete) < 0 ||
-	    run_stage(p, STAGE_SERVICES, "services", apply_object) < 0 ||
+	    run_stage(p, STAGE_SERVICES, "services", plan_apply) < 0 ||
 	    run_stage(p, STAGE_WORKLOADS, "stopped workloads",
-		      standby ? apply_object : apply_if_missing) < 0)
+		      standby ? plan_apply : apply_if_missing) < 0)
 		return -1;
 	return plan_await(p, "the definitions", REPEAT_HINT, pending_kinds);
 }
@@ -187,7 +187,7 @@ static int pending_objects(struct plan *p, json_t *texts)
 {
 	size_t before = json_object_size(p->existing.objects);
 
-	if (plan_try(p, keys_of(p->wanted, NULL), apply_object) < 0)
+	if (plan_try(p, keys_of(p->wanted, NULL), plan_apply) < 0)
 		return -1;
 	if (json_object_size(p->existing.objects) > before)
 		append_text(texts, "owner references are incomplete");
@@ -205,11 +205,11 @@ int plan_start(struct plan *p)
 	SCOPE;
 
 	p->stopped = false;
-	if (run_stage(p, STAGE_CUSTOM, "other resources", apply_object) < 0 ||
-	    plan_run(p, stage_keys(p, STAGE_ROLES, STAGE_SERVICES), apply_object) < 0 ||
-	    run_stage(p, STAGE_WORKLOADS, "running workloads", apply_object) < 0 ||
-	    plan_try(p, keys_of(p->wanted, "Pod"), apply_object) < 0 ||
-	    run_stage(p, STAGE_RUNNING, "pods, autoscalers and quotas", apply_object) < 0 ||
+	if (run_stage(p, STAGE_CUSTOM, "other resources", plan_apply) < 0 ||
+	    plan_run(p, stage_keys(p, STAGE_ROLES, STAGE_SERVICES), plan_apply) < 0 ||
+	    run_stage(p, STAGE_WORKLOADS, "running workloads", plan_apply) < 0 ||
+	    plan_try(p, keys_of(p->wanted, "Pod"), plan_apply) < 0 ||
+	    run_stage(p, STAGE_RUNNING, "pods, autoscalers and quotas", plan_apply) < 0 ||
 	    (plan_await(p, "the remaining objects", REPEAT_HINT, pending_objects) < 0 &&
 	     !(failed_with("timeout") && json_object_size(p->refused) > 0)))
 		return -1;

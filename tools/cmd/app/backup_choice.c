@@ -77,9 +77,9 @@ static int visit(void *arg, const struct backup_contents *contents, json_t *labe
 	const struct recovery *r = w->request;
 	const struct backup_point *point = &contents->point;
 	struct backup_search *search = &w->found[point->standing != BACKUP_CURRENT];
-	json_t *backup =
-		PACK("{ss ss ss sI sO* s{}}", "group", point->group, "id", point->id, "name",
-		     point->name, "time", (json_int_t)point->time_s, "labels", labels, "volumes");
+	json_t *backup = PACK("{ss ss ss sI sI sO* s{}}", "group", point->group, "id", point->id,
+			      "name", point->name, "time", (json_int_t)point->time_s, "bytes",
+			      (json_int_t)point->data_bytes, "labels", labels, "volumes");
 
 	if (r->snapshot != NULL ? !equal(point->name, r->snapshot) && !equal(point->id, r->snapshot)
 				: point->standing == BACKUP_DISCARDED ||
@@ -216,6 +216,8 @@ int backup_choose(const struct recovery *r, struct origin *o)
 			text_at(chosen, "name"));
 	o->point = or_else(r->snapshot, text_at(chosen, "name"));
 	o->id = r->snapshot != NULL ? format("%s", point.id) : text_at(chosen, "id");
+	o->data_bytes =
+		r->snapshot != NULL ? point.data_bytes : (uint64_t)number_at(chosen, "bytes");
 	o->volumes = at(chosen, "volumes");
 	o->time_s = r->snapshot != NULL ? point.time_s : number_at(chosen, "time");
 	return 0;

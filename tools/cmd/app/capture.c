@@ -11,6 +11,7 @@
 
 #include "engine/base/utf8.h"
 #include "tools/cmd/app/archive.h"
+#include "tools/cmd/app/omission.h"
 
 #define ID_DIGITS 32
 #define WARNING_BYTES 700
@@ -129,6 +130,10 @@ static int collect(struct app_group *g, const json_t *namespace, json_t *capture
 	chosen = selection_choose(&s);
 	note_unreadable(&v, &s, object_at(capture, "gaps"));
 	note_refused(g, &s, capture);
+	FOR_KEYS(key, v.objects)
+		if (!key_is(key, "Pod " VOLUME " " CLUSTER_BINDING) &&
+		    annotation_is_true(inventory_get(&v, key), ANNOTATION "exclude"))
+			json_object_set(object_at(capture, "ignored"), key, json_true());
 	if (json_object_size(v.forbidden) > 0)
 		json_object_set(capture, "forbidden", v.forbidden);
 	if (add_dependencies(&v, &s, chosen) < 0)
@@ -193,10 +198,12 @@ static void inherit(const struct app_group *g, json_t *capture, const json_t *ol
 	json_object_update(former, at(old, "former"));
 	json_object_set(former, text_at(old, "cluster"), uids_of(objects));
 	json_object_del(former, g->cluster->name);
+	omission_inherit(capture, old, g->cluster->kube->kinds, group_label(g, APP_EXCLUDED));
 	FOR_KEYS(key, objects) {
 		json_t *object = json_object_get(objects, key);
 
-		if (!has_key(at(capture, "objects"), key) && json_object_size(gaps) > 0 &&
+		if (!has_key(at(capture, "objects"), key) &&
+		    (json_object_size(gaps) > 0 || has_key(capture, "excluded")) &&
 		    (has_key(gaps, key) || has_key(gaps, key_kind(key)) ||
 		     has_key(gaps, key_kind(text_at(object, "apiVersion"))) ||
 		     key_is(key, DEFINITION " " CLUSTER_ROLE)))

@@ -37,7 +37,7 @@ json_t *plan_delete(struct plan *p, const char *key)
 			      text_at(o, "metadata.resourceVersion")));
 }
 
-static bool needs_replacement(const json_t *call)
+bool plan_needs_replacement(const json_t *call)
 {
 	const char *message = kube_message(call);
 
@@ -62,7 +62,7 @@ static bool take_result(struct plan *p, const char *key, json_t *call)
 		p->refused, key,
 		PACK("{sI ss}", "status", (json_int_t)status, "message",
 		     kube_succeeded(call) ? "it is still being deleted" : kube_message(call)));
-	if (needs_replacement(call))
+	if (plan_needs_replacement(call))
 		return json_object_set(p->replaced, key, json_true()) == 0;
 	return kube_succeeded(call) || status == HTTP_CONFLICT || status == HTTP_NOT_FOUND;
 }

@@ -11,7 +11,7 @@
 #include "engine/base/size.h"
 #include "proto/settings.h"
 #include "tools/cmd/app/pairing.h"
-#include "tools/cmd/app/recovery.h"
+#include "tools/cmd/app/preflight.h"
 #include "tools/lib/common/storage_class.h"
 
 #define GROUP_PREFIX "%.13s-" /* the driver's names are NAMESPACE-HASH-POOL */
@@ -269,6 +269,10 @@ int copy_run(struct recovery *r, const struct origin *o, const char *name)
 			   PACK("{ss ss ss ss}", "group", name, "site", o->site->name, "source",
 				origin_text(o), "recovery_point", time_of(o->time_s)));
 	if (preview(r, o) < 0)
+		return -1;
+	/* The group of an earlier attempt or drill has the space already. */
+	if (r->dry_run && group_open(r->plan.cluster, name) == NULL &&
+	    preflight_space(r, o->site, o->data_bytes) < 0)
 		return -1;
 	recovery_announce(r, NULL);
 	if (r->dry_run)

@@ -25,6 +25,7 @@
 #define APP_STANDBY_ERROR "app/standby-error"
 #define APP_WARNING "app/warning"
 #define APP_REFUSED "app/refused"
+#define APP_EXCLUDED "app/excluded"
 #define APP_HOOKS "app/hooks"
 #define APP_STANDBY "app/standby"
 #define APP_STANDBY_CAPTURE "app/standby-capture"

@@ -5,7 +5,7 @@ app_lib = static_library('ts_app', app_parsing_sources,
   files('apply.c', 'batch.c', 'check_job.c', 'once.c', 'protection_view.c', 'recovery_progress.c', 'recovery_spec.c', 'resource.c',
         'backup_choice.c', 'backup_rules.c',
         'capture.c', 'class_replicas.c', 'cluster.c', 'converge.c', 'copy.c', 'drill.c', 'failover_all.c', 'group.c', 'heartbeat.c', 'hooks.c',
-        'inventory.c', 'late_claims.c', 'move.c', 'pairing.c', 'plan.c', 'promotion.c', 'protection.c',
+        'inventory.c', 'late_claims.c', 'move.c', 'pairing.c', 'plan.c', 'preflight.c', 'promotion.c', 'protection.c',
         'recovery.c', 'restore.c', 'selection.c', 'settings.c', 'slots.c', 'snapshot.c', 'status.c', 'survival.c',
         'undelete.c', 'undelete_claims.c', 'undelete_rules.c', 'undelete_storage.c', 'watch.c', 'workloads.c'),
   c_args: admin_c_args, dependencies: app_deps)

@@ -8,7 +8,7 @@
  */
 #include "tools/cmd/app/archive.h"
 #include "tools/cmd/app/pairing.h"
-#include "tools/cmd/app/recovery.h"
+#include "tools/cmd/app/preflight.h"
 #include "tools/cmd/app/status.h"
 
 /* Check what can be checked before the group is promoted. */
@@ -103,7 +103,7 @@ int recovery_failover(struct recovery *r)
 	json_object_set(r->report, "loss", loss);
 	if (complete)
 		return recovery_confirm(r);
-	if (preview(r, g) < 0)
+	if (preview(r, g) < 0 || (r->dry_run && preflight_space(r, g->home, 0) < 0))
 		return -1;
 	recovery_announce(r, loss);
 	announce_capture_age(r);
@@ -291,10 +291,12 @@ static int check_relocation(struct recovery *r, struct app_group *source)
 	    capture_update(source) == NULL)
 		return -1;
 	capture = slots_read(source, source->site, "", r->keys);
-	return capture != NULL
-		       ? recovery_plan(r, capture,
-				       group_list(source, source->site, ADM__OBJECT_KIND__VOLUME))
-		       : -1;
+	if (capture == NULL ||
+	    recovery_plan(r, capture, group_list(source, source->site, ADM__OBJECT_KIND__VOLUME)) <
+		    0)
+		return -1;
+	/* The application must not stop for a cluster that refuses it.  A dry run has just asked. */
+	return r->dry_run ? preflight_space(r, r->plan.group->home, 0) : preflight_objects(r);
 }
 
 static int hand_over(struct app_group *source, struct app_group *g)

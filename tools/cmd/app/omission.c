@@ -6,6 +6,9 @@
  * object of a kind that is known to route some.  No such list is complete.  An isolated copy therefore
  * gets only the custom kinds that the user names, and a NetworkPolicy in place of the captured ones,
  * because policies can only add to what another allows.
+ *
+ * An object that a move excludes stays in the captures of its target.  Otherwise the move back would take it
+ * for deleted, and delete the original.
  */
 #include "tools/cmd/app/omission.h"
 
@@ -92,6 +95,30 @@ json_t *omission_apply(const struct mapping *m, const json_t *capture, json_t *k
 		json_object_set(wanted, NETWORK_POLICY "/" ISOLATION_POLICY,
 				isolation_policy(m->namespace));
 	return omitted;
+}
+
+void omission_inherit(json_t *capture, const json_t *old, json_t *known, const char *rules)
+{
+	json_t *objects = at(capture, "objects"), *before = at(old, "objects");
+	json_t *kinds = kinds_with_definitions(known, before);
+	const json_t *namespace =
+		json_object_get(objects, format("Namespace/%s", text_at(capture, "namespace")));
+	bool moved = !json_equal(at(old, "cluster"), at(capture, "cluster"));
+
+	FOR_KEYS(key, before) {
+		SCOPE;
+		bool excluded = !moved && has_key(at(old, "excluded"), key);
+
+		if (has_key(objects, key) || has_key(at(capture, "gaps"), key) ||
+		    key_is(key, VOLUME " " CLAIM))
+			continue;
+		if (moved || has_key(at(old, "gaps"), key))
+			excluded |= equal(rules, EXCLUDED_ANYTHING) || is_listed(kinds, rules, key);
+		if (!excluded || is_listed(kinds, annotation(namespace, ANNOTATION "exclude"), key))
+			continue;
+		json_object_set(objects, key, json_object_get(before, key));
+		json_object_set(object_at(capture, "excluded"), key, json_true());
+	}
 }
 
 json_t *custom_kinds(json_t *wanted)

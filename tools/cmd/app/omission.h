@@ -6,11 +6,14 @@
 #include "tools/cmd/app/mapping.h"
 
 #define ISOLATION_POLICY "twinshore-isolation"
+#define EXCLUDED_ANYTHING "*"
 
 /* Remove them from `wanted`, the result of mapping_apply, and return an object with their keys.
  * `kinds` are those of the cluster.  An isolated copy also gets its NetworkPolicy. */
 json_t *omission_apply(const struct mapping *m, const json_t *capture, json_t *kinds,
 		       json_t *wanted);
+/* Copy from the `old` capture into the next one the missing objects that a move has excluded by these `rules`. */
+void omission_inherit(json_t *capture, const json_t *old, json_t *kinds, const char *rules);
 /* The kinds in `wanted` that Twinshore has no rule for, as an array. */
 json_t *custom_kinds(json_t *wanted);
 

@@ -38,6 +38,16 @@ static bool is_copy(const struct plan *p)
 	return !equal(text_at(p->capture, "group"), p->mapping.group);
 }
 
+/* What a move to this cluster has left out stays out of the restores there. */
+static void omit_excluded(struct plan *p)
+{
+	if (!equal(text_at(p->capture, "cluster"), p->cluster->name))
+		return;
+	FOR_KEYS(key, at(p->capture, "excluded"))
+		if (json_object_del(p->wanted, key) == 0)
+			json_object_set(p->omitted, key, json_true());
+}
+
 int plan_load(struct plan *p, json_t *capture)
 {
 	struct kube *k = p->cluster->kube;
@@ -45,6 +55,7 @@ int plan_load(struct plan *p, json_t *capture)
 	p->capture = capture;
 	p->wanted = mapping_apply(&p->mapping, capture);
 	p->omitted = omission_apply(&p->mapping, capture, k->kinds, p->wanted);
+	omit_excluded(p);
 	p->existing = inventory_new(k, p->mapping.namespace);
 	p->refused = PACK("{}");
 	p->replaced = PACK("{}");
@@ -381,7 +392,8 @@ json_t *plan_obsolete(const struct plan *p)
 			      p->mapping.namespace,
 			      p->mapping.driver,
 			      p->mapping.group,
-			      annotation(namespace, ANNOTATION "exclude")};
+			      format("%s,%s", annotation(namespace, ANNOTATION "exclude"),
+				     or_else(p->mapping.exclude, ""))};
 	json_t *keys = PACK("[]"), *candidates = selection_choose(&s);
 
 	/* What a partial capture lacks has not necessarily been deleted. */
@@ -389,7 +401,8 @@ json_t *plan_obsolete(const struct plan *p)
 		return keys;
 	FOR_KEYS(key, candidates)
 		if (!has_key(p->wanted, key) && !has_key(p->omitted, key) && plan_owns(p, key) &&
-		    !key_is(key, SHARED_KINDS) && !is_merged(key))
+		    !has_key(at(p->capture, "ignored"), key) && !key_is(key, SHARED_KINDS) &&
+		    !is_merged(key))
 			append_text(keys, key);
 	return keys;
 }

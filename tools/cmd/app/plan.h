@@ -53,6 +53,7 @@ MUST_CHECK int plan_try(struct plan *p, json_t *keys, plan_step *step);
 /* The same, but a refusal is an error. */
 MUST_CHECK int plan_run(struct plan *p, json_t *keys, plan_step *step);
 MUST_CHECK int plan_check_refusals(const struct plan *p);
+bool plan_needs_replacement(const json_t *call); /* its patch has changed an immutable field */
 /* These calls take effect only if the object is still as it was last read. */
 json_t *plan_patch(const struct plan *p, const char *key, json_t *patch);
 json_t *plan_delete(struct plan *p, const char *key);
@@ -62,6 +63,7 @@ MUST_CHECK int plan_await(struct plan *p, const char *what, const char *hint,
 
 /* apply.c */
 
+json_t *plan_apply(struct plan *p, const char *key); /* the step that creates or updates */
 /* Create and update the objects in their stopped form, and delete obsolete ones. */
 MUST_CHECK int plan_prepare(struct plan *p, bool standby);
 /* These leave in `refused` what the running application has to do without. */

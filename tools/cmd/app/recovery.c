@@ -13,6 +13,7 @@
 #include "tools/cmd/app/class_replicas.h"
 #include "tools/cmd/app/late_claims.h"
 #include "tools/cmd/app/omission.h"
+#include "tools/cmd/app/preflight.h"
 #include "tools/lib/backup/site.h"
 
 struct app_group *recovery_find(struct recovery *r)
@@ -102,7 +103,9 @@ int recovery_plan(struct recovery *r, json_t *capture, json_t *volumes)
 			return -1;
 		ctl_note("%s", failure.message);
 	}
-	return plan_check(p);
+	if (plan_check(p) < 0)
+		return -1;
+	return r->dry_run && !p->replaces_claims ? preflight_objects(r) : 0;
 }
 
 static void announce_omissions(struct recovery *r, FILE *out)
@@ -164,6 +167,10 @@ void recovery_announce(struct recovery *r, json_t *loss)
 			json_array_size(at(changes, "update")),
 			json_array_size(at(changes, "delete")));
 	announce_omissions(r, out);
+	FOR_ITEMS(text, at(r->report, "unchecked"))
+		fprintf(out, "not checked  %s\n", text_of(text));
+	if (changes == NULL && r->dry_run)
+		preflight_note(r, "the objects, which cannot be read before the data is available");
 	fflush(out);
 	json_object_set(r->report, "loss", loss);
 	if (r->dry_run)
@@ -304,6 +311,16 @@ static const char *missing_keys(const struct plan *p)
 	return keys;
 }
 
+/* The value of APP_EXCLUDED.  In doubt, the next capture keeps too much. */
+static const char *excluded_rules(const struct plan *p)
+{
+	const char *rules = or_else(p->mapping.exclude, "");
+
+	return strlen(rules) <= LABEL_VALUE_BYTES_MAX && strchr(rules, '\n') == NULL
+		       ? rules
+		       : EXCLUDED_ANYTHING;
+}
+
 static int finish(struct recovery *r)
 {
 	report_time(r, "applied_seconds");
@@ -337,8 +354,9 @@ int recovery_complete(struct recovery *r)
 	if (strlen(missing_keys(p)) > LABEL_VALUE_BYTES_MAX)
 		return group_report(g, APP_ERROR, plan_check_refusals(p));
 	if (group_change(g,
-			 PACK("{ss ss ss ss ss ss}", APP_REFUSED, missing_keys(p), APP_PHASE, "",
-			      APP_REVERTED, "", APP_AUTOMATIC, "", APP_ERROR, "", APP_INSTANCE,
+			 PACK("{ss ss ss ss ss ss ss}", APP_REFUSED, missing_keys(p), APP_EXCLUDED,
+			      excluded_rules(p), APP_PHASE, "", APP_REVERTED, "", APP_AUTOMATIC, "",
+			      APP_ERROR, "", APP_INSTANCE,
 			      text_at(plan_namespace(p), "metadata.uid")),
 			 "") < 0)
 		return -1;
@@ -372,7 +390,10 @@ int recovery_confirm(struct recovery *r)
 		return -1;
 	if (has_key(g->labels, APP_REFUSED) &&
 	    (plan_create_missing(&r->plan, group_label(g, APP_REFUSED)) < 0 ||
-	     group_change(g, PACK("{ss}", APP_REFUSED, missing_keys(&r->plan)), "") < 0))
+	     group_change(g,
+			  PACK("{ss ss}", APP_REFUSED, missing_keys(&r->plan), APP_EXCLUDED,
+			       excluded_rules(&r->plan)),
+			  "") < 0))
 		return -1;
 	return finish(r);
 }

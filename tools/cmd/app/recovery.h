@@ -81,6 +81,7 @@ struct origin {
 	json_t *volumes;
 	struct backup_repo *repo; /* for a backup */
 	const char *id;		  /* of the backup, whose name need not be unique */
+	uint64_t data_bytes;	  /* of the backup */
 };
 
 struct backup_repo *repository_open(struct recovery *r, struct storage_site *site, bool initialize);

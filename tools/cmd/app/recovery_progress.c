@@ -164,7 +164,7 @@ bool reconcile_needs_survey(const struct reconciliation *r)
 static void apply_choice(const struct reconciliation *r, json_t *item, const json_t *choice)
 {
 	if (has_key(choice, "obstacle")) {
-		drop_at(item, "", "group recoveryPoint loss needs next failures");
+		drop_at(item, "", "group recoveryPoint loss unchecked needs next failures");
 		json_object_set(item, "obstacle", json_true());
 		set_state(item, is_expired(r) ? "Expired" : "Blocked", text_at(choice, "obstacle"));
 		if (!has_run(r))
@@ -337,8 +337,10 @@ void reconcile_result(const struct reconciliation *r, json_t *item, enum recover
 	if (has_key(item, "obstacle"))
 		return;
 	if (step == STEP_PLAN) {
-		drop_at(item, "", "recoveryPoint loss");
+		drop_at(item, "", "recoveryPoint loss unchecked");
 		set_text(item, "checked", time_of(r->now_s));
+		if (has_key(report, "unchecked"))
+			set_message(item, "unchecked", summarize(at(report, "unchecked")));
 	}
 	if (step != STEP_WAIT)
 		take_facts(item, report);
@@ -411,6 +413,19 @@ static const char *without_period(const char *text)
 	return format("%.*s", bytes - (bytes > 0 && text[bytes - 1] == '.'), text);
 }
 
+static const char *with_unchecked(const char *message, const json_t *items)
+{
+	json_t *texts = PACK("[]");
+
+	FOR_ITEMS(item, items)
+		if (is_in(item, "Ready") && has_key(item, "unchecked"))
+			append_text(texts, format("%s: %s", text_at(item, "name"),
+						  text_at(item, "unchecked")));
+	return json_array_size(texts) > 0
+		       ? format("%s. Not checked for %s", without_period(message), summarize(texts))
+		       : message;
+}
+
 void reconcile_summarize(const struct reconciliation *r)
 {
 	const json_t *items = at(r->status, "namespaces");
@@ -449,7 +464,7 @@ void reconcile_summarize(const struct reconciliation *r)
 				 text_at(r->status, "skipped"));
 	set_oldest(r->status, "recoveryPoint");
 	set_oldest(r->status, "checked");
-	set_phase(r->status, phase, open && !troubled, message, r->now_s);
+	set_phase(r->status, phase, open && !troubled, with_unchecked(message, items), r->now_s);
 }
 
 bool reconcile_tracks_protection(const struct reconciliation *r)

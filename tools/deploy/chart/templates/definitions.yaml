@@ -135,6 +135,7 @@ spec:
                       obstacle: {type: boolean, description: No application fits this name.}
                       recoveryPoint: {type: string, format: date-time}
                       loss: {type: string}
+                      unchecked: {type: string, description: What the dry run could not check.}
                       needs:
                         description: The fields of spec.run that accept the loss.
                         type: object

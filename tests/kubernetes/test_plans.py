@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A plan finds what would stop its run, or says that it could not look. The bed is that of test_app_answers.py."""
+import contextlib
+import json
+from collections.abc import Iterator
+
+import pytest
+import yaml
+
+from app_bed import Side, item, until
+from app_shop import settings, workload
+from bed_images import ROOT
+from cluster import BUILD, Failed
+from deployment import SYSTEM, claim
+from paired_bed import PairedBed, ctl, holds, io, new_application
+
+pytestmark = [pytest.mark.applications, pytest.mark.xdist_group("plans"), pytest.mark.timeout(1800)]
+ADMISSION = "admissionregistration.k8s.io/v1"
+PUBLIC = item("v1", "Service", "public", spec={"type": "NodePort", "selector": {"app": "web"}, "ports": [{"port": 80}]})
+
+
+class PlanBed(PairedBed):
+    size, values = "128MiB", {"recovery": {"enabled": True}}
+
+
+@pytest.fixture(scope="module", name="bed")
+def bed_whose_second_cluster_forbids_node_ports() -> Iterator[PlanBed]:
+    def applies() -> bool:
+        with contextlib.suppress(Failed):
+            return not bed.b.kubectl("create", "--dry-run=server", "--validate=false", "-f-", input=json.dumps(PUBLIC))
+        return True
+
+    with PlanBed(BUILD, standbys=()) as bed:
+        bed.start()
+        bed.b.apply(
+            item(ADMISSION, "ValidatingAdmissionPolicy", "ports", spec={
+                "matchConstraints": {"resourceRules": [
+                    {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["services"]}]},
+                "validations": [{"expression": "object.spec.type != 'NodePort'", "message": "no node ports"}]}),
+            item(ADMISSION, "ValidatingAdmissionPolicyBinding", "ports",
+                 spec={"policyName": "ports", "validationActions": ["Deny"]}))
+        until("the policy applies", applies)
+        yield bed
+
+
+def protect(bed: PlanBed, *objects: dict) -> tuple[str, str]:
+    name, group = new_application(bed.a, "paired")
+    bed.a.create(name, *objects)
+    bed.a.app("protect", name)
+    until("the standby", lambda: bed.b.app("failover", name, "--dry-run")["changes"])
+    return name, group
+
+
+def test_a_plan_is_blocked_by_an_admission_policy(bed: PlanBed) -> None:
+    def message(phase: str) -> str | None:
+        status = b.read("default", f"recovery/{name}").get("status", {})
+        return status["message"] if status.get("phase") == phase else None
+
+    a, b = bed.a, bed.b
+    name, group = protect(bed, PUBLIC, workload("Deployment", "web", replicas=2))
+    assert "does not exist yet" in b.app("failover", name, "--dry-run")["unchecked"][0]
+    b.apply(item("app.twinshore/v1alpha1", "Recovery", name, spec={"action": "failover", "namespaces": [name]}))
+    with b.service("recovery", "controller", "--interval=5s", *bed.as_admin("b")):
+        assert "does not exist yet" in until("a ready plan", lambda: message("Ready"))
+        b.create(name)
+        assert "no node ports" in until("a blocked plan", lambda: message("Blocked"))
+    b.refuses("rejected", "Service/public", "relocate", name, "--from-context=a")
+    assert a.read(name, "deployment/web")["spec"]["replicas"] == 2
+    assert "unchecked" not in b.app("failover", name, "--dry-run", "--exclude=svc/public")
+    assert not b.kubectl("get", "-n", name, "deployments,pvc", "-oname")
+    ctl(a, "policy", "pause", group, "often")
+
+
+def test_a_move_back_keeps_what_was_excluded(bed: PlanBed) -> None:
+    a, b = bed.a, bed.b
+    name, group = protect(bed, PUBLIC, workload("Deployment", "web", replicas=2),
+                          *(settings(key, "1") for key in ("deleted", "spared", "private")))
+    uid = a.read(name, "service/public")["metadata"]["uid"]
+    b.app("relocate", name, "--from-context=a", "--exclude=svc/public,deployments")
+    assert not b.read(name, "deployment/web")
+    b.kubectl("delete", "-n", name, "configmap/deleted", "configmap/spared")
+    b.kubectl("annotate", "-n", name, "configmap/private", "app.twinshore/exclude=true")
+    b.app("protect", name)
+    back = "relocate", name, "--from-context=b", "--exclude=cm/spared"
+    assert until("a plan", lambda: a.app(*back, "--dry-run").get("changes"))["delete"] == ["ConfigMap/deleted"]
+    assert a.read(name, "configmap/deleted")
+    a.app(*back)
+    assert a.read(name, "service/public")["metadata"]["uid"] == uid and holds(a, name, "data", 1)
+    assert a.read(name, "deployment/web")["spec"]["replicas"] == 2
+    assert [key for key in ("deleted", "spared", "private") if not a.read(name, f"configmap/{key}")] == ["deleted"]
+    ctl(a, "policy", "pause", group, "often")
+
+
+@contextlib.contextmanager
+def as_listed_members(side: Side) -> Iterator[None]:
+    """The driver's ConfigMap is that of a chart with `sites.members`, but leads to the sites of the bed."""
+    path = f"/api/v1/namespaces/{SYSTEM}/configmaps/{SYSTEM}-csi"
+    members = [{"name": site, "node": site, "address": f"127.0.0.{i}", "secret": site}
+               for i, site in enumerate(side.pool.sites, 1)]
+    chart = side.run_tool("helm", "template", SYSTEM, f"{ROOT}/tools/deploy/chart", f"--set=cluster={side.name}",
+                          "--set=sites.pool=main", f"--set-json=sites.members={json.dumps(members)}",
+                          "--show-only=templates/driver.yaml")
+    data = next(o["data"] for o in yaml.safe_load_all(chart) if o["kind"] == "ConfigMap")
+    config, before = yaml.safe_load(data["csi.yaml"]), side.get(path)["data"]
+    for site in config["pools"][0]["sites"]:
+        site.update(side.pool.addresses(site["name"], False))
+    side.patch(path, data={**data, "csi.yaml": json.dumps(config)})
+    try:
+        yield
+    finally:
+        side.patch(path, data={**dict.fromkeys(data), **before})
+
+
+def test_a_replica_at_a_listed_member_is_lost_with_its_cluster(bed: PlanBed) -> None:
+    name, _ = new_application(bed.a, "twinshore-sync")
+    bed.a.app("protect", name)
+    with as_listed_members(bed.a):
+        assert [bed.a.status(name)[key] for key in ("state", "copy")] == ["unprotected", "none"]
+        bed.a.refuses("refused", "no other cluster has a standby", "release", name, status=3)
+
+
+def test_a_plan_needs_space_for_its_backup(bed: PlanBed) -> None:
+    def free_mib() -> int:
+        return next(s["writable"] for s in ctl(a, "status", "--cluster")["sites"] if s["name"] == site) >> 20
+
+    a = bed.a
+    a.create("large", claim("data", "128Mi", storageClassName="single"))
+    volume = a.handle("large")
+    a.app("protect", "large")
+    site, group = a.status("large")["site"], volume.split("/")[0]
+    restore = "restore", "large", "--as=copy", f"--backup={bed.target}", f"--site={site}", "--dry-run", *bed.as_admin("a")
+    ctl(a, "backup", "create", group, "--target", bed.target)
+    a.app(*restore)
+    assert io(a, f"write -P 5 0 {free_mib() * 2 // 3}M", volume)
+    ctl(a, "backup", "create", group, "--target", bed.target)
+    a.refuses("full", "the backup needs", *restore)
