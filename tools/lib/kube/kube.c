@@ -206,7 +206,7 @@ static size_t receive(char *data, size_t size, size_t count, void *arg)
 }
 
 static int transfer_start(struct kube *k, struct transfer *t, const json_t *credentials,
-			  json_t *call)
+			  json_t *call, uint32_t patience_ms)
 {
 	SCOPE;
 	const char *method = text_at(call, "method");
@@ -224,6 +224,9 @@ static int transfer_start(struct kube *k, struct transfer *t, const json_t *cred
 		curl_easy_setopt(t->curl, CURLOPT_COPYPOSTFIELDS, serialize(at(call, "body")));
 	curl_easy_setopt(t->curl, CURLOPT_CUSTOMREQUEST, method);
 	curl_easy_setopt(t->curl, CURLOPT_HTTPHEADER, t->headers);
+	/* A load balancer may choose the dead server again, so this limit grows one attempt later. */
+	curl_easy_setopt(t->curl, CURLOPT_CONNECTTIMEOUT_MS,
+			 (long)MAX(k->patience_ms, patience_ms / PATIENCE_GROWTH));
 	curl_easy_setopt(t->curl, CURLOPT_TIMEOUT, REQUEST_TIMEOUT_S);
 	curl_easy_setopt(t->curl, CURLOPT_WRITEFUNCTION, receive);
 	curl_easy_setopt(t->curl, CURLOPT_WRITEDATA, t->sink);
@@ -300,7 +303,7 @@ static int run_once(struct kube *k, json_t *calls, const json_t *credentials, ui
 			if (transfers[i].curl != NULL)
 				continue;
 			rc = transfer_start(k, &transfers[i], credentials,
-					    json_array_get(calls, started));
+					    json_array_get(calls, started), patience_ms);
 			started += rc == 0;
 		}
 		curl_multi_perform(k->multi, &unused);

@@ -29,8 +29,8 @@ struct kube {
 	const char *url, *host, *prefix; /* the base URL, and its authority and path */
 	struct curl_slist *connect_to;
 	CURLM *multi;
-	uint32_t patience_ms; /* for a silent server, in whole seconds; the owner may lower it */
-	int ca_fd; /* the CA as a file in memory, for an old libcurl; or -1 */
+	uint32_t patience_ms; /* for a silent server; at least 1000 */
+	int ca_fd;	      /* the CA as a file in memory, for an old libcurl; or -1 */
 	struct resolver *resolver;
 	struct resolver_curl *addresses; /* of the server, for all transfers */
 	/* From kube_discover.  A kind is named as in "Secret" or "Deployment.apps". */
