@@ -90,6 +90,8 @@ PROGRAMS = [
     ("kubernetes-sites", "kubernetes", "tests/kubernetes/cluster_test.py BUILD internal"),
     ("returning-node", "kubernetes", "tests/kubernetes/returning_node_test.py BUILD"),
     ("node-failover", "pool", "tests/kubernetes/node_failover_test.py BUILD"),
+    ("fast-failover", "pool", "tests/kubernetes/fast_failover_test.py BUILD"),
+    ("fast-kubelet", "kubernetes", "tests/kubernetes/fast_kubelet_test.py BUILD"),
     ("pool", "pool", "tests/kubernetes/pool_test.py BUILD"),
     ("pairing", "pool", "tests/kubernetes/pairing_test.py BUILD"),
     ("objects", "pool", "tests/kubernetes/objects_test.py BUILD"),

@@ -132,6 +132,12 @@ def check_node_failover():
             "pods" in rule["resources"] and "delete" in rule["verbs"]
             for rule in found["ClusterRole", "t-controller"]["rules"]))
     expect("it is off by default", "--node-failover" not in render({}, re.sub("nodeFailover.*", "", MANUAL)).stdout)
+    expect("fast failover is off in the manual's values", "--fast-failover" not in render({}).stdout)
+    for values in {}, {"topology.enabled": True}, {"addons.enabled": True, "addons.reclaimSpace": True}:
+        chart = render({**values, "nodeFailover.fast": True}).stdout
+        expect("the controller and the node plugin use Leases", chart.count("--fast-failover=default") == 2)
+        expect("the plugin has one account", chart.count("ServiceAccount\nmetadata:\n  name: t-node\n") == 1 and
+               chart.count("serviceAccountName: t-node") == 1)
 
 
 def check_replication_classes():
@@ -403,6 +409,7 @@ def run(arguments):
                 "snapshots.enabled": {"snapshots.groups": True}, "pullSecrets": {"image.pullSecrets": ["a"]},
                 "add a witness": {"sites.members": [EAST, WEST]}, "config/nbd": {"sites.config.nbd.tls": "off"},
                 "addons.enabled": {"addons.reclaimSpace": True}, "agent.enabled": {"agent.standby": True},
+                "nodeFailover.fast requires": {"nodeFailover": {"enabled": False, "fast": True}},
                 "recovery.enabled requires": {"recovery.enabled": True},
                 "agent.protections requires": {"agent.protections": True},
                 "not a pool": {**RECOVERY, "recovery.adminSecrets.typo": "a"},

@@ -118,3 +118,12 @@ def test_bad_settings_are_named():
             expect(cause, status == 2 and cause in output, output)
     for arguments in (["--nonsense"], ["stray"], ["--endpoint=tcp://127.0.0.1:1"]):
         expect(f"{arguments} is a usage error", run_program(*arguments)[0] == 2)
+
+
+def test_fast_failover_is_refused_where_it_cannot_work():
+    for cause, *arguments in (("the driver's namespace", "--node", "--node-name=a", "--fast-failover=a/b"),
+                              ("another process", "--fast-failover=a"),
+                              ("needs --node-failover", "--controller", "--fast-failover=a"),
+                              ("needs --node-name", "--node", "--fast-failover=a")):
+        status, output = run_program("--check", *arguments)
+        expect(f"{arguments} is refused", status == 2 and cause in output, output)

@@ -48,7 +48,7 @@ def chart_values(node, cluster):
                            "nodeSelector": {"kubernetes.io/hostname": node.name}}}
 
 
-def host_controller(pool, plane, cluster, entry=None, options=("--node-failover=30s",), url=None):
+def host_controller(pool, plane, cluster, entry=None, options=(), url=None):
     """A controller with node failover and the chart's service account, which outlives the nodes."""
     config = plane.config(url or plane.url)
     config["users"][0]["user"]["token"] = plane.as_account(SYSTEM, f"{SYSTEM}-controller").token
@@ -95,7 +95,9 @@ def deployed(pool, node_count, values=None, cluster="test", home=None, images=()
         for node in nodes:
             wait("registration", lambda node=node: plane.get(f"{STORAGE}/csinodes/{node.name}")["spec"]["drivers"])
         wait("the chart's pods", lambda: all(map(is_ready, plane.items(f"/api/v1/namespaces/{SYSTEM}/pods"))))
-        csi = (stack.enter_context(host_controller(pool, plane, cluster)) if controller_on_host
+        options = plane.get(f"/apis/apps/v1/namespaces/{SYSTEM}/deployments/{SYSTEM}-controller")[
+            "spec"]["template"]["spec"]["containers"][0].get("args", ())
+        csi = (stack.enter_context(host_controller(pool, plane, cluster, options=options)) if controller_on_host
                else Client(f"{nodes[-1].name}:{nodes[-1].spare_port}"))
         csi.wait_ready()
         with StandIn(plane, plane.as_account(SYSTEM, f"{SYSTEM}-controller"), csi):

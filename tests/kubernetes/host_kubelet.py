@@ -11,6 +11,7 @@ This kernel need not have nbd, so the node plugin only registers. A claim is att
 import base64
 import contextlib
 import ctypes
+import datetime
 import json
 import os
 import pathlib
@@ -33,7 +34,9 @@ from cluster import Failed, die_with_parent, wait_for
 from csi_client import Client
 from machine import sh
 from stand_in import ATTACHMENTS, DRIVER, VOLUMES, claim_path
+from upstream_sidecars import program_of
 
+KUBELET_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 CLONE_NEWNS = 0x20000
 PATH = "/opt/bin:/usr/sbin:/usr/bin"
 
@@ -77,6 +80,8 @@ class Volume:
         self.dir, self.processes = pathlib.Path(tempfile.mkdtemp(dir=node.root)), []
         self.disk, socket = self.dir / "fuse/disk", self.dir / "socket"
         self.disk.parent.mkdir()
+        self.staged = node.root / "run" / DRIVER / "staged" / f"{self.dir.name}.pb"  # the plugin then renews its Lease
+        put(self.staged, b"")
         try:
             self.start(pod, supervisor.programs / "twinshore", "attach", handle, "--foreground", "--socket", socket,
                        "--state", self.dir / "state", "--holder-token", context["token"],
@@ -98,6 +103,7 @@ class Volume:
         for process in self.processes:
             process.kill()
             process.wait()
+        self.staged.unlink(missing_ok=True)
         subprocess.run(["umount", "-lc", self.disk.parent], capture_output=True, check=False)
 
     def detach(self):
@@ -126,6 +132,7 @@ class Pod(threading.Thread):
         self.env = {"PATH": PATH, "KUBERNETES_SERVICE_HOST": "127.0.0.1",
                     "KUBERNETES_SERVICE_PORT": str(self.plane.port), crash_log.VARIABLE: "/crashes"}
         self.liveness_due, self.liveness_failures = 0, 0
+        self.sidecars, self.backs_off = {}, False  # while it backs off, a container that has ended is not restarted
         self.programs = node.kubelets.images.get(self.container["image"], node.kubelets.programs)
 
     def project(self, directory, sources):
@@ -186,7 +193,8 @@ class Pod(threading.Thread):
             (root / name).symlink_to(f"usr/{name}")
         for name in "passwd", "group", "ld.so.cache":
             shutil.copy(f"/etc/{name}", root / "etc")
-        fields = {"spec.nodeName": self.node.name, "status.podIP": self.node.address}
+        fields = {"spec.nodeName": self.node.name, "status.podIP": self.node.address,
+                  "metadata.name": self.pod_name, "metadata.uid": self.item["metadata"]["uid"]}
         env = {e["name"]: e.get("value") or fields[e["valueFrom"]["fieldRef"]["fieldPath"]]
                for e in self.container.get("env", [])}
         command = self.container["command"] + self.container.get("args", [])
@@ -206,6 +214,20 @@ class Pod(threading.Thread):
             self.lead()
         elif self.component == "node":
             self.node.register()
+
+    def run_sidecar(self, name):
+        """An upstream program, with the arguments of the manifest and the pod's host name and account."""
+        if name in self.sidecars and self.sidecars[name].poll() is None:
+            return
+        args = next(c["args"] for c in self.item["spec"]["containers"] if c["name"] == name)
+        config = self.plane.config(self.plane.url)
+        config["users"][0]["user"]["token"] = next(self.dir.glob("*/token")).read_text()
+        (kubeconfig := self.log_path.with_suffix(".kubeconfig")).write_text(json.dumps(config))
+        self.sidecars[name] = subprocess.Popen(
+            ["unshare", "-u", "sh", "-ec", 'hostname "$0"; exec "$@"', self.pod_name, program_of(name), "-v=2",
+             f"--kubeconfig={kubeconfig}", f"--leader-election-namespace={self.namespace}",
+             *(arg.replace("/dev/shm", f"{self.dir}/shm") for arg in args)],
+            env={"PATH": PATH}, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log, preexec_fn=die_with_parent)
 
     def lead(self):
         """The sidecars of this controller take over."""
@@ -284,10 +306,12 @@ class Pod(threading.Thread):
         if self.process is None or self.process.poll() is not None:
             if self.process:
                 self.report(False, False)
-                if self.runs_once():
+                if self.runs_once() or self.backs_off:
                     return
             self.launch()
             time.sleep(1)
+        for name in self.node.kubelets.sidecars if self.component == "controller" else ():
+            self.run_sidecar(name)
         for volume in self.item["spec"].get("volumes", []):
             if volume["name"] in ("config", "settings"):
                 self.source(volume)
@@ -302,7 +326,7 @@ class Pod(threading.Thread):
             except (OSError, Failed, KeyError, subprocess.SubprocessError) as e:
                 self.log.write(f"kubelet: {e!r}\n".encode())
                 self.log.flush()
-            end = time.monotonic() + (4 if self.reported == (True, True) else 1)
+            end = time.monotonic() + (4 if self.reported == (True, True) and not self.backs_off else 1)
             while self.is_wanted() and time.monotonic() < end:
                 time.sleep(0.1)
         if not self.node.lost and self.send(signal.SIGTERM):
@@ -328,6 +352,9 @@ class Pod(threading.Thread):
 
     def kill(self, power_cut):
         """In a power cut, what the node has cached is lost."""
+        for process in list(self.sidecars.values()):
+            process.kill()
+            process.wait()
         for volume in list(self.volumes.values()) if power_cut else ():
             volume.kill()
         if self.process and self not in self.node.frozen:
@@ -351,6 +378,15 @@ class Node:
             "status": {"addresses": [{"type": "InternalIP", "address": address}], "capacity": resources,
                        "allocatable": resources, "nodeInfo": {"machineID": uuid.uuid4().hex}}})
         self.heartbeat()
+        self.renew_lease()
+
+    def renew_lease(self):
+        now = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        lease = {"metadata": {"name": self.name}, "spec": {"holderIdentity": self.name, "renewTime": now}}
+        try:
+            self.kubelets.plane.patch(f"{KUBELET_LEASES}/{self.name}", **lease)
+        except urllib.error.HTTPError:
+            self.kubelets.plane.request("POST", KUBELET_LEASES, lease)
 
     def heartbeat(self):
         if self.silent:
@@ -386,6 +422,9 @@ class Node:
         """Its pods are killed. A `heartbeat` then tells the control plane what it would conclude from the silence."""
         self.lost, self.frozen = True, frozen
         pods = [pod for pod in list(self.kubelets.pods.values()) if pod.node is self]
+        for pod in pods:
+            if pod.component in ("node", "controller"):  # they must not outlive the volumes, which are slow to end
+                pod.send(signal.SIGKILL)
         for pod in sorted(pods, key=lambda pod: not pod.volumes):
             pod.kill(True)
         for pod in pods:
@@ -414,6 +453,7 @@ class Kubelets:
 
     def __init__(self, plane, build):
         self.plane, self.nodes, self.pods = plane, {}, {}
+        self.sidecars = ()  # the names of the upstream ones that run in each controller's pod
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="ts-"))
         self.images, self.addresses, self.lock = {}, 0, threading.Lock()
         self.programs, self.controller = self.add_image(None, build), self.dir / "csi.sock"
@@ -478,3 +518,5 @@ class Kubelets:
                 with contextlib.suppress(OSError):
                     if not node.lost:
                         node.heartbeat()
+                    if not (node.lost or node.silent):
+                        node.renew_lease()

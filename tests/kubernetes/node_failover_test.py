@@ -21,9 +21,12 @@ from pool_test import OURS, SECTORS, SMALL, STORAGE, Scenes, prepare
 from scenes import expect, play
 from stand_in import ATTACHMENTS, VOLUMES
 from testbed import ControlPlane, is_ready, wait
+from upstream_sidecars import program_of
 
 DATABASE = "/api/v1/namespaces/default/pods/db-0"
 ROLE = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{SYSTEM}-controller"
+LEASES = f"/apis/coordination.k8s.io/v1/namespaces/{SYSTEM}/leases"
+LEADER = f"{LEASES}/external-attacher-leader-csi-twinshore"
 RESTARTS = "twinshore/restarts"
 OUTAGE_SECONDS = 40  # longer than nodeFailover.after
 
@@ -33,7 +36,7 @@ def site_of(pod):
 
 
 class NodeFailover(Scenes):
-    rules = None
+    rules, values = None, {"enabled": True}
 
     def ctl(self, *args):
         """Run a command at the primary."""
@@ -81,9 +84,10 @@ class NodeFailover(Scenes):
         return rows
 
     def install(self, sites=SMALL):
+        self.kubelets.sidecars = ("attacher",) if program_of("attacher") else ()
         for i in 1, 2, 3:
             self.kubelets.add(f"node-{i}", STORAGE)
-        self.helm_install({"sites": {"nodeSelector": STORAGE, **sites}, "nodeFailover": {"enabled": True},
+        self.helm_install({"sites": {"nodeSelector": STORAGE, **sites}, "nodeFailover": self.values,
                            "storageClasses": {"twinshore-sync": {"parameters": SECTORS}}})
         self.start_database("twinshore-sync")
 
@@ -123,12 +127,35 @@ class NodeFailover(Scenes):
         wait(f"the {component} is on {node.name}", lambda: self.kubelets.pod(component, node).reported == (True, True))
         self.plane.kubectl("taint", "node", *others, "test-")
 
+    def leader(self):
+        return self.plane.get(LEADER)["spec"].get("holderIdentity")
+
+    def elect(self, pod):
+        """Make its attacher the leader. The stand-in holds no election, but gets a Lease too."""
+        pod.lead()
+        if not self.kubelets.sidecars:
+            self.plane.apply({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "spec": {
+                "holderIdentity": pod.pod_name}, "metadata": {"name": LEADER.split("/")[-1], "namespace": SYSTEM}})
+        elif wait("a leader", self.leader) != pod.pod_name:
+            others = {other: other.sidecars["attacher"] for other in self.running("controller") if other is not pod}
+            for process in others.values():
+                process.send_signal(signal.SIGSTOP)
+            wait("the election", lambda: self.leader() == pod.pod_name, 120)
+            for other, process in others.items():
+                process.kill()
+                wait("its rival runs again", lambda other=other, old=process: other.sidecars["attacher"] is not old)
+
     def gather_on_the_database_node(self):
         """Put the primary, the operator and the leading controller there."""
         _, node, _ = self.begin()
         for component in "operator", "controller":
             self.bring(component, node)
-        self.kubelets.pod("controller", node).lead()
+        self.lead_from(node)
+        return node
+
+    def lead_from(self, node):
+        """Put the primary and the attacher's leader there."""
+        self.elect(self.kubelets.pod("controller", node))
         group, primary, peer = self.copies()
         site = site_of(self.kubelets.pod("site-", node))
         if node not in (primary, peer):
@@ -136,9 +163,8 @@ class NodeFailover(Scenes):
             wait("the node has a copy", lambda: node in self.copies()[1:], 180)
         if self.copies()[1] is not node:
             self.ctl("switchover", group, "--to", site)
-        wait("the primary is on the pod's node", lambda: self.copies()[1] is node, 60)
+        wait("the primary is on that node", lambda: self.copies()[1] is node, 60)
         self.keeps_every_row()
-        return node
 
     def the_node_with_the_pod_primary_controller_and_operator_dies(self):
         node = self.gather_on_the_database_node()
@@ -221,7 +247,7 @@ class NodeFailover(Scenes):
     def limit_the_loop(self, *resources):
         """Withhold the rights for some steps, so that the loop is killed exactly before them."""
         self.rules = self.rules or self.plane.get(ROLE)["rules"]
-        withheld = {(resource, "patch" if resource == "nodes/status" else "delete") for resource in resources}
+        withheld = {(resource, "patch" if resource.startswith("nodes") else "delete") for resource in resources}
         self.plane.patch(ROLE, rules=[{**rule, "verbs": verbs} for rule in self.rules if (
             verbs := [verb for verb in rule["verbs"] if (rule["resources"][0], verb) not in withheld])])
 
@@ -312,12 +338,12 @@ class NodeFailover(Scenes):
                 self.a_restart_of_the_sites_moves_nothing_from_a_node_that_is_not_ready)
 
 
-def run(arguments):
+def run(arguments, kind=NodeFailover, grace_period=None):
     build, *chosen = arguments
     prepare()
     unwind_on_sigterm()
-    with ControlPlane(grace_period=None) as plane, Kubelets(plane, os.path.abspath(build)) as kubelets, \
-            NodeFailover(plane, kubelets) as bed:
+    with ControlPlane(grace_period) as plane, Kubelets(plane, os.path.abspath(build)) as kubelets, \
+            kind(plane, kubelets) as bed:
         scenes = [bed.the_chart_runs_two_controllers, *(s for s in bed.scenes() if s.__name__ in chosen or not chosen)]
         play([(scene.__name__.replace("_", " "), scene) for scene in scenes])
         return len(scenes)

@@ -80,7 +80,8 @@ class Scenes(contextlib.ExitStack):
     def start_database(self, storage_class):
         self.wait_sites(3)
         self.sidecars = self.enter_context(StandIn(self.plane, self.plane.as_account(SYSTEM, f"{SYSTEM}-controller"),
-                                                   Client(f"unix://{self.kubelets.controller}")))
+                                                   Client(f"unix://{self.kubelets.controller}"),
+                                                   self.kubelets.sidecars))
         self.plane.apply(database(storage_class))
         wait("the database", lambda: self.sql("create table if not exists t (n int primary key)") is not None, 300)
         threading.Thread(target=self.insert_rows, daemon=True).start()

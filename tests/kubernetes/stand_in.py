@@ -50,9 +50,9 @@ def claim_path(namespace, name):
 
 
 class StandIn:
-    def __init__(self, admin, api, csi):
+    def __init__(self, admin, api, csi, in_pods=()):
         self.admin, self.api, self.csi, self.measured = admin, api, csi, set()
-        self.upstream = UpstreamSidecars(admin, csi.target)
+        self.upstream = UpstreamSidecars(admin, csi.target, in_pods)
         self.stopping, self.thread = threading.Event(), threading.Thread(target=self.loop, daemon=True)
 
     def __enter__(self):

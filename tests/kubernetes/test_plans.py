@@ -128,7 +128,8 @@ def test_a_plan_needs_space_for_its_backup(bed: PlanBed) -> None:
     volume = a.handle("large")
     a.app("protect", "large")
     site, group = a.status("large")["site"], volume.split("/")[0]
-    restore = "restore", "large", "--as=copy", f"--backup={bed.target}", f"--site={site}", "--dry-run", *bed.as_admin("a")
+    restore = ("restore", "large", "--as=copy", f"--backup={bed.target}", f"--site={site}", "--dry-run",
+               *bed.as_admin("a"))
     ctl(a, "backup", "create", group, "--target", bed.target)
     a.app(*restore)
     assert io(a, f"write -P 5 0 {free_mib() * 2 // 3}M", volume)

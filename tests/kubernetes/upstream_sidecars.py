@@ -3,7 +3,8 @@
 
 Each of csi-provisioner and csi-attacher that it has runs on this machine, with the arguments of the chart's values and
 the controller's service account, and stand_in.py leaves that part to it. Like kubelet, we restart one that has exited,
-as they do when they lose the driver. Only one of each runs, so there is no leader election.
+as they do when they lose the driver. Only one of each runs, so there is no leader election. Where that
+matters, host_kubelet.py runs an attacher for each controller instead.
 """
 import os
 import pathlib
@@ -17,14 +18,21 @@ from cluster import Failed, die_with_parent
 NAMES = ("provisioner", "attacher")
 
 
+def program_of(name):
+    """Its path, or None."""
+    directory = os.environ.get("TS_SIDECARS")
+    return path if directory and os.access(path := f"{directory}/csi-{name}", os.X_OK) else None
+
+
 class UpstreamSidecars:
-    def __init__(self, plane, target):
-        """`target` is the driver's address, as for gRPC."""
+    def __init__(self, plane, target, in_pods=()):
+        """`target` is the driver's address, as for gRPC. The sidecars `in_pods` are started by someone else."""
+        self.in_pods = in_pods
         self.plane, self.commands, self.processes, self.token = plane, {}, {}, None
         self.kubeconfig = f"{plane.dir}/sidecars.kubeconfig"
         if not (directory := os.environ.get("TS_SIDECARS")):
             return
-        programs = {name: path for name in NAMES if os.access(path := f"{directory}/csi-{name}", os.X_OK)}
+        programs = {name: path for name in NAMES if (path := program_of(name))}
         if not programs:
             raise Failed(f"TS_SIDECARS: {directory} has neither csi-provisioner nor csi-attacher")
         if not target.startswith("unix:"):  # they accept only a socket
@@ -42,6 +50,8 @@ class UpstreamSidecars:
             config["users"][0]["user"]["token"] = self.token = token
             write(self.kubeconfig, config)
         for name, command in self.commands.items():
+            if name in self.in_pods:
+                continue
             if name not in self.processes or self.processes[name].poll() is not None:
                 with open(f"{self.plane.dir}/{name}.log", "ab") as log:
                     self.processes[name] = subprocess.Popen(command, env={}, stdin=subprocess.DEVNULL, stdout=log,

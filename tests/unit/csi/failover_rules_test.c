@@ -53,6 +53,29 @@ START_TEST(a_failed_node_is_fenced_and_a_failed_attachment_is_restarted)
 }
 END_TEST
 
+START_TEST(a_lease_stands_for_its_node_only_if_nothing_else_explains_it)
+{
+	static const struct {
+		struct lease_facts facts;
+		bool lost;
+	} cases[] = {
+		{{4000, true, -9000, true, 1, 1}, true},
+		{{4000, true, 999, true, 500, 251}, true}, /* kubelet's was the last renewal */
+		{{3999, true, 0, true, 1, 1}, false},
+		{{4000, false, 0, true, 1, 1}, false},
+		{{50000, true, 2000, true, 1, 1}, false}, /* only the plugin has stopped */
+		{{4000, true, -9000, false, 1, 1}, false},
+		{{4000, true, 0, true, 2, 1}, false},
+		{{4000, true, 0, true, 500, 250}, false},
+	};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+		ck_assert_msg((failover_lease_objection(&cases[i].facts)[0] == '\0') ==
+				      cases[i].lost,
+			      "case %zu", i);
+}
+END_TEST
+
 Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("failover-rules");
@@ -61,6 +84,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(all, one_signal_alone_moves_nothing);
 	tcase_add_test(all, a_pod_that_cannot_be_judged_or_moved_stays_and_is_told_why);
 	tcase_add_test(all, a_failed_node_is_fenced_and_a_failed_attachment_is_restarted);
+	tcase_add_test(all, a_lease_stands_for_its_node_only_if_nothing_else_explains_it);
 	suite_add_tcase(suite, all);
 	return suite;
 }

@@ -10,19 +10,27 @@
  * Each step is due because of what the earlier ones have left behind, and has a precondition.  The loop can
  * therefore be killed at any point, and every replica of the controller runs it.  The backoff of restarts
  * is an annotation of the PersistentVolume, so the replicas share it.
+ *
+ * With fast failover, a second thread takes the same steps for nodes whose Lease has expired, so that they do
+ * not wait for a survey of the sites.  Its first step is a taint whose value is a digest of the node's Leases.
+ * While that matches, every loop treats the node as not Ready, and afterwards any loop removes the taint.  Were
+ * a hold revoked first, another loop would find it on a Ready node, and wait for a dead kubelet to stop the pod.
  */
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "tools/cmd/csi/failover_holds.h"
+#include "tools/cmd/csi/failover_leases.h"
 #include "tools/cmd/csi/failover_pods.h"
 #include "tools/lib/kube/event.h"
 
 #define ATTACHMENTS "/apis/storage.k8s.io/v1/volumeattachments"
 #define CACHED "?resourceVersion=0"
 #define ROUND_S 2U
-#define API_PATIENCE_MS 2000U
+#define URGENT_ROUND_MS 250U
+#define URGENT_MS 5000U /* after the expiry of a Lease, its holds are about to fall silent */
 #define RESTARTS "twinshore/restarts" /* "COUNT TIME", of the latest one */
 #define RESTART_DELAY_S 30
 #define RESTART_DOUBLINGS_MAX 6
@@ -31,24 +39,22 @@
 struct loop {
 	struct holds holds;
 	struct kube *kube;
+	struct leases leases; /* without a namespace unless fast failover is on */
+	/* Of the fast loop. */
+	json_t *seen; /* see leases_observe */
+	uint64_t urgent_until_ns;
 };
+
+static atomic_bool fast_round_failed;
 
 struct suspect {
 	struct loop *loop;
 	const char *name;
-	bool is_ready;
-	json_t *node; /* NULL if it was deleted */
+	bool is_ready; /* and not tainted */
+	json_t *node;  /* NULL if it was deleted */
 	json_t *volumes; /* PersistentVolume: {volume, attachment, handle, state, detail, restarting} */
 	json_t *pods; /* as from failover_pods, and "deleted" once that is done */
 };
-
-static bool is_ready(const json_t *node)
-{
-	FOR_ITEMS(condition, at(node, "status.conditions"))
-	if (equal(text_at(condition, "type"), "Ready"))
-		return equal(text_at(condition, "status"), "True");
-	return false;
-}
 
 static bool is_attached(const json_t *attachment)
 {
@@ -84,19 +90,10 @@ static void tell_skipped(struct suspect *s, const json_t *entry, const char *cau
 	tell_pod(s, entry, "FailoverSkipped", format("the pod stays on %s: %s", s->name, cause));
 }
 
-/* Returns 1 if the call has made the change, 0 if the object has changed or is gone, and -1 otherwise. */
+/* Returns as run_conditional does. */
 static int change(struct suspect *s, const char *method, const char *path, json_t *body)
 {
-	json_t *call = kube_call(method, path, body);
-
-	if (kube_run(s->loop->kube, PACK("[O]", call)) < 0)
-		return -1;
-	if (kube_succeeded(call))
-		return 1;
-	return number_at(call, "status") == HTTP_NOT_FOUND ||
-			       number_at(call, "status") == HTTP_CONFLICT
-		       ? 0
-		       : kube_fail(call);
+	return run_conditional(s->loop->kube, kube_call(method, path, body));
 }
 
 static json_t *deletion_of(const json_t *object)
@@ -317,9 +314,10 @@ static int handle_pod(struct suspect *s, json_t *entry)
 	    fence(s, entry, action == POD_FENCE_IF_SILENT))
 		return delete_pod(
 			s, entry, "NodeFailover",
-			format("moving the pod off %s, which is not Ready and has been fenced "
-			       "at the storage",
-			       s->name));
+			format("moving the pod off %s, which %s and has been fenced at the storage",
+			       s->name,
+			       is_ready(s->node) ? "has stopped renewing its Lease"
+						 : "is not Ready"));
 	return 0;
 }
 
@@ -388,6 +386,83 @@ static int delete_failed_attachments(struct suspect *s)
 	return 0;
 }
 
+/* --- the taint --- */
+
+/* 1 if the node has our taint and has shown no sign of life since, 0 if not, or -1. */
+static int is_tainted(const struct loop *l, const json_t *node)
+{
+	const json_t *taint = node_taint_of(node, l->holds.driver);
+	const char *digest;
+
+	if (taint == NULL || l->leases.namespace == NULL)
+		return 0;
+	digest = leases_digest(&l->leases, text_at(node, "metadata.name"));
+	return digest != NULL ? equal(digest, text_at(taint, "value")) : -1;
+}
+
+static int remove_outdated_taint(const struct loop *l, const json_t *node)
+{
+	int rc = is_tainted(l, node);
+
+	if (rc != 0 || node_taint_of(node, l->holds.driver) == NULL)
+		return rc;
+	rc = run_conditional(l->kube, node_taint_call(node, l->holds.driver, NULL));
+	if (rc > 0)
+		failover_log(format("removed the taint of %s", text_at(node, "metadata.name")));
+	return rc;
+}
+
+/* The next attachment must wait neither for an attacher nor for a site on the lost node. */
+static int bypass(struct loop *l, const json_t *node)
+{
+	FOR_ITEMS(address, at(node, "status.addresses"))
+	holds_skip_host(&l->holds, text_at(address, "address"));
+	return leases_depose_attacher(&l->leases, node);
+}
+
+static bool is_silent_with_a_pod_to_move(const struct suspect *s)
+{
+	unsigned all = 0;
+	const char *unused;
+
+	FOR_KEYS(name, s->volumes)
+	all |= state_of(s, name);
+	if ((all & HOLD_HEARD) != 0 || (all & (HOLD_SILENT | HOLD_OUTDATED)) == 0)
+		return false;
+	FOR_ITEMS(entry, s->pods)
+	if (failover_decide(false, holds_of(s, entry, &unused)) != POD_EXPLAIN)
+		return true;
+	return false;
+}
+
+/* For a node whose Lease has expired.  Returns as is_tainted does. */
+static int taint_if_lost(struct suspect *s, const json_t *attached)
+{
+	struct loop *l = s->loop;
+	const char *objection, *digest;
+	json_t *call;
+	int rc;
+
+	if (s->node == NULL || !is_silent_with_a_pod_to_move(s))
+		return 0;
+	objection = leases_objection(&l->leases, l->seen, attached, s->name, &digest);
+	if (objection == NULL)
+		return -1;
+	if (is_set(objection)) {
+		FOR_ITEMS(entry, is_ready(s->node) ? s->pods : NULL)
+		tell_skipped(s, entry, format("its node's Lease has expired, but %s", objection));
+		return 0;
+	}
+	call = node_taint_call(s->node, l->holds.driver, digest);
+	rc = run_conditional(l->kube, call);
+	if (rc <= 0)
+		return rc;
+	s->node = at(call, "reply");
+	failover_log(format("tainted %s, which is lost", s->name));
+	(void)bypass(l, s->node); /* the next round repeats this, and reports an error */
+	return 1;
+}
+
 /* --- a round --- */
 
 /* One pod's error, such as a policy that forbids its deletion, must not hold up the others. */
@@ -404,20 +479,25 @@ static int handle_pods(struct suspect *s)
 }
 
 /* The node is read last, so that it is not older than the silence.  Returns as run_round does. */
-static int handle_node(struct loop *l, const char *name, const json_t *attachments)
+static int handle_node(struct loop *l, const char *name, const json_t *by_node)
 {
 	SCOPE;
 	struct suspect s = {l, name, .volumes = PACK("{}")};
 	int rc;
 
-	FOR_ITEMS(attachment, attachments)
+	FOR_ITEMS(attachment, json_object_get(by_node, name))
 	if (examine(&s, attachment) < 0)
 		return -1;
 	s.pods = failover_pods(l->kube, l->holds.driver, name);
 	if (s.pods == NULL ||
 	    get_optional(l->kube, format("/api/v1/nodes/%s", url_escape(name)), &s.node) < 0)
 		return -1;
-	s.is_ready = is_ready(s.node);
+	rc = is_tainted(l, s.node);
+	if (rc == 0 && l->seen != NULL && (rc = taint_if_lost(&s, by_node)) == 0)
+		return 0;
+	if (rc < 0)
+		return -1;
+	s.is_ready = rc == 0 && is_ready(s.node);
 	rc = handle_pods(&s) < 0;
 	if (!s.is_ready)
 		fence_unused(&s);
@@ -465,15 +545,22 @@ static int run_round(struct loop *l)
 	json_t *ready_nodes = PACK("{}");
 	bool incomplete = false;
 
-	if (json_object_size(attachments) == 0)
-		return attachments != NULL ? 0 : -1;
+	if (attachments == NULL)
+		return -1;
 	nodes = kube_request(l->kube, "GET", "/api/v1/nodes" CACHED, NULL);
 	if (nodes == NULL)
 		return -1;
 	FOR_ITEMS(node, at(nodes, "items"))
-	if (is_ready(node))
-		json_object_set(ready_nodes, text_at(node, "metadata.name"), node);
-	holds_list_unsuspected(&l->holds, add_token, unsuspected);
+	{
+		if (is_ready(node))
+			json_object_set(ready_nodes, text_at(node, "metadata.name"), node);
+		if (remove_outdated_taint(l, node) < 0) {
+			failover_log(failure.message);
+			incomplete = true;
+		}
+	}
+	if (json_object_size(attachments) != 0)
+		holds_list_unsuspected(&l->holds, add_token, unsuspected);
 	for (int ready = 0; ready <= 1; ready++) { /* the failed nodes come first */
 		FOR_KEYS(name, attachments)
 		{
@@ -483,7 +570,7 @@ static int run_round(struct loop *l)
 			if (has_key(ready_nodes, name) != ready ||
 			    (ready && !has_suspect_hold(own, unsuspected)))
 				continue;
-			rc = handle_node(l, name, own);
+			rc = handle_node(l, name, attachments);
 			if (rc < 0)
 				failover_log(format("node %s: %s", name, failure.message));
 			incomplete |= rc != 0;
@@ -500,7 +587,7 @@ static void *run(void *arg)
 	for (;; sleep(ROUND_S)) {
 		int rc = run_round(l);
 
-		failover_note_round(rc == 0);
+		failover_note_round(rc == 0 && !fast_round_failed);
 		if (rc < 0 && !failed)
 			failover_log(failure.message);
 		failed = rc < 0;
@@ -508,14 +595,71 @@ static void *run(void *arg)
 	return NULL;
 }
 
-bool failover_start(const struct csi_config *config, const char *driver, uint32_t after_ms)
-{
-	static struct loop loop;
+/* --- the fast loop --- */
 
-	loop = (struct loop){{config, driver, after_ms}, kube_open(NULL, NULL)};
-	if (loop.kube == NULL)
-		failover_log(failure.message);
-	else
-		loop.kube->patience_ms = API_PATIENCE_MS;
-	return loop.kube != NULL && failover_spawn(run, &loop);
+static int handle_expiry(struct loop *l, const char *name, const json_t *attachments)
+{
+	SCOPE;
+	json_t *node;
+	int rc;
+
+	if (leases_expiry_is_new(l->seen, name)) {
+		l->urgent_until_ns = deadline_after(URGENT_MS);
+		holds_reconnect(&l->holds);
+	}
+	rc = get_optional(l->kube, format("/api/v1/nodes/%s", url_escape(name)), &node);
+	if (rc == 0 && (rc = is_tainted(l, node)) > 0)
+		rc = bypass(l, node);
+	return has_key(attachments, name) && handle_node(l, name, attachments) != 0 ? -1 : rc;
+}
+
+static int run_fast_round(struct loop *l)
+{
+	SCOPE;
+	json_t *expired = leases_observe(&l->leases, l->seen), *attachments;
+	int rc = 0;
+
+	if (json_array_size(expired) == 0)
+		return expired != NULL ? 0 : -1;
+	attachments = attachments_by_node(l);
+	if (attachments == NULL)
+		return -1;
+	FOR_ITEMS(name, expired)
+	rc |= handle_expiry(l, text_of(name), attachments);
+	return rc;
+}
+
+static void *run_fast(void *arg)
+{
+	struct loop *l = arg;
+
+	for (;;) {
+		int rc = run_fast_round(l);
+
+		if (rc < 0 && !fast_round_failed)
+			failover_log(failure.message);
+		fast_round_failed = rc < 0;
+		sleep_ns(
+			(monotonic_ns() < l->urgent_until_ns ? URGENT_ROUND_MS : LEASE_RENEWAL_MS) *
+			MS_NS);
+	}
+	return NULL;
+}
+
+static bool start(struct loop *l, const char *namespace, void *(*body)(void *arg))
+{
+	l->kube = failover_client();
+	l->leases = (struct leases){l->kube, l->holds.driver, namespace};
+	return l->kube != NULL && failover_spawn(body, l);
+}
+
+bool failover_start(const struct csi_config *config, const char *driver, uint32_t after_ms,
+		    const char *namespace)
+{
+	static struct loop loop, fast;
+
+	loop = (struct loop){{config, driver, after_ms}};
+	fast = (struct loop){{config, driver, FAST_SILENCE_MS}, .seen = json_object()};
+	return start(&loop, namespace, run) &&
+	       (namespace == NULL || start(&fast, namespace, run_fast));
 }

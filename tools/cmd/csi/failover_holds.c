@@ -13,6 +13,7 @@
 #include "tools/cmd/csi/discovery.h"
 #include "tools/cmd/csi/metrics.h"
 #include "tools/cmd/csi/ownership.h"
+#include "tools/cmd/csi/staging.h"
 #include "tools/cmd/csi/system.h"
 #include "tools/lib/client/holder_list.h"
 
@@ -123,6 +124,31 @@ bool holds_release(struct holds *h, const char *handle, const char *node, bool o
 				 &found.object);
 	finish(h, &call);
 	return rc == 0;
+}
+
+void holds_reconnect(struct holds *h)
+{
+	const struct csi_config *config = discovery_config(h->config);
+
+	for (size_t i = 0; i < config->n_pools; i++)
+		pool_reconnect(config->pools[i]);
+}
+
+void holds_skip_host(struct holds *h, const char *host)
+{
+	const struct csi_config *config = discovery_config(h->config);
+
+	for (size_t i = 0; i < config->n_pools; i++)
+		pool_skip_host(config->pools[i], host);
+}
+
+bool failover_node_has_volumes(const struct csi_config *config)
+{
+	struct call call = {.config = config};
+	bool found = staging_any(&call);
+
+	call_end(&call);
+	return found;
 }
 
 void failover_log(const char *text)

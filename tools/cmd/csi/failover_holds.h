@@ -28,14 +28,24 @@ void holds_list_unsuspected(struct holds *h, void (*visit)(void *arg, const char
 enum hold_state holds_examine(struct holds *h, const char *handle, const char *node);
 /* True if the node has no hold afterwards. */
 bool holds_release(struct holds *h, const char *handle, const char *node, bool only_if_silent);
+/* See pool_reconnect and pool_skip_host. */
+void holds_reconnect(struct holds *h);
+void holds_skip_host(struct holds *h, const char *host);
+bool failover_node_has_volumes(const struct csi_config *config);
 
 /* These use the driver's log and metrics. */
 void failover_log(const char *text);
 void failover_count(bool restart);
 void failover_note_round(bool complete);
 
-/* failover.c.  Runs the loop in a thread of its own; false if that cannot be started. */
-bool failover_start(const struct csi_config *config, const char *driver, uint32_t after_ms);
+/*
+ * failover.c and node_lease.c.  These start threads, and return false if they cannot.  `namespace` has the Leases
+ * of fast failover; NULL turns that off in the loop.
+ */
+bool failover_start(const struct csi_config *config, const char *driver, uint32_t after_ms,
+		    const char *namespace);
+bool node_lease_start(const struct csi_config *config, const char *driver, const char *namespace,
+		      const char *node);
 bool failover_spawn(void *(*run)(void *arg), void *arg);
 
 #endif

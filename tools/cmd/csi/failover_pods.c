@@ -28,6 +28,26 @@ int get_optional(struct kube *k, const char *path, json_t **ret)
 	return *ret != NULL || number_at(call, "status") == HTTP_NOT_FOUND ? 0 : kube_fail(call);
 }
 
+int run_conditional(struct kube *k, json_t *call)
+{
+	int64_t status;
+
+	if (kube_run(k, PACK("[O]", call)) < 0)
+		return -1;
+	if (kube_succeeded(call))
+		return 1;
+	status = number_at(call, "status");
+	return status == HTTP_NOT_FOUND || status == HTTP_CONFLICT ? 0 : kube_fail(call);
+}
+
+bool is_ready(const json_t *object)
+{
+	FOR_ITEMS(condition, at(object, "status.conditions"))
+	if (equal(text_at(condition, "type"), "Ready"))
+		return equal(text_at(condition, "status"), "True");
+	return false;
+}
+
 static int add_claim(struct kube *k, const char *driver, json_t *entry, const char *name,
 		     bool read_only)
 {

@@ -33,3 +33,22 @@ const char *failover_reason(bool node_is_ready, unsigned holds)
 		return "its node is not Ready, but the storage has heard from it recently";
 	return "its node is not Ready, but none of its volumes is attached there";
 }
+
+/*
+ * If our own pods fail, the Lease and the holds fall silent together, and are only one signal.  Kubelet tells
+ * that from a dead node: it reports the pods within moments, and renews its Lease within ten seconds.
+ */
+const char *failover_lease_objection(const struct lease_facts *f)
+{
+	if (f->age_ms < LEASE_EXPIRY_MS)
+		return "it has been renewed since";
+	if (!f->pods_run)
+		return "the node plugin or the supervisor is not running there";
+	if (!f->has_kubelet_lease)
+		return "kubelet has no Lease";
+	if (f->kubelet_later_ms > LEASE_RENEWAL_MS * 3 / 2)
+		return "kubelet has renewed its own since";
+	if (2 * f->others_renewed <= f->others)
+		return "too few other nodes renew theirs";
+	return "";
+}

@@ -4,6 +4,11 @@
 #define TS_CSI_FAILOVER_RULES_H
 
 #include <stdbool.h>
+#include <stdint.h>
+
+#define LEASE_RENEWAL_MS 1000
+#define LEASE_EXPIRY_MS 4000
+#define FAST_SILENCE_MS 5000U /* at the storage, which hears an idle attachment every two seconds */
 
 /* A node's hold on one volume.  A pod has the union of those of its volumes. */
 enum hold_state {
@@ -27,5 +32,17 @@ enum pod_action {
 enum pod_action failover_decide(bool node_is_ready, unsigned holds);
 /* The reason for POD_EXPLAIN, unless the holds are HOLD_IMMOVABLE or HOLD_UNKNOWN. */
 const char *failover_reason(bool node_is_ready, unsigned holds);
+
+struct lease_facts {
+	int64_t age_ms; /* for which the node's Lease has not changed */
+	bool has_kubelet_lease;
+	int64_t kubelet_later_ms; /* from our last renewal to kubelet's, by the node's clock */
+	bool pods_run; /* kubelet has last reported the node plugin and the supervisor as ready */
+	unsigned others,
+		others_renewed; /* the Leases of other nodes with volumes, and the controller's */
+};
+
+/* Why the Lease cannot stand in for NotReady, or "" if it can. */
+const char *failover_lease_objection(const struct lease_facts *f);
 
 #endif

@@ -60,7 +60,7 @@ static const struct {
 struct arguments {
 	struct csi_config config;
 	char *sockets[SOCKET_COUNT]; /* NULL: not served */
-	char *node_name, *metrics, *node_failover;
+	char *node_name, *metrics, *node_failover, *fast_failover;
 	uint32_t failover_ms;
 	bool controller, node, supervisor, check, probe, help, version;
 };
@@ -83,6 +83,8 @@ static const struct {
 	{"metrics", "ADDRESS", AT(metrics), "Serve Prometheus metrics at ADDRESS:PORT"},
 	{"node-failover", "DURATION", AT(node_failover),
 	 "Move pods off a node that is silent so long"},
+	{"fast-failover", "NAMESPACE", AT(fast_failover),
+	 "Find lost nodes by Leases in this namespace"},
 	{"node-name", "NAME", AT(node_name), "Default: the host name"},
 	{"zone", "NAME", AT(config.zone), "This node's zone, if topology is on"},
 	{"state", "DIRECTORY", AT(config.state_dir), "Default: /run/twinshore-csi"},
@@ -164,6 +166,28 @@ static int parse_failover(struct call *call, struct arguments *args)
 	if (!args->controller)
 		return call_fail(call, GRPC_INVALID_ARGUMENT, "--node-failover needs --controller");
 	args->failover_ms = (uint32_t)(ns / MS_NS);
+	return 0;
+}
+
+static int parse_fast_failover(struct call *call, const struct arguments *args)
+{
+	const char *name = args->fast_failover;
+
+	if (name == NULL)
+		return 0;
+	if (!name_is_valid(name) ||
+	    name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-")] != '\0')
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "invalid --fast-failover '%.80s': expected the driver's namespace",
+				 name);
+	if (args->supervisor)
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "--fast-failover needs the supervisor in another process");
+	if (args->controller && args->node_failover == NULL)
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "--fast-failover needs --node-failover");
+	if (args->node && args->node_name == NULL)
+		return call_fail(call, GRPC_INVALID_ARGUMENT, "--fast-failover needs --node-name");
 	return 0;
 }
 
@@ -252,8 +276,13 @@ static int serve(struct call *call, const struct arguments *args)
 	if (rc == 0 && args->controller)
 		discovery_start(call->config);
 	if (rc == 0 && args->failover_ms != 0 &&
-	    !failover_start(call->config, call->config->driver, args->failover_ms))
+	    !failover_start(call->config, call->config->driver, args->failover_ms,
+			    args->fast_failover))
 		rc = call_fail(call, GRPC_INTERNAL, "cannot start node failover");
+	if (rc == 0 && args->node && args->fast_failover != NULL &&
+	    !node_lease_start(call->config, call->config->driver, args->fast_failover,
+			      args->node_name))
+		rc = call_fail(call, GRPC_INTERNAL, "cannot start renewing the node's Lease");
 	if (rc == 0 && args->supervisor)
 		rc = supervisor_start(call);
 	for (size_t kind = 0; kind < SOCKET_COUNT; kind++) {
@@ -296,7 +325,8 @@ int main(int argc, char **argv)
 	else if (args.version)
 		puts("twinshore-csi " CSI_VENDOR_VERSION);
 	else if ((rc = parse_sockets(&call, &args)) == 0 &&
-		 (rc = parse_failover(&call, &args)) == 0)
+		 (rc = parse_failover(&call, &args)) == 0 &&
+		 (rc = parse_fast_failover(&call, &args)) == 0)
 		rc = args.probe ? probe(&call) : configure(&call, &args);
 	if (rc == 0 && !args.help && !args.version && !args.probe && !args.check)
 		rc = serve(&call, &args);

@@ -17,7 +17,7 @@ csi_c_args += cc.get_supported_arguments('-Wno-incompatible-pointer-types-discar
 csi_framing_sources = files('call.c', 'grpc_decode.c', 'grpc_session.c')
 csi_exe = executable('twinshore-csi', csi_framing_sources, kube_metrics_sources,
   files('absence.c', 'allocation.c', 'capability.c', 'catalog.c', 'claim_guard.c', 'crypt_table.c', 'discovery.c', 'encryption.c', 'filesystem.c', 'format.c',
-        'groups.c', 'failover.c', 'failover_holds.c', 'failover_pods.c', 'failover_rules.c',
+        'groups.c', 'failover.c', 'failover_holds.c', 'failover_leases.c', 'failover_pods.c', 'failover_rules.c', 'node_lease.c',
         'grpc_server.c', 'health.c', 'id.c', 'identity.c', 'listing.c', 'luks.c', 'main.c', 'metrics.c', 'mounts.c', 'network_fence.c', 'node.c',
         'ownership.c', 'placement.c', 'pool.c', 'provision.c', 'registry.c', 'replicas.c', 'replication.c',
         'roles.c', 'snapshot.c', 'snapshot_metadata.c', 'spread.c', 'staging.c', 'storage_class.c', 'shutdown.c', 'supervisor.c', 'system.c',

@@ -18,6 +18,7 @@
 #define PRIMARY_TIMEOUT_MS 15000u /* outlasts a failover */
 #define SITE_TIMEOUT_MS 5000u
 #define SKIP_MS 15000u
+#define LOST_HOST_SKIP_MS 5000u
 #define SILENCE_GAP_MS 600000u /* timeouts further apart than this are separate outages */
 #define BORROW_SECONDS 30
 
@@ -151,10 +152,10 @@ int pool_open(struct call *call, struct pool *pool, const struct pool *previous)
 	return route_open(call, pool, NULL, &pool->route->lookups);
 }
 
-static void route_retire(struct route *route)
+static void route_disconnect(struct route *route, bool retire)
 {
 	pthread_mutex_lock(&route->mutex);
-	route->retired = true;
+	route->retired |= retire;
 	for (unsigned i = 0; i < route->idle_count; i++)
 		ts_disconnect(route->idle[i]);
 	pthread_mutex_unlock(&route->mutex);
@@ -167,10 +168,33 @@ void pool_retire(const struct pool *pool, const struct pool *next)
 			next != NULL ? site_named(next, pool->sites[i]->name) : NULL;
 
 		if (kept == NULL || kept->route != pool->sites[i]->route)
-			route_retire(pool->sites[i]->route);
+			route_disconnect(pool->sites[i]->route, true);
 	}
-	route_retire(pool->route);
-	route_retire(pool->route->lookups);
+	route_disconnect(pool->route, true);
+	route_disconnect(pool->route->lookups, true);
+}
+
+void pool_reconnect(const struct pool *pool)
+{
+	route_disconnect(pool->route, false);
+	route_disconnect(pool->route->lookups, false);
+}
+
+void pool_skip_host(const struct pool *pool, const char *host)
+{
+	uint64_t until_ms = monotonic_ms() + LOST_HOST_SKIP_MS;
+	size_t bytes = strlen(host);
+
+	for (size_t i = 0; i < pool->n_sites; i++) {
+		const struct site *site = pool->sites[i];
+		bool bracketed = site->admin[0] == '[';
+		const char *address = site->admin + bracketed;
+
+		if (strncmp(address, host, bytes) == 0 &&
+		    address[bytes] == (bracketed ? ']' : ':') &&
+		    site->route->skip_until_ms < until_ms)
+			site->route->skip_until_ms = until_ms;
+	}
 }
 
 /* NULL if none becomes free in time, or if the site is being skipped. */

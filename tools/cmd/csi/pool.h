@@ -13,6 +13,10 @@
 MUST_CHECK int pool_open(struct call *call, struct pool *pool, const struct pool *previous);
 /* Close the connections that `next`, which may be NULL, does not share.  Running calls can still use `pool`. */
 void pool_retire(const struct pool *pool, const struct pool *next);
+/* A primary may be lost.  A request waits long on an open connection, but soon gives up on making a new one. */
+void pool_reconnect(const struct pool *pool);
+/* The machine is lost, so surveys skip its sites for the next few seconds. */
+void pool_skip_host(const struct pool *pool, const char *host);
 /* The options of a handle for some of the pool's addresses, or for its first ones if `addresses` is NULL. */
 struct ts_options pool_options(struct call *call, const struct pool *pool, const char *addresses,
 			       uint32_t timeout_ms);

@@ -7,6 +7,7 @@
  */
 #include "tools/cmd/csi/staging.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -69,6 +70,19 @@ int staging_forget(struct call *call, const char *volume)
 		return rc;
 	unlink(call_printf(call, "%s.new", path)); /* left by an interrupted file_replace */
 	return unlink(path) < 0 && errno != ENOENT ? system_fail(call, "remove", path) : 0;
+}
+
+bool staging_any(struct call *call)
+{
+	DIR *directory = opendir(call_printf(call, "%s/staged", call->config->state_dir));
+	bool found = false;
+
+	if (directory == NULL)
+		return false;
+	for (const struct dirent *entry; !found && (entry = readdir(directory)) != NULL;)
+		found = entry->d_name[0] != '.';
+	closedir(directory);
+	return found;
 }
 
 char *staging_attachments(struct call *call)

@@ -11,6 +11,7 @@
 MUST_CHECK int staging_load(struct call *call, const char *volume, Staging__Volume **ret);
 MUST_CHECK int staging_save(struct call *call, const Staging__Volume *staged);
 MUST_CHECK int staging_forget(struct call *call, const char *volume);
+bool staging_any(struct call *call); /* some volume is staged */
 
 /* The directory for `twinshore attach --state`. */
 char *staging_attachments(struct call *call);

@@ -13,6 +13,7 @@
 
 #include "tools/cmd/operator/protection.h"
 #include "tools/cmd/operator/site_pod.h"
+#include "tools/lib/kube/node_taint.h"
 
 #define SETTINGS_FILE CONFIG_DIRECTORY "/operator.json"
 #define EXIT_USAGE 2
@@ -30,6 +31,8 @@ static const char usage[] =
 	"                         Report whether this node can run a site\n"
 	"  volumes                Print the PersistentVolumes that the cluster lacks\n"
 	"  detached DRIVER        Exit with 0 if no volume is attached to a node\n"
+	"  untaint DRIVER NAMESPACE\n"
+	"                         Remove the taints of fast node failover\n"
 	"  zone NODE LABEL        Print the zone of a node\n";
 
 static bool step(struct pass *p, int rc)
@@ -148,13 +151,20 @@ static int print_zone(const char *name, const char *label)
 	return node != NULL && puts(or_else(zone_of(node, label), "none")) >= 0 ? 0 : -1;
 }
 
+static int untaint(const char *driver, const char *namespace)
+{
+	struct kube *kube = kube_open(NULL, NULL);
+
+	return kube != NULL ? node_taints_clear(kube, driver, namespace) : -1;
+}
+
 int main(int argc, char **argv)
 {
 	SCOPE;
 	const char *command = argc > 1 ? argv[1] : "";
 	int rc;
 
-	if (is_among(command, "run volumes detached zone")) {
+	if (is_among(command, "run volumes detached untaint zone")) {
 		signal(SIGPIPE, SIG_IGN);
 		curl_global_init(CURL_GLOBAL_DEFAULT);
 	}
@@ -172,6 +182,8 @@ int main(int argc, char **argv)
 		rc = print_volumes();
 	} else if (equal(command, "detached") && argc == 3) {
 		rc = guard_detached(argv[2]);
+	} else if (equal(command, "untaint") && argc == 4) {
+		rc = untaint(argv[2], argv[3]);
 	} else if (equal(command, "zone") && argc == 4) {
 		rc = print_zone(argv[2], argv[3]);
 	} else {

@@ -75,6 +75,7 @@ topology:
 nodeFailover:
   enabled: false
   after: 30s
+  fast: false # do not wait for NotReady; a node that pauses for 5 s loses its pods
 
 controller:
   replicas: 1 # at least 2 with nodeFailover

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* All scopes share one region.  A scope remembers the height at which it began. */
+/* The scopes of a thread share one region.  A scope remembers the height at which it began. */
 #include "tools/lib/kube/scope.h"
 
 #include <openssl/sha.h>
@@ -8,9 +8,9 @@
 #define PAUSE_MIN_NS (20 * MS_NS)
 #define PAUSE_MAX_NS SEC_NS
 
-struct ts_error failure;
+_Thread_local struct ts_error failure;
 
-struct region scope_region;
+_Thread_local struct region scope_region;
 
 size_t scope_begin(void)
 {

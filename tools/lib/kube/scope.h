@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Temporary memory, errors and waiting, for a program with one thread.
+ * Temporary memory, errors and waiting, of which each thread has its own.
  *
  * Functions of this module return text and JSON values that the innermost SCOPE frees when its block
  * ends.  A value outlives the scope if it is stored in an older JSON container.  Fallible functions
@@ -14,7 +14,7 @@
 #include "tools/lib/common/util.h"
 
 #define SCOPE __attribute__((cleanup(scope_end), unused)) size_t scope_mark = scope_begin()
-extern struct region scope_region;
+extern _Thread_local struct region scope_region;
 size_t scope_begin(void);
 void scope_end(const size_t *mark);
 
@@ -25,7 +25,7 @@ json_t *scoped(json_t *value);
 PRINTF_LIKE(1, 2) char *format(const char *fmt, ...) __attribute__((returns_nonnull));
 #define PACK(...) scoped(json_pack(__VA_ARGS__))
 
-extern struct ts_error failure;
+extern _Thread_local struct ts_error failure;
 #define fail(code, ...) FAIL(&failure, code, __VA_ARGS__)
 #define fail_hint(code, hint, ...) FAIL_HINT(&failure, code, hint, __VA_ARGS__)
 #define fail_null(code, hint, ...) (error_set(&failure, code, hint, __VA_ARGS__), NULL)

@@ -235,3 +235,10 @@ pools:
 {{- end }}
 {{- mergeOverwrite $shared $own | toJson }}
 {{- end }}
+
+{{/* Not empty if fast node failover is on. */}}
+{{- define "twinshore.fastFailover" -}}
+{{- $failover := .Values.nodeFailover | default dict -}}
+{{- if and $failover.fast (not $failover.enabled) }}{{ fail "nodeFailover.fast requires nodeFailover.enabled" }}{{ end -}}
+{{- if $failover.fast }}true{{ end -}}
+{{- end }}

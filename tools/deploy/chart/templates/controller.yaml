@@ -2,6 +2,7 @@
 {{- $sockets := include "twinshore.socketDirectory" . -}}
 {{- $volume := eq $sockets "/csi" -}}
 {{- $failover := .Values.nodeFailover | default dict -}}
+{{- $fast := include "twinshore.fastFailover" . -}}
 {{- $tracking := .Values.changedBlockTracking | default dict -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -35,6 +36,9 @@ spec:
           {{- if $failover.enabled }}
           {{- $args = append $args (printf "--node-failover=%s" ($failover.after | default "30s")) }}
           {{- end }}
+          {{- if $fast }}
+          {{- $args = append $args (printf "--fast-failover=%s" .Release.Namespace) }}
+          {{- end }}
           {{- if include "twinshore.recovers" . }}
           {{- $args = append $args "--guard-claims" }}
           {{- with .Values.recovery.separateNamespaces }}
@@ -47,9 +51,13 @@ spec:
           {{- with include "twinshore.metricsPort" (list . "controller") }}
           {{- $args = append $args (printf "--metrics=[$(POD_IP)]:%s" .) }}
           ports: [{name: metrics, containerPort: {{ . }}}]
+          {{- end }}
           env:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-          {{- end }}
+            {{- if $fast }}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+            {{- end }}
           args: {{ toJson $args }}
           resources: {{ toJson .Values.controller.resources }}
           {{- include "twinshore.unprivileged" . | nindent 10 }}
@@ -67,6 +75,9 @@ spec:
             - --csi-address={{ $sockets }}/csi.sock
             - --leader-election
             - --timeout=60s
+            {{- if and $fast (eq $name "attacher") }}
+            - --leader-election-retry-period=1s
+            {{- end }}
             {{- if and (eq $name "snapshotter") $.Values.snapshots.groups }}
             - --feature-gates=CSIVolumeGroupSnapshot=true
             {{- end }}

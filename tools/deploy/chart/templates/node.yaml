@@ -4,6 +4,7 @@
 {{- $labels := include "twinshore.labels" (list $ $role) }}
 {{- $reclaims := and (eq $role "node") $.Values.addons.reclaimSpace }}
 {{- $zoned := and (eq $role "node") ($.Values.topology | default dict).enabled }}
+{{- $fast := and (eq $role "node") (include "twinshore.fastFailover" $) }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -20,8 +21,8 @@ spec:
       annotations:
         checksum/config: {{ include "twinshore.config" $ | sha256sum | quote }}
     spec:
-      automountServiceAccountToken: {{ or $reclaims $zoned | empty | not }}
-      {{- if or $reclaims $zoned }}
+      automountServiceAccountToken: {{ or $reclaims $zoned $fast | empty | not }}
+      {{- if or $reclaims $zoned $fast }}
       serviceAccountName: {{ $.Release.Name }}-node
       {{- end }}
       {{- if $reclaims }}
@@ -52,6 +53,9 @@ spec:
             - --node-name=$(NODE_NAME)
             - --endpoint={{ $socket }}
             - --registration={{ $kubelet }}/plugins_registry/{{ $.Values.driver }}.sock
+            {{- if $fast }}
+            - --fast-failover={{ $.Release.Namespace }}
+            {{- end }}
             {{- if $reclaims }}
             - --addons=/csi/addons.sock
             {{- end }}
@@ -62,6 +66,10 @@ spec:
           env:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            {{- if $fast }}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+            {{- end }}
           {{- include "twinshore.liveness" (list $ $socket) | nindent 10 }}
           {{- end }}
           volumeMounts:

@@ -22,6 +22,7 @@ rules:
   {{- if (.Values.nodeFailover | default dict).enabled }}
   - {apiGroups: [""], resources: [pods], verbs: [list, delete]}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [nodes], verbs: [patch]} # also without nodeFailover.fast, to remove the taints that it has left
   - {apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [delete]}
   {{- end }}
   {{- if dig "health-monitor" "image" "" .Values.sidecars }}
@@ -67,14 +68,14 @@ kind: RoleBinding
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote .Release.Namespace }}}
-{{- if $topology }}
-{{- $node := printf "%s-node" .Release.Name }}
-{{- if not .Values.addons.reclaimSpace }}
+{{- if and (or $topology (include "twinshore.fastFailover" .)) (not .Values.addons.reclaimSpace) }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 {{ include "twinshore.metadata" (list . "node") }}
 {{- end }}
+{{- if $topology }}
+{{- $node := printf "%s-node" .Release.Name }}
 ---
 # The node plugin reads its zone when it starts.
 apiVersion: rbac.authorization.k8s.io/v1
