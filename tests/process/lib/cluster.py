@@ -291,7 +291,8 @@ class Cluster:
         prefixes = {site: f"{self.ns(site)}/" if self.netns else "" for site in self.sites}
         places = [f"{ns}{self.advertised_address(site)}={ns}{self.address(site, 0)}" for site, ns in prefixes.items()]
         with open(self.path("relay", "log"), "ab") as log:
-            self.link = Line(os.path.join(self.build, "tests/process/wan_relay"), options, places, log)
+            relay = os.path.join(self.build, "tests/process/wan_relay")  # the build of a release has none
+            self.link = Line(relay if os.path.exists(relay) else find_bin(BUILD, "wan_relay"), options, places, log)
         self.cleanup.callback(self.link.end)
 
     def log(self, m):
