@@ -29,6 +29,7 @@
 #include "engine/store/headroom.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/snapshot/duplicates.h"
+#include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
@@ -168,10 +169,12 @@ static void shared_begin_turn(struct merge *m, const struct map *map)
 			v->due = false;
 		}
 	}
-	if (v->round_since.v == UINT64_MAX || map->usage.merged)
+	/* A clone lasts, so postponing for it would make each round start at the same old snapshot. */
+	if (v->round_since.v == UINT64_MAX || map->usage.merged ||
+	    !duplicates_are_temporary(m->r, m->slot))
 		return;
 	m->allowance = now_ns(m) < m->claimed_until.v ? 0 : duplicates_allowance(m->s);
-	if (m->allowance < CHUNK_BLOCKS + PATH_BLOCKS || !duplicates_are_temporary(m->r, m->slot) ||
+	if (m->allowance < CHUNK_BLOCKS + PATH_BLOCKS ||
 	    space_spare_pages(m->s->space) < m->s->ledger.pages + TURN_LEAVES * PATH_BLOCKS * 2)
 		shared_postpone(m);
 }
@@ -320,6 +323,25 @@ static bool clients_are_active(const struct merge *m)
 	return now_ns(m) < last + BUSY_NS;
 }
 
+/* No snapshot before this LSN has the blocks that the turn has moved. */
+static struct lsn moved_since(const struct merge *m)
+{
+	const struct uuid *volume = &m->r->volumes[m->slot].v.uuid;
+	struct lsn since = m->r->snaps.vacated.round_since;
+
+	LIST_FOR_EACH(link, &m->r->snaps.list) {
+		const struct snapshot *snap = container_of(link, struct snapshot, link);
+
+		if (!snap->pinned || snap->lsn.v < since.v)
+			continue;
+		for (uint32_t i = 0; i < snap->volume_count; i++)
+			if (uuid_equal(&snapshot_member(snap, i)->uuid, volume) &&
+			    snapshot_root(snap, i).root != CHUNK_NONE)
+				return snap->lsn;
+	}
+	return since;
+}
+
 static void turn_end(struct merge *m, struct map *map)
 {
 	struct completion *done = m->done;
@@ -330,9 +352,9 @@ static void turn_end(struct merge *m, struct map *map)
 		map->recount.merged = false;
 		shared_postpone(m);
 	}
-	if (m->moving && m->moved.rc == 0 && !replica_is_deleted(m->r))
-		duplicates_charge(m->r, (struct snapshot_duplicates){
-						m->duplicates, m->r->snaps.vacated.round_since});
+	if (m->moving && m->moved.rc == 0 && m->duplicates > 0 && !replica_is_deleted(m->r))
+		duplicates_charge(m->r,
+				  (struct snapshot_duplicates){m->duplicates, moved_since(m)});
 	if (map->recount.leaf_no == UINT64_MAX) {
 		map_note_change(map);
 		map->usage.owned_blocks = map->recount.owned_blocks;

@@ -220,6 +220,36 @@ START_TEST(nothing_is_duplicated_in_a_crowded_store_or_beside_a_clone)
 }
 END_TEST
 
+/* Snapshot 100 stays.  It has no block of the volume, or one while another volume has a clone. */
+START_TEST(an_old_snapshot_does_not_inherit_duplicates_that_it_lacks)
+{
+	struct scatter *b = scatter_open(256 * MIB, 32 * MIB);
+
+	fill(b, 1, MIB);
+	scatter_create(b, 0, 2 * MIB * VOLUME_MIB);
+	if (_i == 1) {
+		b->group = 1;
+		scatter_create(b, 1, MIB); /* with the same UUID, as in a cloned group */
+		b->group = 0;
+		ck_assert_int_eq(scatter_change(b, EXTENT_DATA, 0, &(uint64_t){BLOCKS}, 1, 1),
+				 ADMIT_OK);
+	}
+	back_up(b, 100, 100);
+	ck_assert_int_eq(scatter_change(b, EXTENT_DATA, 1, &(uint64_t){0}, 1, 1), ADMIT_OK);
+	for (uint64_t block = 0; block < BLOCKS; block += 64)
+		ck_assert_int_eq(scatter_change(b, EXTENT_DATA, 0, &block, 1, 64), ADMIT_OK);
+	back_up(b, 1, 1);
+	for (uint32_t id = 2; id <= 4; id++) {
+		change(b, _i == 1 && id == 2 ? 0 : 5); /* the first round knows no block's age */
+		back_up(b, id, 1);
+	}
+	ck_assert_uint_gt(status_of(b).duplicate_bytes, 0);
+	expire(b, 4);
+	ck_assert_uint_eq(status_of(b).duplicate_bytes, 0);
+	scatter_close(&b);
+}
+END_TEST
+
 START_TEST(duplicates_do_not_call_for_a_purge)
 {
 	struct scatter *b = open_full(128 * MIB);
@@ -303,6 +333,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(tests, duplicates_stay_within_a_twentieth_of_the_store_across_restarts);
 	tcase_add_loop_test(tests, nothing_is_duplicated_in_a_crowded_store_or_beside_a_clone, 0,
 			    2);
+	tcase_add_loop_test(tests, an_old_snapshot_does_not_inherit_duplicates_that_it_lacks, 0, 2);
 	tcase_add_test(tests, duplicates_do_not_call_for_a_purge);
 	tcase_add_test(tests, a_backup_does_not_make_merging_read_the_whole_map);
 	tcase_add_test(tests, random_reads_of_128_gib_read_no_map_unless_the_cache_is_reported);
