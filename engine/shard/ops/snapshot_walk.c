@@ -240,7 +240,8 @@ static void request_delta(struct snapshot_walk *l)
 static int take_runs(struct snapshot_walk *l, struct walk_part *ret)
 {
 	const struct look_volume *v = &l->volumes[l->at];
-	bool any = l->delta.run_count != 0;
+	/* Comparing moved blocks takes long and finds nothing; empty parts keep the client waiting. */
+	bool any = l->delta.run_count != 0 || !l->delta.end;
 
 	if (l->delta.done.rc < 0)
 		return fail(ret, l->delta.done.rc, "compare volumes");

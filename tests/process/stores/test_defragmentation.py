@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Blocks that the store moves back under a snapshot are no change to anything that copies changes."""
 import os
+import socket
+import struct
 
 import pytest
 
+from admin.test_admin_values import encode
 from cluster import wait_for
 from volume_data import BLOCK, read_blocks, self_checksummed, write_blocks
 
@@ -56,3 +59,21 @@ def test_an_imported_group_still_takes_the_next_archive(cluster, tmp_path):
             defragment(target)
         target.ctl("east", "snapshot", "import", str(tmp_path / name))
     assert target.ctl("east", "diff", "pg/db@b", "pg/db@c")["bytes"] == BLOCK
+
+
+def test_a_diff_answers_while_it_finds_only_equal_blocks(cluster):
+    """A client gives up when no part arrives within its timeout."""
+    c = cluster(sites=("east",))
+    c.create_local("16MiB")
+    for name in "a", "b":
+        c.do_io("east", "write -P 1 0 16M")
+        c.snapshot("east", name)
+    assert c.ctl("east", "diff", "pg/db@a", "pg/db@b")["ranges"] == []
+    request = {"id": 1, "volume_diff": {"group": "pg", "volume": "db", "from": "a", "to": "b"}}
+    with socket.socket(socket.AF_UNIX) as s, s.makefile("rb") as replies:
+        s.settimeout(60)
+        s.connect(c.path("east", "admin"))
+        for frame in encode("Hello", {"version_min": 1, "version_max": 1}), encode("Request", request):
+            s.sendall(struct.pack("<I", len(frame)) + frame)
+            reply = replies.read(int.from_bytes(replies.read(4), "little"))
+    assert reply.startswith(encode("Response", {"id": 1, "more": 1}))
