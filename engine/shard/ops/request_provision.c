@@ -16,6 +16,7 @@
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/request_snap.h"
 #include "engine/shard/ops/request_volume.h"
+#include "engine/store/family.h"
 #include "engine/store/volume_create.h"
 #include "proto/repl.h"
 
@@ -205,6 +206,19 @@ int provision_same_volume(struct conductor_request *r, const struct group *g,
 	return request_same_labels(r, g, volume, r->name);
 }
 
+/* The label only saves space, so it is left out of a record that long names and labels have filled. */
+static void draft_family(struct record_draft *d, struct store *store,
+			 const struct volume_origin *origin)
+{
+	const struct replica *source = replica_find(store, &origin->group);
+	struct uuid family =
+		source != NULL ? replica_volume_family(source, &origin->volume) : origin->volume;
+
+	if ((size_t)(d->cursor.end - d->cursor.at) >=
+	    LABEL_OVERHEAD_BYTES + sizeof(LABEL_FAMILY) + UUID_TEXT_BYTES)
+		draft_label(d, LABEL_FAMILY, UUID_TEXT(&family));
+}
+
 int provision_volume(struct conductor_request *r, struct group *g, struct record_volume *rec)
 {
 	struct request_state *s = request_state(r);
@@ -250,6 +264,8 @@ int provision_volume(struct conductor_request *r, struct group *g, struct record
 		draft_label(&d, LABEL_RESTORED, restored);
 	}
 	rc = draft_terms(r, g, &d);
+	if (rc == 0 && !uuid_is_nil(&s->origin.snapshot))
+		draft_family(&d, r->c->store, &s->origin);
 	return rc < 0 ? rc : draft_finish(r, g, &d, REQ_ASKED);
 }
 

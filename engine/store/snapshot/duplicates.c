@@ -8,13 +8,16 @@
  * purging maintains, so purging can count it as free.
  *
  * A clone would keep the old copy for good, so the shared blocks of related volumes never move.
+ * Clones that 0.7.0 or an earlier version made have no family label, and are recognized by their origin's name.
  */
 #include "engine/store/snapshot/duplicates.h"
 
 #include <string.h>
 
 #include "engine/base/saturate.h"
+#include "engine/store/family.h"
 #include "engine/store/labels.h"
+#include "engine/store/snapshot/names.h"
 #include "engine/store/snapshot/snapshot_state.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
@@ -73,15 +76,28 @@ void duplicates_release(struct snapshot *snap)
 		charge(heir, snap->duplicates);
 }
 
-/* `origin` is the value of LABEL_ORIGIN, or NULL. */
+struct uuid replica_volume_family(const struct replica *r, const struct uuid *volume)
+{
+	const char *label = replica_label(r, volume, LABEL_FAMILY);
+	struct uuid family;
+
+	return label != NULL && uuid_parse(label, &family) == 0 ? family : *volume;
+}
+
+static bool starts_with_volume(const char *text, const char *name)
+{
+	return strcspn(text, "@") == strlen(name) && memcmp(text, name, strlen(name)) == 0;
+}
+
+/* `origin` is the value of LABEL_ORIGIN, or NULL.  It can be from before or after a volume's rename. */
 static bool origin_names(const char *origin, const struct replica *r,
 			 const struct replica_volume *v)
 {
-	size_t group = strlen(r->name), volume = strlen(v->name);
+	size_t group = strlen(r->name);
 
-	return origin != NULL && strcspn(origin, "@") == group + 1 + volume &&
-	       origin[group] == '/' && memcmp(origin, r->name, group) == 0 &&
-	       memcmp(origin + group + 1, v->name, volume) == 0;
+	return origin != NULL && strncmp(origin, r->name, group) == 0 && origin[group] == '/' &&
+	       (starts_with_volume(origin + group + 1, v->name) ||
+		starts_with_volume(origin + group + 1, volume_current_name(r, v)));
 }
 
 static bool origins_are_equal(const char *a, const char *b)
@@ -94,13 +110,18 @@ static bool has_relative_in(const struct replica *r, const struct replica_volume
 			    const struct replica *other)
 {
 	const char *origin = replica_label(r, &v->uuid, LABEL_ORIGIN);
+	struct uuid family = replica_volume_family(r, &v->uuid);
 
 	for (uint32_t i = 0; i < other->volume_count; i++) {
 		const struct replica_volume *w = &other->volumes[i].v;
+		struct uuid their_family;
 		const char *theirs;
 
 		if (!other->volumes[i].used || w->deleted || w == v)
 			continue;
+		their_family = replica_volume_family(other, &w->uuid);
+		if (uuid_equal(&family, &their_family))
+			return true;
 		theirs = replica_label(other, &w->uuid, LABEL_ORIGIN);
 		/* The volumes of a cloned group keep their UUIDs. */
 		if (uuid_equal(&v->uuid, &w->uuid) || origin_names(origin, other, w) ||

@@ -77,3 +77,42 @@ def test_a_diff_answers_while_it_finds_only_equal_blocks(cluster):
             s.sendall(struct.pack("<I", len(frame)) + frame)
             reply = replies.read(int.from_bytes(replies.read(4), "little"))
     assert reply.startswith(encode("Response", {"id": 1, "more": 1}))
+
+
+CLONE = "volume clone pg/db@b pg/copy"
+RELATIVES = {
+    "renamed-group": [CLONE, "group rename pg new"],
+    "renamed-origin": ["volume rename pg/db x", "volume clone pg/x@b pg/copy", "volume rename pg/x y"],
+    "clone-of-a-clone": [CLONE, "volume clone pg/copy pg/second", "volume delete pg/copy --purge"],
+    "undeleted-origin": [CLONE, "group set pg --keep-deleted 1d", "volume delete pg/db",
+                         "volume undelete pg/db --as back"],
+}
+
+
+@pytest.mark.parametrize("case", RELATIVES)
+def test_a_clone_keeps_sharing_its_blocks(cluster, case):
+    c = aged(cluster(sites=("east",)))
+    for command in RELATIVES[case]:
+        c.ctl("east", *command.split())
+    group = c.status("east")["groups"][0]["name"]
+    # Merging visits volumes in the order of their slots, so this one's blocks move last.
+    for name in "filler", "last":
+        c.ctl("east", "volume", "create", f"{group}/{name}", "--size", "4MiB")
+    c.do_io("east", "write -P 1 0 4M", volume=f"{group}/last")
+    c.snapshot("east", "c", group)
+    c.do_io("east", *SCATTERED[:8], volume=f"{group}/last")
+    c.snapshot("east", "d", group)
+    for name in "a", "c":
+        c.ctl("east", "snapshot", "delete", f"{group}@{name}")
+    assert wait_for("blocks have moved", 60, lambda: c.status("east")["store"]["duplicated"]) < 32 * BLOCK
+
+
+def test_a_clone_takes_the_longest_names_and_labels(cluster):
+    c, name = cluster(sites=("east",)), "n" * 63
+    c.create_local()
+    c.ctl("east", "volume", "rename", "pg/db", name)
+    c.ctl("east", "group", "rename", "pg", name)
+    c.snapshot("east", name, name)
+    c.ctl("east", "volume", "clone", f"{name}/{name}@{name}", f"{name}/copy",
+          "--label", "a=" + "x" * 777, "--label", "b=" + "x" * 777)
+    assert len(c.group("east", name)["volumes"]) == 2
