@@ -271,6 +271,23 @@ def mistakes_are_refused(lab):
            "test ! -e /etc/twinshore/services/pg:db.json")
 
 
+def a_damaged_filesystem_moves_nothing(lab):
+    attach = "twinshore attach pg/db --device auto"
+    device, refusals = "/dev/twinshore/pg/db", "journalctl -u twinshore-service@pg:db | grep -c 'stopping.*by hand'"
+    lab.on("east", f"{attach}; mkfs.ext4 -q {device} 8M; twinshore detach pg/db")
+    for name in GUESTS:
+        lab.on(name, "twinshore service add pg/db --mount /srv/x")
+    lab.on("east", f"twinshore service stop pg/db; {attach}",
+           f"printf 'clri <2>\\nssv state 2\\n' | debugfs -w -f - {device}; twinshore detach pg/db",
+           "! twinshore service start pg/db")
+
+    def counts():
+        return sorted(int(lab.on(name, f"{refusals} || true")) for name in GUESTS)
+    wait_for("one machine keeps trying", SECONDS, lambda: counts()[1] > 2)
+    expect("the other never gets it", counts()[0] == 0)
+    lab.run("twinshore service stop pg/db")
+
+
 def lvm_moves_data_in_and_becomes_a_service(lab):
     """The page for users of DRBD.  A loop device stands for /dev/drbd0."""
     steps, = printed("from-drbd.md", "Move the data in")
@@ -298,7 +315,7 @@ def remove_undoes_add(lab):
 SCENES = (the_first_tutorial_sets_up_the_pair, the_tutorial_runs_postgresql_and_moves_it, a_power_cut_loses_no_commit,
           the_storage_and_the_runner_only_pause_it, a_machine_that_was_cut_off_cleans_up,
           a_stray_shell_does_not_block_a_move, a_shutdown_hands_it_over, a_rollback_restarts_it, mistakes_are_refused,
-          lvm_moves_data_in_and_becomes_a_service, remove_undoes_add)
+          a_damaged_filesystem_moves_nothing, lvm_moves_data_in_and_becomes_a_service, remove_undoes_add)
 
 
 def run(build):
