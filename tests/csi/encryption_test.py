@@ -52,7 +52,7 @@ def a_filesystem_is_encrypted_expanded_and_trimmed(csi):
     expect("the sites have no plain text", stored.startswith(b"LUKS\xba\xbe\0\2") and TEXT.encode() not in stored)
     csi.NodeExpandVolume(**v.grow(96 * MIB))
     expect("it has grown without a passphrase", v.stats().usage[0].total > 64 * MIB)
-    csi.sh("grep -x 1024 /sys/block/dm-*/queue/read_ahead_kb && grep -x 1024 /sys/block/dm-*/queue/max_sectors_kb")
+    csi.sh("grep -vx 1024 /sys/block/dm-*/queue/read_ahead_kb /sys/block/dm-*/queue/max_sectors_kb; [ $? = 1 ]")
     csi.sh(f"yes | head -c {4 * MIB} > {v.path}/junk && sync && rm {v.path}/junk")
     done = csi.NodeReclaimSpace(**v.unstage)
     expect("discards reach the sites", done.pre_usage.usage_bytes - done.post_usage.usage_bytes > 2 * MIB, done)

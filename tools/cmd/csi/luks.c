@@ -14,7 +14,9 @@
 
 #include <fcntl.h>
 #include <glob.h>
+#include <linux/fs.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -23,6 +25,7 @@
 #include "tools/cmd/csi/format.h"
 #include "tools/cmd/csi/id.h"
 #include "tools/cmd/csi/system.h"
+#include "tools/lib/attach/device_queue.h"
 
 #define SECRET_CURRENT "passphrase"
 #define SECRET_PREVIOUS "previous-passphrase" /* a prefix */
@@ -266,6 +269,17 @@ bool luks_has_previous(struct pairs secrets)
 		if (is_previous(secrets, secrets.items[i]))
 			return true;
 	return false;
+}
+
+void luks_set_read_ahead(struct call *call, const char *volume)
+{
+	unsigned long sectors = DEVICE_READ_AHEAD_BYTES / 512;
+	int fd = open(luks_device(call, volume), O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return;
+	(void)ioctl(fd, BLKRASET, sectors);
+	close(fd);
 }
 
 int luks_grow(struct call *call, const char *volume)

@@ -30,6 +30,8 @@ MUST_CHECK int luks_reopen(struct call *call, const struct attachment *attachmen
 MUST_CHECK int luks_rotate(struct call *call, const struct attachment *attachment,
 			   struct pairs secrets);
 MUST_CHECK int luks_grow(struct call *call, const char *volume);
+/* After each new table, which resets it.  The mapping also works if this fails. */
+void luks_set_read_ahead(struct call *call, const char *volume);
 MUST_CHECK int luks_close(struct call *call, const char *volume); /* if it is mapped */
 
 /* A durable mark in the header, which is set while mkfs runs on the mapping. */

@@ -224,6 +224,8 @@ static int set_up(struct call *call, Staging__Volume *staged, struct access *acc
 		rc = secrets != NULL
 			     ? encryption_open(call, &attachment, *secrets, access, may_format)
 			     : luks_reopen(call, &attachment);
+	if (rc == 0 && staged->encrypted)
+		luks_set_read_ahead(call, staged->id);
 	device = device_of(call, staged, &attachment);
 	if (rc == 0)
 		rc = filesystem_prepare(call, &attachment, device, access,
@@ -621,6 +623,8 @@ static int expand(struct call *call, const void *in, void *out)
 	response->capacity_bytes = (int64_t)bytes;
 	if (staged->encrypted)
 		rc = luks_grow(call, staged->id);
+	if (rc == 0 && staged->encrypted)
+		luks_set_read_ahead(call, staged->id);
 	if (rc != 0 || is_block(staged) || staged->read_only)
 		return rc; /* a filesystem grows when it is next staged writable */
 	return filesystem_grow(call, device_of(call, staged, &attachment), staged->path,
