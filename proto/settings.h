@@ -15,15 +15,22 @@
 	"allow." /* + the client, which the daemon replaces by a hash: document (the entry) */
 #define SETTING_WEBHOOK "webhook" /* document (the name of the format), url, token, ca */
 #define SETTING_KEEP_DELETED "default.keep-deleted" /* document (seconds) */
+#define SETTING_SITE "site."	   /* + NAME: document (what the site reports about itself) */
+#define SETTING_MACHINE "machine." /* + NAME: document (a record that the CA has signed) */
 
 #define SETTING_NAME_BYTES 80U
 #define SETTING_FIELDS_MAX 8U
-#define SETTINGS_BYTES_MAX (256U << 10)
+#define SETTINGS_BYTES_MAX (256U << 10) /* for the records, and again for all others */
 #define SETTINGS_DIRECTORY "cluster" /* in protect.state; it has a file NAME/FIELD for each field */
 
 static inline bool setting_is(const Adm__Setting *s, const char *prefix)
 {
 	return strncmp(s->name, prefix, strlen(prefix)) == 0;
+}
+
+static inline bool setting_is_record(const Adm__Setting *s)
+{
+	return setting_is(s, SETTING_SITE) || setting_is(s, SETTING_MACHINE);
 }
 
 static inline bool setting_field_is_secret(const char *name)

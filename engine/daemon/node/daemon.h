@@ -40,6 +40,7 @@ struct daemon {
 	struct restart_probe *restart_probe;
 	struct webhook *webhook;
 	struct site_settings *settings;
+	struct json_t *report; /* daemon_report.c: the last one */
 	struct crl_guard crl_guard;
 	struct client_certificates client_certificates;
 	struct wall_ns started, certificate_end;
@@ -74,6 +75,11 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 void daemon_apply_access(struct daemon *d, const struct config *config);
 MUST_CHECK int daemon_open_seal(struct daemon *d, enum seal_use use, const struct config *config);
 MUST_CHECK int daemon_secure_shards(struct daemon *d, const struct config *config);
+
+/* daemon_report.c.  The first reads the configuration file, after it has been applied. */
+void daemon_report_load(struct daemon *d);
+void daemon_report_free(struct daemon *d);
+char *daemon_report_text(void *daemon, const void *last, size_t last_bytes);
 
 /* daemon_settings.c.  Errors are logged. */
 MUST_CHECK int daemon_open_settings(struct daemon *d);

@@ -63,9 +63,11 @@ int daemon_open_settings(struct daemon *d)
 		.load_certificates = load_certificates,
 		.configure_webhook = configure_webhook,
 		.links_are_secure = links_are_secure,
+		.describe_site = daemon_report_text,
 		.owner = d};
 	int rc = site_settings_open(&o, &d->settings);
 
+	daemon_report_load(d);
 	(void)crl_guard_check(&d->crl_guard, &d->config); /* it accepts any first list */
 	if (rc < 0)
 		log_error(&d->log.log, "node", "cannot load the cluster's settings: %s",

@@ -5,5 +5,5 @@ node_lib = static_library('ts_node', files('advertise.c', 'alerts.c', 'cert_watc
 node_dep = declare_dependency(link_with: node_lib, include_directories: root_inc, dependencies: node_deps)
 
 sbin = get_option('sbindir')
-twinshored_exe = executable('twinshored', 'twinshored.c', 'daemon_reload.c', 'daemon_settings.c', 'daemon_sites.c', dependencies: [node_dep, site_roster_dep, crash_log_dep], install: true, install_dir: sbin)
+twinshored_exe = executable('twinshored', 'twinshored.c', 'daemon_reload.c', 'daemon_report.c', 'daemon_settings.c', 'daemon_sites.c', dependencies: [node_dep, site_roster_dep, crash_log_dep], install: true, install_dir: sbin)
 witness_exe = executable('twinshore-witness', 'witness.c', dependencies: [node_dep, crash_log_dep], install: true, install_dir: sbin)

@@ -685,6 +685,7 @@ static void daemon_step(struct op *op)
 	if (d->must_reload && d->desk != NULL && site_state(d->site) == SITE_SERVING && !d->stopping) {
 		d->must_reload = false;
 		reload_run(&d->reload);
+		daemon_report_load(d);
 		restart_probe_reloaded(d->restart_probe);
 		cert_watch_update(&d->cert_watch, d->loop, &d->reload);
 	}
@@ -726,6 +727,7 @@ static void daemon_close(struct daemon *d)
 		site_close(&d->site);
 	shard_threads_close(&d->shards);
 	site_settings_close(&d->settings);
+	daemon_report_free(d);
 	crl_guard_free(&d->crl_guard);
 	for (uint32_t use = 0; use < SEALS; use++)
 		if (d->site == NULL || d->stop)

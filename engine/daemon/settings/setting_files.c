@@ -118,7 +118,8 @@ int setting_files_export(const char *state, const Adm__Settings *list)
 
 	for (size_t i = 0; rc == 0 && i < list->n_settings; i++) {
 		if (setting_is(list->settings[i], SETTING_CRL) ||
-		    setting_is(list->settings[i], SETTING_ALLOW))
+		    setting_is(list->settings[i], SETTING_ALLOW) ||
+		    setting_is_record(list->settings[i]))
 			continue;
 		if (!made)
 			rc = file_make_folder(state);

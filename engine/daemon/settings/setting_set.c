@@ -54,6 +54,20 @@ int setting_set_decode(const void *data, uint32_t bytes, struct setting_set *ret
 	return -ERR_CORRUPT;
 }
 
+size_t setting_set_part_bytes(const struct setting_set *set, bool records)
+{
+	Adm__Settings one = ADM__SETTINGS__INIT;
+	size_t bytes = 0;
+
+	one.n_settings = 1;
+	for (size_t i = 0; i < set->list->n_settings; i++) {
+		one.settings = &set->list->settings[i];
+		if (setting_is_record(set->list->settings[i]) == records)
+			bytes += adm__settings__get_packed_size(&one);
+	}
+	return bytes;
+}
+
 static int compare_numbers(uint64_t a, uint64_t b)
 {
 	return (a > b) - (a < b);

@@ -20,6 +20,9 @@ void setting_set_free(struct setting_set *set);
 MUST_CHECK int setting_set_merge(const Adm__Settings *a, const Adm__Settings *b,
 				 struct pem_text cas, struct setting_set *ret);
 
+/* The size of the records of machines, or of the other settings.  Each part has its own limit. */
+size_t setting_set_part_bytes(const struct setting_set *set, bool records);
+
 /* Whether its name and those of its fields can be used as file names. */
 bool setting_is_well_formed(const Adm__Setting *s);
 /* 0 if both have the same fields. */

@@ -39,7 +39,7 @@ struct site_settings {
 	struct settings_image received; /* from another site, and not merged yet */
 	uint32_t shard;			/* that talks to the other sites */
 	uint32_t used_shards;		/* one bit for each that may have an offer */
-	bool unapplied, crls_unloaded, stopped;
+	bool unapplied, crls_unloaded, unreported, stopped;
 	char fault[SETTINGS_CAUSE_BYTES], difference[SETTINGS_CAUSE_BYTES];
 };
 
@@ -202,6 +202,76 @@ static void compare_allow_lists(struct site_settings *s)
 	}
 }
 
+static int store_change(struct site_settings *s, Adm__Setting *setting, struct pem_text cas,
+			char *cause)
+{
+	const Adm__Setting *old = setting_find(s->set.list, setting->name);
+	Adm__Settings one = ADM__SETTINGS__INIT;
+	bool is_record = setting_is_record(setting);
+	struct setting_set merged;
+	int rc;
+
+	if (old != NULL && setting_compare_fields(old, setting) == 0)
+		return 0;
+	setting->version = max_u64(clock_wall(uring_loop_env(s->o.loop)->clock).v / MS_NS,
+				   old != NULL ? old->version + 1 : 1);
+	one.settings = &setting;
+	one.n_settings = 1;
+	rc = setting_set_merge(s->set.list, &one, cas, &merged);
+	if (rc < 0)
+		return REFUSE(cause, rc, "%s", err_text(rc));
+	if (setting_set_part_bytes(&merged, is_record) >
+	    max_u64(SETTINGS_BYTES_MAX, setting_set_part_bytes(&s->set, is_record))) {
+		setting_set_free(&merged);
+		return REFUSE(cause, -ERR_FULL, "%s would exceed %u KiB",
+			      is_record ? "the records of machines" : "they",
+			      SETTINGS_BYTES_MAX >> 10);
+	}
+	rc = setting_files_save(s->path, &merged);
+	setting_set_free(rc < 0 ? &merged : &s->set);
+	if (rc < 0)
+		return REFUSE(cause, rc, "cannot write %.200s: %s", s->path, err_text(rc));
+	s->set = merged;
+	apply(s, cas);
+	offer(s);
+	return 0;
+}
+
+/* This also restores a report that another site has changed.  An unreadable file is left for a peer to repair. */
+static void report_site(struct site_settings *s)
+{
+	Adm__SettingField field = ADM__SETTING_FIELD__INIT, *fields = &field;
+	char name[SETTING_NAME_BYTES], cause[SETTINGS_CAUSE_BYTES], *text;
+	Adm__Setting setting = ADM__SETTING__INIT;
+	struct pem_text cas = {0};
+	ProtobufCBinaryData last;
+
+	if (s->fault[0] != '\0' || s->o.config->tls_cert[0] == '\0' ||
+	    (s->o.config->site_count != 0 && !s->o.links_are_secure(s->o.owner)))
+		return;
+	snprintf(name, sizeof(name), SETTING_SITE "%s", s->o.config->name);
+	last = setting_field(setting_find(s->set.list, name), "document");
+	text = s->o.describe_site(s->o.owner, last.data, last.len);
+	if (text != NULL && (strlen(text) != last.len || memcmp(text, last.data, last.len) != 0))
+		cas = certs_read_text(s->o.config->tls_ca);
+	if (cas.data != NULL) {
+		bool failed_before = s->unreported;
+
+		field.name = (char *)"document";
+		field.value = (ProtobufCBinaryData){strlen(text), (uint8_t *)text};
+		setting.name = name;
+		setting.fields = &fields;
+		setting.n_fields = 1;
+		s->unreported = setting_is_well_formed(&setting) &&
+				store_change(s, &setting, cas, cause) < 0;
+		if (s->unreported && !failed_before)
+			log_warn(uring_loop_env(s->o.loop)->log, "node",
+				 "cannot record this site in the cluster's settings: %s", cause);
+	}
+	free(cas.data);
+	free(text);
+}
+
 static void synchronize(void *arg)
 {
 	struct site_settings *s = arg;
@@ -221,6 +291,7 @@ static void synchronize(void *arg)
 			apply(s, cas);
 		free(cas.data);
 	}
+	report_site(s);
 	offer(s);
 	compare_allow_lists(s);
 }
@@ -397,45 +468,13 @@ static int check_change(const struct site_settings *s, const Adm__SettingChange 
 	if (!setting_is_well_formed(setting) ||
 	    !(is_webhook || setting_is(setting, SETTING_CRL) ||
 	      setting_is(setting, SETTING_TARGET) || setting_is(setting, SETTING_POLICY) ||
-	      setting_is(setting, STANDBY_SETTING)))
+	      setting_is(setting, STANDBY_SETTING) || setting_is_record(setting)))
 		return REFUSE(cause, -ERR_INVALID,
 			      "the name of the setting or of a field is invalid");
 	snprintf(name, SETTING_NAME_BYTES, "%s", setting->name);
 	if (setting->n_fields == 0)
 		return old != NULL ? 0 : REFUSE(cause, -ERR_NOT_FOUND, "%s is not set", name);
 	return is_webhook ? check_new_webhook(s, setting, cause) : 0;
-}
-
-static int store_change(struct site_settings *s, Adm__Setting *setting, struct pem_text cas,
-			char *cause)
-{
-	const Adm__Setting *old = setting_find(s->set.list, setting->name);
-	Adm__Settings one = ADM__SETTINGS__INIT;
-	struct setting_set merged;
-	int rc;
-
-	if (old != NULL && setting_compare_fields(old, setting) == 0)
-		return 0;
-	setting->version = max_u64(clock_wall(uring_loop_env(s->o.loop)->clock).v / MS_NS,
-				   old != NULL ? old->version + 1 : 1);
-	one.settings = &setting;
-	one.n_settings = 1;
-	rc = setting_set_merge(s->set.list, &one, cas, &merged);
-	if (rc < 0)
-		return REFUSE(cause, rc, "%s", err_text(rc));
-	if (merged.image.bytes > max_u64(SETTINGS_BYTES_MAX, s->set.image.bytes)) {
-		setting_set_free(&merged);
-		return REFUSE(cause, -ERR_FULL, "they would exceed %u KiB",
-			      SETTINGS_BYTES_MAX >> 10);
-	}
-	rc = setting_files_save(s->path, &merged);
-	setting_set_free(rc < 0 ? &merged : &s->set);
-	if (rc < 0)
-		return REFUSE(cause, rc, "cannot write %.200s: %s", s->path, err_text(rc));
-	s->set = merged;
-	apply(s, cas);
-	offer(s);
-	return 0;
 }
 
 static int withdraw_crl(struct site_settings *s, Adm__Setting setting, struct pem_text cas,

@@ -24,6 +24,8 @@ struct site_settings_opts {
 	bool (*load_certificates)(void *owner);
 	bool (*configure_webhook)(void *owner);
 	bool (*links_are_secure)(void *owner); /* all use TLS; once true, it stays so */
+	/* What the site reports about itself, to be freed; or NULL.  `last` is the stored report. */
+	char *(*describe_site)(void *owner, const void *last, size_t last_bytes);
 	void *owner;
 };
 
