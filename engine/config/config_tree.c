@@ -118,7 +118,7 @@ bool config_tree_is_reported(const char *path, const json_t *value)
 		" nbd.socket_mode nbd.tls nbd.client_certs nbd.local_path replication.bandwidth"
 		" replication.listen replication.compress quorum.state quorum.listen metrics.listen io"
 		" journal journal_max overcommit memory auto_switchover busy_poll discard xxh3"
-		" scrub.bandwidth protect.state threads log.level log.format ";
+		" scrub.bandwidth protect.state threads io_threads log.level log.format ";
 	char word[KEY_BYTES];
 
 	if (strcmp(path, "nbd.listen") == 0) {

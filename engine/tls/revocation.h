@@ -5,17 +5,19 @@
 
 #include "engine/tls/pki.h"
 
-struct revocation {
-	char *crl;	       /* the caller frees it */
-	uint32_t found, added; /* certificates of this CA, and those that were not listed yet */
+/* Serial numbers are hexadecimal, and each is followed by a space. */
+struct revocation_request {
+	const char *crl, *other; /* the lists that the new one follows; each may be NULL */
+	const char *serials;	 /* all that it revokes, without repetitions */
 };
 
 /*
- * Makes a list with the entries of `crl` (NULL: none) and those `certs` that `ca` has issued.
- * -ERR_INVALID: `ca` is not a CA with its key; -ERR_CORRUPT: `crl` is not its list; -ERR_IO.
+ * Makes a list, which the caller frees.
+ * -ERR_INVALID: `ca` is not a CA with its key; -ERR_CORRUPT: an earlier list is not its own; -ERR_IO.
  */
-MUST_CHECK int revocation_add(const struct pki_pair *ca, const char *crl, const char *certs,
-			      struct wall_ns now, struct revocation *ret);
+MUST_CHECK int revocation_issue(const struct pki_pair *ca, const struct revocation_request *r,
+				struct wall_ns now, char **ret);
+char *revocation_serials(const char *crl); /* to be freed, or NULL */
 bool revocation_lists(const char *crl, const char *cert);
 
 #endif

@@ -83,6 +83,13 @@ class Scenes:
             said = m.desk("twinshore machine upgrade cluster --release release", IN_SYNC)
             expect("it warns of the service's only machine", re.findall(r"do not reboot (\w+)", said) == ["east"], said)
             m.run("test $(journalctl -u twinshore-service@pg:db | grep -c 'pg/db: starting') = 1", on="east")
+            expect("the active runner is listed", "east: the runner of pg/db still runs the old program" in said, said)
+            m.desk(f"twinshore machine add cluster --client standby={SERVERS['west']}")
+            m.run("twinshore service add pg/db --socket /run/db.sock",
+                  "cd /usr/bin; cp twinshore new; mv new twinshore", on="west")
+            m.desk("twinshore machine upgrade cluster")
+            m.run("test /proc/$(systemctl show -P MainPID twinshore-service@pg:db)/exe -ef /usr/bin/twinshore",
+                  on="west")
             # The unit's sandbox makes /data read-only, unless the command adds an exception.
             m.desk(f"twinshore machine add cluster --site north={ADDRESSES['north']} --release release "
                    "--store /data/twinshore/store")
@@ -93,6 +100,8 @@ class Scenes:
                       f"test $(systemctl show -P NRestarts {unit}) = 0", on=name)
             sites = json.loads(m.desk("twinshore --json status --cluster 2> /dev/null"))["sites"]
             expect("three sites are in service", [site["mode"] for site in sites] == ["normal"] * 3, sites)
+            said = m.desk("! twinshore machine remove cluster west")
+            expect("a service keeps its machine", "a machine of the service pg/db" in said, said)
 
 
 if __name__ == "__main__":

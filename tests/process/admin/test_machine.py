@@ -56,6 +56,23 @@ class Bed:
         said = self.run(f"twinshore {words}", code)
         expect(f"{words} is refused: {cause}", cause in said, said)
 
+    def confirms(self, words):
+        """Runs the command, and again with --yes if it asks for that."""
+        p = self.try_to(f"twinshore {words}")
+        if p.returncode == 3 and "add --yes" in p.stdout:
+            return p.stdout + self.run(f"twinshore {words} --yes")
+        expect(f"{words} succeeds", p.returncode == 0, p.stdout)
+        return p.stdout
+
+    def await_report(self, site, text):
+        """Until the other sites have it.  An earlier release reports nothing, and fails later in the test."""
+        def has_spread(other):
+            p = self.try_to(f"twinshore settings list --records --on {other} 2> /dev/null")
+            return p.returncode == 2 or any(record["name"] == f"site.{site}" and text in record["document"]
+                                            for record in json.loads(p.stdout or "{}").get("records", []))
+        others = [name for name, facts in self.sites().items() if facts["state"] != "down"]
+        wait_for(f"{site} reports {text}", 60, lambda: all(map(has_spread, others)))
+
     def interrupted(self, words, least):
         """Kills the command, and in a full run also its script on a machine, before and after each change."""
         record = self.work / "interruptions"
@@ -191,7 +208,7 @@ def test_a_machine_is_checked_before_anything_changes(bed):
         fake.chmod(0o755)
         bed.refuses(cause, f"machine add cluster --site north={SPARE}")
         fake.unlink()
-    expect("nothing has changed", bed.state() == before)
+    assert bed.state() == before
 
 
 def test_a_site_that_does_not_connect_is_removed_again(bed):
@@ -245,6 +262,7 @@ def test_a_dead_site_is_replaced_and_its_certificate_revoked(bed):
 @pytest.mark.parametrize("has_roster", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_a_successor_does_not_lose_a_zone_that_the_others_have_forgotten(bed, has_roster):
     bed.start("--cluster --zone east=frankfurt --zone west=offenbach")
+    bed.await_report("west", "offenbach")
     if has_roster:
         bed.run(f"twinshore site add north {SPARE}; twinshore site remove north")
         wait_for("the roster has west's zone", 60,
@@ -256,6 +274,8 @@ def test_a_successor_does_not_lose_a_zone_that_the_others_have_forgotten(bed, ha
     replace = "machine replace cluster west --release release"
     if not has_roster:
         before = bed.state()
+        bed.refuses("has reported that its zone is offenbach", replace, 3)
+        bed.run("""echo '{"site.west": ""}' > forget; twinshore settings record forget""")
         bed.refuses("Name it with --zone", replace)
         expect("no zone can be chosen", "west has no zone" in bed.run(f"twinshore {replace} --zone '' --dry-run"))
         expect("nothing has changed", bed.state() == before)
@@ -264,11 +284,11 @@ def test_a_successor_does_not_lose_a_zone_that_the_others_have_forgotten(bed, ha
     expect("it has its zone", "zone: offenbach" in bed.on(WEST, f"cat {CONFIG}"))
 
 
-def test_the_only_current_copy_is_not_replaced(bed):
+def test_the_only_current_copy_is_not_replaced_by_an_empty_store(bed):
     bed.start()
     bed.on(WEST, "systemctl stop twinshored")
     bed.run(f"qemu-io -f raw -c 'write 1M 4k' {VOLUME}")
-    bed.on(EAST, "systemctl stop twinshored")
+    bed.on(EAST, "systemctl stop twinshored; rm /var/lib/twinshore/store")
     bed.on(WEST, "systemctl start twinshored")
     wait_for("there is a quorum", 60, lambda: bed.ask("status --cluster")["confirmed"])
     before = bed.state()

@@ -83,15 +83,18 @@ END_TEST
 
 static char *list_number(const struct pki_pair *issuer, int number)
 {
-	struct revocation r = {0};
+	char *crl = NULL;
 
 	while (number-- > 0) {
-		char *previous = r.crl;
+		char *previous = crl;
 
-		ck_assert_int_eq(revocation_add(issuer, previous, "", now, &r), 0);
+		ck_assert_int_eq(revocation_issue(issuer,
+						  &(struct revocation_request){previous, NULL, ""},
+						  now, &crl),
+				 0);
 		free(previous);
 	}
-	return r.crl;
+	return crl;
 }
 
 START_TEST(no_version_lets_an_older_foreign_or_deleted_list_win)
@@ -119,6 +122,21 @@ START_TEST(no_version_lets_an_older_foreign_or_deleted_list_win)
 }
 END_TEST
 
+START_TEST(records_and_other_settings_are_measured_apart)
+{
+	struct setting_set set = {0};
+	size_t others;
+
+	ck_assert_int_eq(put(&set, "webhook", 1, "url", "x"), 0);
+	others = set.image.bytes;
+	ck_assert_int_eq(put(&set, SETTING_SITE "east", 1, "document", "{}"), 0);
+	ck_assert_int_eq(put(&set, SETTING_MACHINE "east", 1, "document", "{}"), 0);
+	ck_assert_uint_eq(setting_set_part_bytes(&set, false), others);
+	ck_assert_uint_eq(setting_set_part_bytes(&set, true), set.image.bytes - others);
+	setting_set_free(&set);
+}
+END_TEST
+
 START_TEST(a_name_that_is_no_file_name_is_refused)
 {
 	static const char *const names[] = {"", "..", "target.a/b", "/webhook", "../targets/x"};
@@ -138,6 +156,7 @@ Suite *make_suite(SRunner *runner)
 
 	tcase_add_loop_test(c, sites_converge_on_the_highest_version_in_any_order, 0, 16);
 	tcase_add_loop_test(c, no_version_lets_an_older_foreign_or_deleted_list_win, 0, 3);
+	tcase_add_test(c, records_and_other_settings_are_measured_apart);
 	tcase_add_test(c, a_name_that_is_no_file_name_is_refused);
 	suite_add_tcase(suite, c);
 	return suite;

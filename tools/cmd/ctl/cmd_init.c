@@ -23,6 +23,7 @@
 #include "engine/tls/pki.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/init.h"
+#include "tools/cmd/ctl/machine_pki.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
 
@@ -340,6 +341,12 @@ static int write_machine(const struct ctl *ctl, const struct init_plan *plan,
 	if (rc < 0)
 		return pki_fail(ctl, m->name, rc);
 	rc = write_directory(ctl, plan, &(struct init_machine){.name = "ca"}, &record, 1);
+	if (rc == 0 && m->role == INIT_WITNESS &&
+	    !plan->in_place) /* its certificate looks like a site's */
+		rc = write_directory(ctl, plan, &(struct init_machine){.name = "ca"},
+				     &(struct output_file){m->name, ".machine", 0600,
+							   "{\"role\": \"witness\"}\n"},
+				     1);
 	if (rc == 0 && plan->crl != NULL)
 		rc = write_directory(ctl, plan, m,
 				     &(struct output_file){"ca-crl", ".pem", 0644, plan->crl}, 1);
@@ -456,6 +463,14 @@ static bool runs_in_place(const struct config *existing)
 	       strcmp(existing->admin, "/run/twinshore/admin.sock") != 0;
 }
 
+static bool synchronize(struct ctl *ctl, const struct init_plan *plan)
+{
+	char path[INIT_PATH_BYTES];
+
+	snprintf(path, sizeof(path), "%s/ca", plan->dir);
+	return ca_synchronize(ctl, path);
+}
+
 int cmd_init(struct ctl *ctl, int argc, char **argv)
 {
 	static struct init_existing existing;
@@ -473,11 +488,13 @@ int cmd_init(struct ctl *ctl, int argc, char **argv)
 				   {"--cluster-allow", NULL, &plan.cluster_allow, false},
 				   {NULL, NULL, NULL, false}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &dir);
+	bool online;
 
 	if (rc == 0)
 		rc = plan_machines(ctl, &plan, add != NULL);
 	if (rc == 0 && add != NULL)
 		rc = plan_directory(ctl, &plan, dir);
+	online = rc == 0 && add != NULL && synchronize(ctl, &plan);
 	if (rc == 0 && add != NULL)
 		rc = init_add_read(ctl, &plan, &existing);
 	if (rc == 0 && add != NULL && plan.store == NULL && size == NULL)
@@ -495,6 +512,8 @@ int cmd_init(struct ctl *ctl, int argc, char **argv)
 				 : write_cluster(ctl, &plan);
 	if (rc == 0 && add != NULL && plan.remote_admin && !init_extend_client_config(&plan))
 		ctl_note("add the new addresses to your client.yaml");
+	if (rc == 0 && online)
+		synchronize(ctl, &plan);
 	if (rc == 0 && ctl->json)
 		show_json(&plan);
 	else if (rc == 0)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tools/cmd/ctl/cmd_pki.c
- * Purpose.     The `pki` commands: a CA and certificates as files, offline.
+ * Purpose.     The `pki` commands: a CA and certificates as files.  They need no cluster (machine_pki.c).
  * Invariants.  K1  A private key is written with mode 0600 from its first byte.
  *              K2  What is there is not replaced without --force: with the same names that is done
  *                  already, with others it is an error.
@@ -26,18 +26,19 @@
 #include "engine/os/posix/file.h"
 #include "tools/cmd/ctl/cmd_revocation.h"
 #include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/machine_pki.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
 
 #define PKI_PATH_BYTES 512u
-#define PKI_LIST_BYTES (8u << 20) /* of the revocation list, and of the certificates of one name */
+#define PKI_LIST_BYTES (8u << 20) /* of the revocation list */
 #define CRL_NAME "ca-crl"
 
 struct pki {
 	struct ctl *ctl;
 	const char *dir;
 	bool force;
-	bool takes_role, publish;
+	bool takes_role, offline;
 	const char *role;
 	struct pki_pair ca;
 };
@@ -167,6 +168,7 @@ static int pki_args(struct pki *p, int argc, char **argv, uint32_t min, uint32_t
 		    const char **args)
 {
 	const struct opt opts[] = {{"--force", NULL, &p->force, false},
+				   {min > 1 ? "--offline" : NULL, NULL, &p->offline, false},
 				   {p->takes_role ? "--role" : NULL, &p->role, NULL, false},
 				   {NULL, NULL, NULL, false}};
 	int rc = ctl_parse(p->ctl, argc, argv, opts, min, max, args);
@@ -240,6 +242,23 @@ static int keep_previous(const struct pki *p, const char *name, const char *cert
 	return error != 0 ? pki_fail(p, path, "cannot write", error) : 0;
 }
 
+static void synchronize(struct pki *p)
+{
+	p->offline = p->offline || !ca_synchronize(p->ctl, p->dir);
+}
+
+/* Reinstalling from the directory that `init` wrote would bring the old certificate back. */
+static void note_first_day(const struct pki *p, const char *name)
+{
+	char script[PKI_PATH_BYTES];
+
+	snprintf(script, sizeof(script), "%s/../%s/install.sh", p->dir, name);
+	if (access(script, F_OK) == 0)
+		ctl_note("%s still installs an old certificate; 'twinshore machine renew' "
+			 "installs a new one at every machine of %s",
+			 script, name);
+}
+
 static int pki_cert(struct pki *p, const struct pki_request *r)
 {
 	struct pki_pair pair;
@@ -276,6 +295,10 @@ static int pki_cert(struct pki *p, const struct pki_request *r)
 	rc = old[0] != '\0' ? keep_previous(p, r->name, old) : 0;
 	if (rc == 0)
 		rc = pki_write_pair(p, r->name, &pair);
+	if (rc == 0)
+		synchronize(p);
+	if (rc == 0 && old[0] != '\0')
+		note_first_day(p, r->name);
 	return rc != 0 ? rc : pki_told(p, r->name, pair.cert, true, r);
 }
 
@@ -307,6 +330,7 @@ int cmd_pki_site(struct ctl *ctl, int argc, char **argv)
 				args[2 + r.address_count]);
 		r.addresses[r.address_count++] = host;
 	}
+	synchronize(&p);
 	return pki_cert(&p, &r);
 }
 
@@ -331,6 +355,7 @@ static int pki_client(struct ctl *ctl, int argc, char **argv, bool takes_role)
 			"invalid client name '%.70s': use 1 to 63 letters, digits, '.', '_' or "
 			"'-', starting with a letter or digit; 'ca' is reserved",
 			r.name);
+	synchronize(&p);
 	return pki_cert(&p, &r);
 }
 
@@ -363,13 +388,16 @@ int cmd_pki_renew(struct ctl *ctl, int argc, char **argv)
 	struct pki_request r = {0};
 	char old[sizeof(p.ca.cert)];
 	const char *args[2];
-	int rc = ctl_parse(ctl, argc, argv, NULL, 2, 2, args);
+	const struct opt opts[] = {{"--offline", NULL, &p.offline, false}, {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
 
 	if (rc != 0)
 		return rc;
 	p.dir = args[0];
 	r.name = args[1];
 	rc = check_name(&p, r.name);
+	if (rc == 0)
+		synchronize(&p);
 	if (rc == 0 && !pki_read(&p, r.name, ".pem", old, sizeof(old), &rc) && rc == 0)
 		rc = ctl_fail(
 			ctl, CTL_NOT_FOUND, "not_found",
@@ -389,16 +417,17 @@ int cmd_pki_renew(struct ctl *ctl, int argc, char **argv)
 	return rc != 0 ? rc : pki_cert(&p, &r);
 }
 
-static int revoke_told(const struct pki *p, const char *name, const char *path,
-		       const struct revocation *r)
+static int revoke_told(const struct pki *p, const struct ca_revocation *r)
 {
+	char path[PKI_PATH_BYTES];
 	struct json j;
 
+	pki_path(p, CRL_NAME, ".pem", path);
 	if (!p->ctl->json) {
 		printf("# %s lists %u certificate(s) of %s, %u of them newly.\n"
 		       "# To apply it at every site, run: twinshore pki publish %s\n"
 		       "# For a site's certificate, the witness needs the list too; see 'pki publish --help'.\n",
-		       path, r->found, name, r->added, p->dir);
+		       path, r->found, r->name, r->added, p->dir);
 		return CTL_DONE;
 	}
 	ctl_begin_done(&j);
@@ -409,78 +438,40 @@ static int revoke_told(const struct pki *p, const char *name, const char *path,
 	return CTL_DONE;
 }
 
-/* `crl` and `certs` are buffers of PKI_LIST_BYTES. */
-static int revoke_name(struct pki *p, const char *name, bool previous, char *crl, char *certs)
-{
-	char path[PKI_PATH_BYTES];
-	struct revocation r;
-	int rc = 0;
-
-	certs[0] = '\0';
-	if (!previous)
-		pki_read(p, name, ".pem", certs, sizeof(p->ca.cert), &rc);
-	if (rc == 0)
-		pki_read(p, name, ".previous", certs + strlen(certs),
-			 PKI_LIST_BYTES - sizeof(p->ca.cert), &rc);
-	if (rc == 0)
-		pki_read(p, CRL_NAME, ".pem", crl, PKI_LIST_BYTES, &rc);
-	if (rc != 0)
-		return rc;
-	pki_path(p, CRL_NAME, ".pem", path);
-	rc = revocation_add(&p->ca, access(path, F_OK) == 0 ? crl : NULL, certs, now_wall(), &r);
-	if (rc == -ERR_CORRUPT)
-		return ctl_fail(p->ctl, CTL_FAILED, "invalid",
-				"Restore it from a site. If you have replaced the CA, delete it.",
-				"cannot revoke %s: %s is not a revocation list of this CA", name,
-				path);
-	if (rc < 0)
-		return ctl_fail(
-			p->ctl, CTL_FAILED, err_admin_code(rc), "", "cannot revoke %s: %s", name,
-			rc == -ERR_INVALID
-				? "ca.pem and ca.key are not a matching CA certificate and key"
-				: err_text(rc));
-	if (r.found == 0)
-		rc = ctl_fail(p->ctl, CTL_NOT_FOUND, "not_found",
-			      previous ? "" : "Copy the certificate there as NAME.pem.",
-			      "cannot revoke %s: %s has no %scertificate of that name from this CA",
-			      name, p->dir, previous ? "replaced " : "");
-	else if (r.added != 0)
-		rc = pki_write(p, path, r.crl, 0644);
-	free(r.crl);
-	return rc != 0 || p->publish ? rc : revoke_told(p, name, path, &r);
-}
-
 int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 {
-	bool previous = false;
+	struct ca_revocation r = {0};
 	struct pki p = {.ctl = ctl};
-	const struct opt opts[] = {{"--previous", NULL, &previous, false},
-				   {"--publish", NULL, &p.publish, false},
+	const struct opt opts[] = {{"--previous", NULL, &r.previous, false},
+				   {"--publish", NULL, &r.publish, false},
+				   {"--offline", NULL, &r.offline, false},
 				   {NULL, NULL, NULL, false}};
 	const char *args[2];
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args), lock;
-	char *buffers;
 
 	if (rc != 0)
 		return rc;
-	p.dir = args[0];
+	if (r.publish && r.offline)
+		return ctl_usage(ctl, "specify either --publish or --offline");
+	p.dir = r.directory = args[0];
+	r.name = args[1];
 	rc = check_name(&p, args[1]);
 	if (rc != 0)
 		return rc;
 	/* Of two commands at once, the second would write a list without the first one's entry. */
 	lock = open(p.dir, O_DIRECTORY | O_CLOEXEC);
-	buffers = malloc((size_t)2 * PKI_LIST_BYTES);
 	if (lock >= 0 && flock(lock, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)
 		rc = ctl_fail(ctl, CTL_FAILED, "busy", "Run the command again.",
 			      "cannot revoke %s: another command is using %s", args[1], p.dir);
-	else if (lock < 0 || buffers == NULL)
+	else if (lock < 0)
 		rc = pki_fail(&p, p.dir, "cannot open", errno);
 	else
-		rc = revoke_name(&p, args[1], previous, buffers, buffers + PKI_LIST_BYTES);
-	free(buffers);
+		rc = ca_revoke(ctl, &r);
 	if (lock >= 0)
 		close(lock);
-	if (rc != 0 || !p.publish)
-		return rc;
-	return revocations_publish(ctl, p.dir, &(struct publication){.needs_witness = true});
+	if (rc != 0 || !r.publish)
+		return rc != 0 ? rc : revoke_told(&p, &r);
+	return revocations_publish(
+		ctl, p.dir,
+		&(struct publication){.needs_witness = true, .name = r.previous ? NULL : r.name});
 }

@@ -15,6 +15,7 @@
 #include "engine/config/certs.h"
 #include "engine/tls/revocation.h"
 #include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/machine_pki.h"
 #include "tools/cmd/ctl/machine_revoke.h"
 #include "tools/lib/cli/confirm.h"
 #include "tools/lib/cli/name_list.h"
@@ -85,8 +86,39 @@ static void apply_here(const struct ctl *ctl, const Adm__Settings *lists)
 			 error.message);
 }
 
+static void record_readmitted(struct ctl *ctl, const Adm__Setting *before, const char *directory)
+{
+	char *text = before != NULL ? strndup(list_of(before).data, list_of(before).bytes) : NULL;
+
+	if (text != NULL)
+		ca_note_readmitted(ctl, directory, text);
+	free(text);
+}
+
+/* The list of that name, or the only one that the CA in this directory or file has signed; or NULL. */
+static const Adm__Setting *select_list(const Adm__Settings *lists, const char *given)
+{
+	const Adm__Setting *found = setting_find(lists, given);
+	char path[PATH_MAX], issuer[CRL_ISSUER_BYTES];
+	struct pem_text ca;
+	size_t matches = 0;
+
+	if (found != NULL)
+		return found;
+	path_in(given, "/ca.pem", path);
+	ca = certs_read_text(path);
+	for (size_t i = 0; i < lists->n_settings; i++) {
+		if (crl_check(list_of(lists->settings[i]), ca, issuer) == NULL) {
+			found = lists->settings[i];
+			matches++;
+		}
+	}
+	free(ca.data);
+	return matches == 1 ? found : NULL;
+}
+
 /* Stores the change.  It applies here, and who is readmitted is named, even if some site lacks it. */
-static int store(const struct ctl *ctl, const struct setting_draft *d, const Adm__Settings *before,
+static int store(struct ctl *ctl, const struct setting_draft *d, const Adm__Settings *before,
 		 const char *directory)
 {
 	struct name_list names = {0};
@@ -106,6 +138,8 @@ static int store(const struct ctl *ctl, const struct setting_draft *d, const Adm
 					       &names);
 		}
 	}
+	if (d->force)
+		record_readmitted(ctl, select_list(before, directory), directory);
 	if (names.count != 0)
 		ctl_note("readmitted %zu certificate(s): %s", names.count, names.text);
 	return rc;
@@ -141,11 +175,13 @@ int revocations_publish(struct ctl *ctl, const char *given, const struct publica
 {
 	struct name_list revoked = {0};
 	struct setting_draft d = {SETTING_CRL, .force = how->force, .revoked = &revoked};
-	struct ts_error witness = {0};
+	struct ts_error witness = {0}, escape = {0};
 	Adm__Settings *before;
 	char path[PATH_MAX], *crl;
 	int rc = setting_list(ctl, SETTING_CRL, false, &before);
 
+	if (rc == 0)
+		rc = ca_prepare_publication(ctl, given, how->force, how->yes, &escape);
 	if (rc != 0)
 		return rc;
 	path_in(given, "/ca-crl.pem", path);
@@ -169,6 +205,10 @@ int revocations_publish(struct ctl *ctl, const char *given, const struct publica
 			ctl, CTL_FAILED, "incomplete",
 			"Repeat 'pki publish', or give it the list yourself and pass --no-ssh.",
 			"the sites have the list, but the witness lacks it: %s", witness.message);
+	if (rc == 0 && escape.code[0] != '\0')
+		return ctl_fail(ctl, CTL_FAILED, escape.code, escape.hint, "%s", escape.message);
+	if (rc == 0 && how->name != NULL)
+		rc = ca_check_disconnected(ctl, given, how->name);
 	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
 }
 
@@ -186,28 +226,6 @@ int cmd_pki_publish(struct ctl *ctl, int argc, char **argv)
 	/* A script may have copied the list to the witness itself, and have no login there. */
 	how.needs_witness = repeated != NULL;
 	return rc != 0 ? rc : revocations_publish(ctl, given, &how);
-}
-
-/* The list of that name, or the only one that the CA in this directory or file has signed; or NULL. */
-static const Adm__Setting *select_list(const Adm__Settings *lists, const char *given)
-{
-	const Adm__Setting *found = setting_find(lists, given);
-	char path[PATH_MAX], issuer[CRL_ISSUER_BYTES];
-	struct pem_text ca;
-	size_t matches = 0;
-
-	if (found != NULL)
-		return found;
-	path_in(given, "/ca.pem", path);
-	ca = certs_read_text(path);
-	for (size_t i = 0; i < lists->n_settings; i++) {
-		if (crl_check(list_of(lists->settings[i]), ca, issuer) == NULL) {
-			found = lists->settings[i];
-			matches++;
-		}
-	}
-	free(ca.data);
-	return matches == 1 ? found : NULL;
 }
 
 static bool is_withdrawn_now(const struct ctl *ctl, const struct setting_draft *d)

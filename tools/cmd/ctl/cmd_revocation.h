@@ -8,6 +8,7 @@
 struct publication {
 	bool force, yes, no_ssh;
 	bool needs_witness; /* otherwise one that cannot be reached gives only a warning */
+	const char *name;   /* that has just been revoked, or NULL */
 };
 
 /* `given` is a CA's directory or a list.  Prints the result, and returns the exit code. */

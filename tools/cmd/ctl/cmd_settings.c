@@ -5,10 +5,16 @@
  * The commands send the content of the caller's files, and the daemon validates it.  Backup targets and
  * default policies belong to tools/cmd/protect.
  */
+#include "tools/cmd/ctl/cmd_records.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/lib/cli/columns.h"
 #include "tools/lib/cli/json.h"
 #include "tools/lib/cli/setting_change.h"
+
+static bool is_listed(const Adm__Setting *s)
+{
+	return s->n_fields != 0 && !setting_is_withdrawn(s) && !setting_is_record(s);
+}
 
 static void print_json(const Adm__Settings *r)
 {
@@ -17,7 +23,7 @@ static void print_json(const Adm__Settings *r)
 	json_document(&j, stdout);
 	json_array(&j, "settings");
 	for (size_t i = 0; i < r->n_settings; i++) {
-		if (r->settings[i]->n_fields == 0 || setting_is_withdrawn(r->settings[i]))
+		if (!is_listed(r->settings[i]))
 			continue;
 		json_object(&j, NULL);
 		json_text(&j, "name", r->settings[i]->name);
@@ -41,7 +47,7 @@ static void print_text(const Adm__Settings *r)
 
 	fputs("SETTING\tCHANGED\n", out);
 	for (size_t i = 0; i < r->n_settings; i++)
-		if (r->settings[i]->n_fields != 0 && !setting_is_withdrawn(r->settings[i]))
+		if (is_listed(r->settings[i]))
 			fprintf(out, "%s\t%.19sZ\n", r->settings[i]->name,
 				TIME_TEXT(r->settings[i]->version * MS_NS));
 	fputs("\nSITE\tSTATE\n", out);
@@ -53,12 +59,14 @@ static void print_text(const Adm__Settings *r)
 int cmd_settings_list(struct ctl *ctl, int argc, char **argv)
 {
 	Adm__Settings *r;
-	int rc = ctl_parse(ctl, argc, argv, NULL, 0, 0, NULL);
+	bool records = false;
+	const struct opt opts[] = {{"--records", NULL, &records}, {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
 	if (rc == 0)
-		rc = setting_list(ctl, "", true, &r);
+		rc = setting_list(ctl, "", !records, &r);
 	if (rc == 0)
-		(ctl->json ? print_json : print_text)(r);
+		(records ? records_print : ctl->json ? print_json : print_text)(r);
 	return rc;
 }
 

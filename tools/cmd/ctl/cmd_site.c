@@ -104,6 +104,8 @@ int cmd_site_remove(struct ctl *ctl, int argc, char **argv)
 		rc = client_call(ctl, REQUEST_OF(SITE_REMOVE, site_remove, .name = (char *)name));
 	if (rc != 0 || ctl->json)
 		return rc != 0 ? rc : ctl_done(ctl, "site", name);
-	printf("removed site %s from the cluster; its store was not erased\n", name);
+	printf("removed site %s from the cluster; its store was not erased\n"
+	       "its certificate stays valid until you run 'twinshore machine remove DIR %s'\n",
+	       name, name);
 	return CTL_DONE;
 }

@@ -16,7 +16,7 @@
 static void print_addresses(FILE *out, const struct init_plan *plan)
 {
 	for (const struct init_machine *m = plan->machines; m < plan->machines + plan->count; m++) {
-		if (m->role != INIT_SITE)
+		if (m->role > INIT_ASYNC)
 			continue;
 		fputs("  - ", out);
 		init_print_address(out, m->address.host, PORT_ADMIN + m->port_offset);

@@ -11,13 +11,17 @@
 
 void init_print_nbd_config(FILE *out, const struct init_plan *plan, const struct init_machine *m)
 {
+	uint32_t sites = plan->role_count[INIT_SITE], distant = plan->role_count[INIT_ASYNC];
+
 	fputs("# Created by 'twinshore init'. See CLIENT CONFIGURATION in twinshore(1).\n"
 	      "nbd_certs: .\nnbd_sites: [",
 	      out);
-	for (uint32_t i = 0; i < plan->role_count[INIT_SITE] && i < REMOTE_SITES_MAX; i++) {
+	/* A distant site keeps the last place in a list that is too long. */
+	for (uint32_t i = 0; i < sites + distant && i < REMOTE_SITES_MAX; i++) {
+		m = &plan->machines[i == REMOTE_SITES_MAX - 1 && i < sites && distant != 0 ? sites
+											   : i];
 		fputs(i > 0 ? ", " : "", out);
-		init_print_address(out, plan->machines[i].address.host,
-				   PORT_NBD + plan->machines[i].port_offset);
+		init_print_address(out, m->address.host, PORT_NBD + m->port_offset);
 	}
 	fputs("]\n", out);
 }
@@ -44,6 +48,7 @@ void init_print_nbd_installer(FILE *out, const struct init_plan *plan, const str
 	      "\texit 1\n"
 	      "fi\n"
 	      "install -D -m 600 -t $dir $files\n"
+	      "chmod 644 $dir/client-cert.pem\n"
 	      "[ -e $config ] || install -m 644 /dev/null $config\n"
 	      "[ -n \"$present\" ] || printf '\\n%s\\n' \"$keys\" >> $config\n",
 	      out);

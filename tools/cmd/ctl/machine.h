@@ -11,7 +11,7 @@
 #define TS_CTL_MACHINE_H
 
 #include "engine/base/size.h"
-#include "engine/tls/pki.h"
+#include "engine/tls/issued.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/common/util.h"
 
@@ -22,6 +22,11 @@
 	for (json_t *item##_all = (array), *(item); item##_all != NULL; item##_all = NULL) \
 		for (size_t item##_at = 0;                                                 \
 		     ((item) = json_array_get(item##_all, item##_at)) != NULL; item##_at++)
+/* The words of a set; see machine_words.c. */
+#define EACH_WORD(s, word, set)                                     \
+	for (const char *word##_rest = TEXT(s, "%s", set), *(word); \
+	     ((word) = words_take(s, &word##_rest)) != NULL;)
+#define EACH_MACHINE(s, m) for (struct machine * (m) = (s)->machines; (m) != NULL; (m) = (m)->next)
 #define MACHINE_LOCAL "local" /* as a destination: this machine */
 #define TRANSCRIPT_BYTES (32U << 20)
 #define MACHINE_MINUTE_MS 60000U
@@ -32,18 +37,22 @@ struct machine {
 	struct machine *next;
 	const char *name;
 	enum machine_kind kind;
-	const char *host; /* of a server; "" if it is not known */
-	int port_offset;  /* added to each default port */
-	bool is_member;	  /* a site or witness of the running cluster */
-	bool is_distant;  /* a site that takes no part in the quorum */
-	json_t *record; /* CA/NAME.machine: "ssh", "zone" and the progress of an unfinished command */
+	const char *host;      /* of a server; "" if it is not known */
+	int port_offset;       /* added to each default port */
+	bool is_member;	       /* a site or witness of the running cluster */
+	bool is_distant;       /* a site that takes no part in the quorum */
+	const char *addresses; /* a set: the hosts in a server's certificate */
+	const char *login;     /* overrides the destination for ssh, unless it is NULL */
+	json_t *record;	       /* CA/NAME.machine; see machine_records.c */
+	json_t *report; /* what a site says about itself, which any site can forge; or NULL */
+	const char *published; /* its signed record in the cluster, or NULL */
 
 	/* From machine_probe.  A text is "" if the machine lacks it. */
 	bool probed;
 	json_t *config;
 	const char *version, *ca, *cert;
 	const char *ca_path, *cert_path, *key_path;
-	const char *etcd_prefix;
+	const char *etcd_prefix, *hostname;
 	int64_t clock_error_s;
 
 	/* For machine_upgrade.c. */
@@ -60,11 +69,28 @@ struct session {
 	const char *release, *release_version; /* NULL without --release */
 	const char *release_mark;	       /* tells builds of one version apart */
 	const char *output;		       /* the directory of --output, or NULL */
-	bool dry_run, force;
-	bool unlocked;	       /* it must not wait for another command, so it keeps no records */
-	bool direct;	       /* we have an administrator's certificate for this cluster */
+	bool dry_run, force, yes, was_asked;
+	bool lacks_quorum;     /* the surviving sites have none, so nobody admits a successor */
+	bool spares_connected; /* a client on the machine that is revoked must have detached */
+	struct machine *via;   /* with `direct`: the site that gets the commands, or NULL for any */
+	bool as_typed; /* the cluster is reached as by any other command, and not surveyed */
+	bool unlocked; /* it must not wait for another command, so it keeps no records */
+	bool direct;   /* we have an administrator's certificate for this cluster */
 	struct machine *entry; /* otherwise the site that runs the cluster's commands */
 	struct machine *machines;
+	struct machine *authority; /* stands for the CA, which has a record too */
+	struct holder *holders;	   /* machine_holders.c */
+	json_t *unwritten;	   /* the files of the CA that a dry run would have changed */
+
+	/* From records_merge. */
+	bool is_merged, has_warned;
+	bool keeps_records;   /* a site has reported, so it is new enough */
+	bool keeps_list;      /* set beforehand: our revocation list stays as it is */
+	bool keeps_withdrawn; /* set beforehand: our list keeps the entries that were withdrawn */
+	const char *in_force, *withdrawn; /* sets: the serial numbers on the cluster's list */
+	const char
+		*escaped; /* a name that only we have revoked, and that has another certificate */
+
 	json_t *status, *quorum; /* replaced by each survey */
 	json_t *result;		 /* the document for --json */
 	json_t *refusal;	 /* the document of the last command, if that has an error */
@@ -76,6 +102,12 @@ MUST_CHECK int session_open(struct session *s);
 /* Prints the result or the error, frees everything and returns the exit code. */
 int session_close(struct session *s, int rc);
 void session_free(struct session *s);
+MUST_CHECK int session_lock(struct session *s);
+/* Asks on a terminal.  Elsewhere, only --yes confirms. */
+bool session_confirm(struct session *s);
+const char *session_own(struct session *s, char *text); /* of malloc; NULL ends the process */
+/* A command for a hint, such as 'twinshore machine renew DIR db1'. */
+const char *session_command(struct session *s, const char *verb, const char *arguments);
 char *session_transcript(struct session *s);
 /* Announces a step.  Returns whether to take it, which a dry run does not. */
 PRINTF_LIKE(3, 4)
@@ -87,6 +119,12 @@ MUST_CHECK int session_wait(struct session *s, uint64_t default_ms,
 json_t *session_keep(struct session *s, json_t *value);
 const char *session_read(struct session *s, const char *path); /* "" if it cannot be read */
 const char *ca_read(struct session *s, const char *name, const char *suffix);
+MUST_CHECK int ca_write(struct session *s, const char *name, const char *suffix, const char *text);
+const struct pki_pair *ca_pair(struct session *s);
+/* Its serial number is "" unless our CA has issued it. */
+const struct issued *ca_issued(struct session *s, const char *cert);
+struct machine *machine_new(struct session *s, const char *name) NOT_NULL; /* outside the list */
+void machine_describe(struct session *s, struct machine *m); /* from its certificate */
 /* The machine of that name, which is created from its certificate and record at the first use. */
 struct machine *machine_named(struct session *s, const char *name) NOT_NULL;
 void machines_load(struct session *s); /* every name that has a certificate */
@@ -98,6 +136,40 @@ const char *machine_address(struct session *s, const struct machine *m, int defa
 const char *machine_service(const struct machine *m);
 /* Stores keys and values in the record.  The value "" deletes a key. */
 MUST_CHECK int machine_remember(struct session *s, struct machine *m, const char *const *pairs);
+
+MUST_CHECK int machine_save(struct session *s, const struct machine *m);
+/* In any other directory, nothing says that the addresses are machines to log in to. */
+bool machines_are_managed(struct session *s);
+
+/* machine_words.c */
+const char *words_take(struct session *s, const char **rest); /* NULL at the end */
+bool words_have(const char *set, const char *word);
+const char *words_plus(struct session *s, const char *set, const char *more);
+const char *words_minus(struct session *s, const char *set, const char *less);
+const char *words_common(struct session *s, const char *a, const char *b);
+const char *words_shown(struct session *s, const char *set); /* with commas */
+
+/* machine_records.c.  Adds what the cluster knows to the CA's directory. */
+MUST_CHECK int records_merge(struct session *s);
+/* The reverse, after a merge.  A failure gives a warning, and leaves the session's error alone. */
+void records_publish(struct session *s);
+bool record_key_is_shared(const char *key);
+/* Adds a certificate that was found on a machine, if our CA has issued it. */
+MUST_CHECK int records_learn(struct session *s, const char *cert);
+MUST_CHECK int machine_keep_certificate(struct session *s, const struct machine *m,
+					const char *cert);
+const char *machine_serials(struct session *s, const struct machine *m);
+const char *machine_replaced_serials(struct session *s, const struct machine *m);
+/* The address for "nbd" or "admin" that a site reports, if the CA has signed its host; or the usual one. */
+const char *machine_endpoint(struct session *s, const struct machine *m, const char *key,
+			     int default_port);
+
+/* machine_crl.c.  `list` is the cluster's, or "". */
+MUST_CHECK int crl_merge(struct session *s, const char *list, bool withdrawn);
+const char *crl_own_serials(struct session *s);
+const char *crl_names(struct session *s, const char *serials);
+const char *crl_extended(struct session *s, const char *serials); /* our list with these too */
+MUST_CHECK int crl_refuse_withdrawn(struct session *s);
 
 static inline bool same_text(const char *a, const char *b)
 {
@@ -121,6 +193,11 @@ struct remote_call {
 
 /* The destination for ssh, or MACHINE_LOCAL; "" if it is not known. */
 const char *machine_destination(struct session *s, const struct machine *m);
+/* Uses `host` instead of the remembered login, which stays on record in case the command fails. */
+void machine_redirect(struct session *s, struct machine *m);
+const char *login_host(const char *login);
+/* Whether a destination for ssh is the machine of this server. */
+bool machine_is_at(struct session *s, const struct machine *m, const char *login);
 MUST_CHECK int remote_run(struct session *s, const struct machine *m,
 			  const struct remote_call *call);
 /* The same, or with --output the directory whose install.sh makes the call. */
@@ -145,7 +222,12 @@ json_t *cluster_run(struct session *s, struct machine *site, const char *const *
 MUST_CHECK int cluster_open(struct session *s, const char *avoid);
 MUST_CHECK int cluster_survey(struct session *s);
 MUST_CHECK int cluster_require_quorum(struct session *s, const char *purpose);
-json_t *item_named(json_t *items, const char *name); /* or NULL */
+bool cluster_is_direct(struct session *s);
+bool cluster_has_authority(const struct session *s, const char *kind); /* members, etcd or site */
+bool cluster_is_async(const struct session *s, const char *name);
+struct machine *cluster_other_voter(struct session *s,
+				    const struct machine *except); /* a running site, or NULL */
+json_t *item_named(json_t *items, const char *name);		   /* or NULL */
 /* These last until the next survey, and are NULL if there is none. */
 json_t *cluster_site(const struct session *s, const char *name);
 json_t *cluster_group(const struct session *s, const char *name);
@@ -161,16 +243,64 @@ struct server_plan {
 	struct machine *machine, *model; /* the model is a running site */
 	const char *zone;
 	bool async;
-	bool moved;   /* a member with a new address */
-	bool revokes; /* the name has earlier certificates */
+	bool moved;		 /* a member with a new address */
+	bool revokes;		 /* the name has earlier certificates */
+	const char *former_host; /* of a successor's predecessor; otherwise NULL */
+	const char *claims;	 /* the lines that need a confirmation */
+	bool needs_claims;	 /* without them, the successor would be wrong */
+	bool uses_report;
 	/* The results.  Lists have one item per line. */
 	bool joins; /* it learns its id from the roster */
-	const char *config, *state, *ports;
+	const char *config, *state, *ports, *hosts;
+	json_t *tree;	    /* of `config` */
+	const char *mounts; /* that the store files need */
 	const char *stores; /* "BYTES PATH", with 0 for a device */
 };
 
 MUST_CHECK int server_plan_choose_model(struct session *s, struct server_plan *plan);
 MUST_CHECK int server_plan_build(struct session *s, struct server_plan *plan);
+
+/* The plan of a founder, whose configuration `init` has written. */
+MUST_CHECK int server_plan_found(struct session *s, struct server_plan *plan, const char *config);
+bool yaml_is_true(const char *text);
+json_t *yaml_list(struct session *s, json_t *value); /* a list key also takes a single value */
+const char *listening_host(struct session *s, const char *host);
+
+/* machine_restore.c.  Applies --address to the hosts that the next certificate gets. */
+MUST_CHECK int restore_addresses(struct session *s, struct server_plan *plan);
+/* These take what the model suggests.  The first returns stores as `status` lists them. */
+json_t *restore_stores(struct session *s, struct server_plan *plan, json_t *stores);
+void restore_keys(struct session *s, struct server_plan *plan, json_t *config);
+MUST_CHECK int restore_quorum(struct session *s, struct server_plan *plan, json_t *config);
+void restore_claim(struct session *s, struct server_plan *plan, bool essential, const char *text);
+/* Shows the claims, and builds the plan without them if they are dispensable and not confirmed. */
+MUST_CHECK int restore_confirm(struct session *s, struct server_plan *plan);
+
+/* machine_holders.c.  The clients and administrators on the machine of a server, as a set. */
+const char *holders_names_at(struct session *s, const struct machine *m, struct server_plan *plan);
+/* Fails if the revocation of a client's certificates would cut off a machine besides that of `lost`. */
+MUST_CHECK int holders_check(struct session *s, struct machine *client, const struct machine *lost);
+/* Gives those machines certificates of their own, so that all others of the name count as replaced.  Their number, or -1. */
+MUST_CHECK int holders_separate(struct session *s, struct machine *client,
+				const struct machine *lost);
+/* Renews the copies that expire before `due_s`.  The number of all copies, or -1. */
+MUST_CHECK int holders_renew(struct session *s, struct machine *client, int64_t due_s);
+MUST_CHECK int holders_restore(struct session *s, struct machine *client, struct machine *server);
+
+struct admission {
+	struct server_plan plan;
+	const char *command; /* "add", "create" or "replace" */
+	bool replacing;
+	bool finished; /* by an earlier command */
+};
+
+#define SERVER_OPTIONS(s, zone, repeated)                                                         \
+	{"--zone", &(zone)}, {"--store", &(repeated)}, {"--store-size", &(repeated)},             \
+		{"--address", &(repeated)}, {"--like", &(repeated)}, {"--release", &(s).release}, \
+		{"--ssh", &(repeated)}, {"--output", &(s).output},                                \
+	{                                                                                         \
+		"--dry-run", NULL, &(s).dry_run                                                   \
+	}
 
 /* machine_add.c.  Checks the clock, and that the machine has this version or can get it. */
 MUST_CHECK int machine_check_system(struct session *s, struct machine *m,
@@ -180,12 +310,42 @@ MUST_CHECK int machine_provide_packages(struct session *s, struct machine *m);
 MUST_CHECK int machine_issue(struct session *s, struct machine *m, const char *command,
 			     bool revoke);
 MUST_CHECK int machine_finish(struct session *s, struct machine *m);
+/* Whether an earlier run has shut out all other holders of the name. */
+bool machine_is_under_way(struct session *s, const struct machine *m, const char *command);
+struct machine *machine_parse_name(struct session *s, const char *text, const char **ret_address);
+MUST_CHECK int machine_parse_address(struct session *s, struct machine *m, const char *text);
+const char *machine_zone(struct session *s, const struct machine *m);
+const char *host_in_hex(struct session *s, const char *host); /* as in /proc/net/if_inet6 */
+bool server_lacks_zone(struct session *s, const struct admission *a);
+MUST_CHECK int server_call(struct session *s, const struct admission *a, const char *function,
+			   const char *purpose);
+/* Plans and checks, and changes nothing. */
+MUST_CHECK int server_prepare(struct session *s, struct admission *a);
+void server_show(struct session *s, const struct server_plan *plan);
+MUST_CHECK int server_install(struct session *s, struct admission *a);
+
+/* machine_renew.c.  Replaces the certificate in the CA's directory, except in a dry run. */
+MUST_CHECK int machine_reissue(struct session *s, const struct machine *m);
+
+/* machine_workstation.c */
+MUST_CHECK int workstation_check(struct session *s);
+MUST_CHECK int workstation_install(struct session *s, struct machine *m);
 
 /* machine_client.c.  `host` is the destination for ssh, or NULL. */
 MUST_CHECK int client_install(struct session *s, struct machine *m, const char *host,
 			      bool replacing);
 
-/* machine_revoke.c.  Applies the CA's list, which has the predecessors of `m`, at all other machines. */
-MUST_CHECK int revocations_distribute(struct session *s, struct machine *m);
+MUST_CHECK int client_check(struct session *s, struct machine *m, const char *host, bool replacing);
+/* Installs the addresses of the sites, and the certificate unless that is "". */
+MUST_CHECK int client_deliver(struct session *s, const struct machine *m, const char *cert,
+			      const char *key);
+/* Adds a site to the configuration of the known clients.  Failures give warnings. */
+void clients_learn_site(struct session *s, const struct machine *site);
+
+/* machine_revoke.c.  Checks the logins that the revocation of a server needs. */
+MUST_CHECK int revocations_prepare(struct session *s, const struct machine *m);
+/* Revokes these certificates of `m` and its machine at all other machines. */
+MUST_CHECK int revocations_distribute(struct session *s, struct machine *m, const char *serials);
+void machine_note_unreachable(struct session *s, const char *name, const char *advice);
 
 #endif

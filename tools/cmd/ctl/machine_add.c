@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `machine add` and `machine replace`.
+ * `machine add`, and the installer that `machine replace` and `machine create` share with it.
  *
- * Both check the machine, install its packages, issue a certificate, install and start the daemon, and admit
+ * They check the machine, install its packages, issue a certificate, install and start the daemon, and admit
  * it last.  If the name had a certificate before, that is revoked everywhere before the new one leaves this
  * machine.  A new site that does not connect is removed again.
  *
@@ -14,21 +14,14 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "engine/config/config_tree.h"
 #include "engine/os/posix/address_input.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/machine.h"
 
 #define CLOCK_ERROR_MAX_S 60
 #define CONNECT_MS (2ULL * MACHINE_MINUTE_MS)
-#define FAILOVER_MS 15000U
 #define DIGEST_CHARACTERS 48U
-
-struct admission {
-	struct server_plan plan;
-	const char *command; /* "add" or "replace" */
-	bool replacing;
-	bool finished; /* by an earlier command */
-};
 
 /* The end of a certificate is its signature. */
 static const char *certificate_mark(struct session *s, const struct machine *m)
@@ -40,15 +33,57 @@ static const char *certificate_mark(struct session *s, const struct machine *m)
 		       : "none";
 }
 
+static struct pki_request request_for(struct session *s, const struct machine *m)
+{
+	struct pki_request r = {m->kind == MACHINE_CLIENT ? PKI_CLIENT : PKI_SITE, m->name};
+
+	EACH_WORD(s, host, r.kind == PKI_SITE ? words_plus(s, m->host, m->addresses) : "")
+	{
+		if (r.address_count < PKI_ADDRESSES_MAX)
+			r.addresses[r.address_count++] = host;
+	}
+	return r;
+}
+
+static int issue(struct session *s, const struct machine *m)
+{
+	const struct pki_request r = request_for(s, m);
+	const char *words[8 + PKI_ADDRESSES_MAX] = {
+		"pki",	   r.kind == PKI_SITE ? "site" : "client",
+		"--force", "--offline",
+		"--",	   s->ca_dir,
+		m->name};
+
+	for (uint32_t i = 0; i < r.address_count; i++)
+		words[7 + i] = r.addresses[i];
+	return command_run(s, words) != NULL ? 0 : -1;
+}
+
+/* Those of the name's predecessor, and of the clients and administrators on its machine. */
+static const char *former_serials(struct session *s, const struct machine *m, const char *command)
+{
+	const char *serials = machine_replaced_serials(s, m);
+
+	EACH_WORD(s, name, same_text(command, "replace") ? member_text(m->record, "clients") : "")
+	{
+		const struct machine *other = machine_named(s, name);
+
+		session_step(s, m, "revoke its certificate as %s", name);
+		serials = words_plus(s, serials,
+				     other->kind == MACHINE_ADMIN
+					     ? machine_serials(s, other)
+					     : machine_replaced_serials(s, other));
+	}
+	return serials;
+}
+
 static bool has_new_certificate(struct session *s, const struct machine *m, const char *command)
 {
-	const struct pki_request r = {m->kind == MACHINE_CLIENT ? PKI_CLIENT : PKI_SITE,
-				      m->name,
-				      {m->host},
-				      m->kind == MACHINE_CLIENT ? 0 : 1};
+	const struct pki_request r = request_for(s, m);
 	struct wall_ns end;
 
 	return machine_is_pending(m, command) && !machine_is_revoked(s, m) &&
+	       ca_read(s, m->name, ".key")[0] != '\0' &&
 	       !same_text(member_text(m->record, "former"), certificate_mark(s, m)) &&
 	       pki_fits(ca_read(s, m->name, ".pem"), &r, &end);
 }
@@ -59,25 +94,26 @@ int machine_issue(struct session *s, struct machine *m, const char *command, boo
 	    (machine_remember(s, m,
 			      WORDS("pending", command, "former", certificate_mark(s, m), "revoked",
 				    "", "admitted", "")) < 0 ||
-	     command_run(s, m->kind == MACHINE_CLIENT
-				    ? WORDS("pki", "client", "--force", "--", s->ca_dir, m->name)
-				    : WORDS("pki", "site", "--force", "--", s->ca_dir, m->name,
-					    m->host)) == NULL))
+	     issue(s, m) < 0))
 		return -1;
+	records_publish(s);
 	if (!revoke || member_text(m->record, "revoked")[0] != '\0')
 		return 0;
-	if (session_step(s, m, "revoke its earlier certificates") &&
-	    command_run(s, WORDS("pki", "revoke", "--previous", "--", s->ca_dir, m->name)) == NULL)
+	session_step(s, m, "revoke its earlier certificates");
+	if (revocations_distribute(s, m, former_serials(s, m, command)) < 0)
 		return -1;
-	return revocations_distribute(s, m) < 0 ? -1
-						: machine_remember(s, m, WORDS("revoked", "yes"));
+	return machine_remember(s, m, WORDS("revoked", "yes"));
 }
 
 int machine_finish(struct session *s, struct machine *m)
 {
-	return machine_remember(s, m,
-				WORDS("pending", "", "former", "", "revoked", "", "admitted", "",
-				      "moved", "", "address", "", "witness", "", "written", ""));
+	return machine_remember(
+		s, m,
+		WORDS("pending", "", "former", "", "revoked", "", "admitted", "", "moved", "",
+		      "address", "", "witness", "", "written", "", "former_host", "", "version",
+		      m->version[0] != '\0' ? m->version
+					    : TEXT(s, "%s", member_text(m->record, "version")),
+		      "hostname", m->hostname));
 }
 
 int machine_check_system(struct session *s, struct machine *m, const char *least_version)
@@ -113,10 +149,11 @@ int machine_provide_packages(struct session *s, struct machine *m)
 	    machine_install_release(
 		    s, m, m->kind == MACHINE_CLIENT ? "twinshore-client" : "twinshore") < 0)
 		return -1;
+	m->version = s->release_version; /* also in a dry run */
 	return machine_remember(s, m, WORDS("installing", ""));
 }
 
-static int parse_address(struct session *s, struct machine *m, const char *text)
+int machine_parse_address(struct session *s, struct machine *m, const char *text)
 {
 	uint16_t port = m->kind == MACHINE_WITNESS ? PORT_QUORUM : PORT_REPLICATION;
 	char full[ADDRESS_BYTES_MAX + 1];
@@ -139,7 +176,7 @@ static int parse_address(struct session *s, struct machine *m, const char *text)
 	return 0;
 }
 
-static const char *host_in_hex(struct session *s, const char *host)
+const char *host_in_hex(struct session *s, const char *host)
 {
 	struct in6_addr address = {0};
 	char *hex = region_allocate(&s->memory, 2 * sizeof(address) + 1);
@@ -149,28 +186,39 @@ static const char *host_in_hex(struct session *s, const char *host)
 	return hex;
 }
 
-static bool may_be_translated(struct session *s, const struct machine *m)
+/* Lines of a host and its hexadecimal form.  A public address may be translated, so the machine need not have it. */
+static const char *required_hosts(struct session *s, const struct server_plan *plan)
 {
-	struct address a;
+	const char *lines = "";
 
-	return address_parse(machine_address(s, m, PORT_REPLICATION), &a) == 0 &&
-	       address_may_be_translated(&a);
+	EACH_WORD(s, host, words_plus(s, plan->machine->host, plan->hosts))
+	{
+		struct address a;
+
+		if (words_have(plan->hosts, host) ||
+		    address_parse(machine_address(s, plan->machine, PORT_REPLICATION), &a) < 0 ||
+		    !address_may_be_translated(&a))
+			lines = TEXT(s, "%s%s %s\n", lines, host, host_in_hex(s, host));
+	}
+	return lines;
 }
 
-static int call_server(struct session *s, const struct admission *a, const char *function,
-		       const char *purpose)
+int server_call(struct session *s, const struct admission *a, const char *function,
+		const char *purpose)
 {
 	const struct server_plan *p = &a->plan;
 	const struct machine *m = p->machine;
 	bool installs = same_text(function, "install_server"),
 	     issued = has_new_certificate(s, m, a->command);
-	bool has_leftovers = machine_is_pending(m, a->command) && m->cert[0] != '\0';
+	bool has_leftovers = !same_text(a->command, "create") &&
+			     machine_is_pending(m, a->command) && m->cert[0] != '\0';
 	const struct remote_call call = {
 		function, purpose,
-		WORDS("host", m->host, "host_hex", host_in_hex(s, m->host), "ports", p->ports,
-		      "public", may_be_translated(s, m) ? "yes" : "", "stores", p->stores, "state",
-		      p->state, "replacing", a->replacing || has_leftovers ? "yes" : ""),
-		WORDS("own-ca.pem", s->ca_cert, "ca.pem", p->model->ca, "ca-crl.pem",
+		WORDS("hosts", required_hosts(s, p), "main_host", m->host, "mounts", p->mounts,
+		      "ports", p->ports, "stores", p->stores, "state", p->state, "replacing",
+		      a->replacing || has_leftovers ? "yes" : ""),
+		WORDS("own-ca.pem", s->ca_cert, "ca.pem",
+		      p->model != NULL ? p->model->ca : s->ca_cert, "ca-crl.pem",
 		      ca_read(s, "ca-crl", ".pem"), "config.yaml", p->config, "cert.pem",
 		      issued ? ca_read(s, m->name, ".pem") : "", "key.pem",
 		      installs ? ca_read(s, m->name, ".key") : ""),
@@ -178,15 +226,6 @@ static int call_server(struct session *s, const struct admission *a, const char 
 				       : 0}; /* a store file is written in full */
 
 	return installs ? remote_deliver(s, m, &call) : remote_run(s, m, &call);
-}
-
-static struct machine *connected_voter(struct session *s, const struct machine *except)
-{
-	for (struct machine *m = s->machines; m != NULL; m = m->next)
-		if (m != except && cluster_site(s, m->name) != NULL && cluster_is_connected(s, m) &&
-		    member_flag(cluster_voter(s, m->name), "vote"))
-			return m;
-	return NULL;
 }
 
 /* A voter that has lost its state needs `quorum replace`; the leader admits a follower by itself. */
@@ -197,11 +236,13 @@ static int has_joined(struct session *s, struct machine *m)
 
 	if (cluster_survey(s) < 0)
 		return 0;
-	if (member_text(m->record, "admitted")[0] == '\0' &&
+	if (s->lacks_quorum && (m->kind == MACHINE_WITNESS || cluster_is_connected(s, m)))
+		return 1;
+	if (!s->lacks_quorum && member_text(m->record, "admitted")[0] == '\0' &&
 	    (replacing || m->kind == MACHINE_WITNESS) && !m->is_distant &&
 	    cluster_follower(s, m->name) == NULL &&
 	    same_text(member_text(s->quorum, "authority"), "members")) {
-		if (cluster_run(s, connected_voter(s, m),
+		if (cluster_run(s, cluster_other_voter(s, m),
 				WORDS("quorum", replacing ? "replace" : "add", m->name,
 				      machine_address(s, m, PORT_QUORUM)),
 				NULL) == NULL)
@@ -290,7 +331,7 @@ static int announce_successor(struct session *s, const struct admission *a)
 	if (m->kind != MACHINE_SITE || !a->plan.moved)
 		return 0;
 	/* This creates the roster if there is none.  The status of 0.6.0 does not say which sites are distant. */
-	if (session_step(s, m, "record its address in the cluster") &&
+	if (!s->lacks_quorum && session_step(s, m, "record its address in the cluster") &&
 	    record_site(s, a, a->plan.async) == NULL &&
 	    (!ts_error_is(&s->error, "exists") || record_site(s, a, !a->plan.async) == NULL))
 		return -1;
@@ -319,7 +360,7 @@ static int withdraw(struct session *s, const struct admission *a)
 		session_step(s, m, "take it out of the cluster again");
 		if (cluster_survey(s) < 0 || cluster_site(s, m->name) != NULL ||
 		    cluster_voter(s, m->name) != NULL)
-			removed = cluster_run(s, connected_voter(s, m),
+			removed = cluster_run(s, cluster_other_voter(s, m),
 					      WORDS(m->kind == MACHINE_SITE ? "site" : "quorum",
 						    "remove", m->name),
 					      NULL) != NULL;
@@ -330,7 +371,7 @@ static int withdraw(struct session *s, const struct admission *a)
 		session_warn(s, "%s may still be listed as a member: %s", m->name,
 			     s->error.message);
 	if (s->output == NULL &&
-	    call_server(s, a, removed && !a->replacing ? "withdraw_server" : "show_log",
+	    server_call(s, a, removed && !a->replacing ? "withdraw_server" : "show_log",
 			"stop the daemon") == 0)
 		log = remote_fact(s, "log");
 	return FAIL_HINT(
@@ -342,21 +383,44 @@ static int withdraw(struct session *s, const struct admission *a)
 		log[0] != '\0' ? "; its log ends with: " : "", log);
 }
 
+static int restore_clients(struct session *s, const struct admission *a)
+{
+	struct machine *m = a->plan.machine;
+
+	EACH_WORD(s, name, a->replacing ? member_text(m->record, "clients") : "")
+	{
+		if (holders_restore(s, machine_named(s, name), m) < 0)
+			return -1;
+	}
+	if (m->kind == MACHINE_SITE && (a->replacing ? a->plan.moved : a->plan.async))
+		clients_learn_site(s, m);
+	return 0;
+}
+
 static int admit(struct session *s, const struct admission *a)
 {
 	struct machine *m = a->plan.machine;
 
 	if (!session_step(s, m, "admit it, and wait until it is connected"))
-		return 0;
+		return restore_clients(s, a);
 	if ((!a->replacing && m->kind == MACHINE_SITE &&
 	     record_site(s, a, a->plan.async) == NULL) ||
 	    session_wait(s, CONNECT_MS, has_joined, m) < 0)
 		return withdraw(s, a);
-	if (m->kind == MACHINE_WITNESS &&
+	if (m->kind == MACHINE_WITNESS && !s->lacks_quorum &&
 	    json_array_size(json_object_get(s->quorum, "members")) % 2 == 0)
 		session_warn(s,
 			     "the number of voters is even; run 'twinshore quorum voters 3', or 5");
-	if (machine_remember(s, m, WORDS("zone", a->plan.zone)) < 0 || machine_finish(s, m) < 0)
+	if (s->lacks_quorum && a->plan.state[0] != '\0')
+		session_warn(
+			s,
+			"no member of the quorum was left to admit %s; unless 'twinshore quorum status' shows a leader, run 'twinshore quorum recover'",
+			m->name);
+	if (restore_clients(s, a) < 0 ||
+	    machine_remember(s, m,
+			     WORDS("zone", a->plan.zone, "stores", a->plan.stores, "role",
+				   m->kind == MACHINE_SITE ? "site" : "witness")) < 0 ||
+	    machine_finish(s, m) < 0)
 		return -1;
 	session_step(
 		s, m,
@@ -366,52 +430,84 @@ static int admit(struct session *s, const struct admission *a)
 	return 0;
 }
 
-static const char *known_zone(struct session *s, const struct machine *m)
+const char *machine_zone(struct session *s, const struct machine *m)
 {
 	const char *reported = member_text(cluster_site(s, m->name), "zone");
 
 	return TEXT(s, "%s", reported[0] != '\0' ? reported : member_text(m->record, "zone"));
 }
 
-static bool lacks_zone(struct session *s, const struct admission *a)
+bool server_lacks_zone(struct session *s, const struct admission *a)
 {
 	if (a->plan.async || a->plan.machine->kind != MACHINE_SITE || a->plan.zone[0] != '\0')
 		return false;
 	EACH(site, json_object_get(s->status, "sites"))
 	{
-		if (known_zone(s, machine_named(s, member_text(site, "name")))[0] != '\0')
+		if (machine_zone(s, machine_named(s, member_text(site, "name")))[0] != '\0')
 			return true;
 	}
 	return false;
 }
 
-/* Whether an earlier run has shut out all other holders of the name. */
-static bool is_under_way(struct session *s, const struct machine *m, const char *command)
+bool machine_is_under_way(struct session *s, const struct machine *m, const char *command)
 {
 	return has_new_certificate(s, m, command) &&
 	       (member_text(m->record, "revoked")[0] != '\0' ||
 		ca_read(s, m->name, ".previous")[0] == '\0');
 }
 
-static int prepare(struct session *s, struct admission *a)
+void server_show(struct session *s, const struct server_plan *plan)
+{
+	const struct machine *m = plan->machine;
+	char *lines = TEXT(s, "%s", plan->stores), *path;
+
+	session_step(s, m, "its certificate is for %s",
+		     words_shown(s, words_plus(s, m->host, m->addresses)));
+	for (const char *line; (line = strsep(&lines, "\n")) != NULL && line[0] != '\0';) {
+		uint64_t bytes = strtoull(line, &path, 10);
+
+		session_step(s, m, "store%s (%s%s)", path,
+			     bytes != 0 ? "if it is missing, a new file of "
+					: "a device, formatted if it is blank",
+			     bytes != 0 ? SIZE_EXACT(bytes) : "");
+	}
+	EACH_WORD(
+		s, key,
+		s->dry_run
+			? "state quorum.state site_files protect.state admin admin_listen admin_advertise nbd.listen nbd.advertise replication.listen quorum.listen metrics.listen"
+			: "")
+	{
+		EACH(value, yaml_list(s, config_tree_get(plan->tree, key)))
+		{
+			session_step(s, m, "%s %s", key, json_string_value(value));
+		}
+	}
+}
+
+int server_prepare(struct session *s, struct admission *a)
 {
 	struct machine *m = a->plan.machine;
 
+	if ((!a->replacing && restore_addresses(s, &a->plan) < 0) || crl_refuse_withdrawn(s) < 0)
+		return -1;
 	a->plan.revokes =
 		ca_read(s, m->name, ".previous")[0] != '\0' ||
 		(ca_read(s, m->name, ".pem")[0] != '\0' && !has_new_certificate(s, m, a->command));
-	if (server_plan_choose_model(s, &a->plan) < 0 || server_plan_build(s, &a->plan) < 0)
+	if (server_plan_choose_model(s, &a->plan) < 0 || server_plan_build(s, &a->plan) < 0 ||
+	    restore_confirm(s, &a->plan) < 0)
 		return -1;
-	if (lacks_zone(s, a))
+	server_show(s, &a->plan);
+	if (server_lacks_zone(s, a))
 		session_warn(
 			s,
 			"%s has no zone, although other sites have one, so both copies of a group can be placed in its data center; use --zone",
 			m->name);
 	if (s->output != NULL)
 		return 0;
-	if (machine_check_system(s, m, a->plan.model->version) < 0)
+	if (machine_check_system(s, m, a->plan.model->version) < 0 ||
+	    (a->plan.revokes && revocations_prepare(s, m) < 0))
 		return -1;
-	return call_server(s, a, "check_server", "set up the daemon");
+	return server_call(s, a, "check_server", "set up the daemon");
 }
 
 /* The directory has a private key, so it may have been deleted by now.  A failed admission forgets the record. */
@@ -424,21 +520,23 @@ static bool is_written(struct session *s, const struct machine *m)
 }
 
 /* With --output, the first run writes the directory, and the second admits the machine. */
-static int install(struct session *s, struct admission *a)
+int server_install(struct session *s, struct admission *a)
 {
 	struct machine *m = a->plan.machine;
 	bool delivered =
 		s->output != NULL && has_new_certificate(s, m, a->command) && is_written(s, m);
 
-	if (is_under_way(s, m, a->command) && cluster_is_connected(s, m))
+	if (machine_is_under_way(s, m, a->command) && cluster_is_connected(s, m))
 		return admit(s, a); /* it may hold copies by now, so it is not restarted */
 	if (machine_provide_packages(s, m) < 0 ||
 	    machine_issue(s, m, a->command, a->plan.revokes) < 0 ||
-	    machine_remember_destination(s, m) < 0)
+	    machine_remember_destination(s, m) < 0 ||
+	    (m->login != NULL && machine_remember(s, m, WORDS("ssh", m->login)) < 0))
 		return -1;
 	if (a->replacing &&
 	    (machine_remember(s, m,
-			      WORDS("moved", a->plan.moved ? "yes" : "", "witness",
+			      WORDS("former_host", a->plan.former_host, "moved",
+				    a->plan.moved ? "yes" : "", "witness",
 				    m->kind == MACHINE_WITNESS ? "yes" : "", "address",
 				    machine_address(s, m,
 						    m->kind == MACHINE_SITE ? PORT_REPLICATION
@@ -450,8 +548,8 @@ static int install(struct session *s, struct admission *a)
 	if (session_step(s, m,
 			 s->output != NULL ? "write its files, with the settings of %s"
 					   : "install and start it, with the settings of %s",
-			 a->plan.model->name) &&
-	    call_server(s, a, "install_server", "set up the daemon") < 0)
+			 a->plan.uses_report ? "its predecessor" : a->plan.model->name) &&
+	    server_call(s, a, "install_server", "set up the daemon") < 0)
 		return -1;
 	if (s->output == NULL)
 		return admit(s, a);
@@ -461,7 +559,7 @@ static int install(struct session *s, struct admission *a)
 	return json_object_set_new(s->result, "result", json_string("incomplete"));
 }
 
-static struct machine *parse_name(struct session *s, const char *text, const char **ret_address)
+struct machine *machine_parse_name(struct session *s, const char *text, const char **ret_address)
 {
 	const char *equals = strchr(text, '=');
 	const char *name = TEXT(s, "%.*s", (int)strcspn(text, "="), text);
@@ -479,11 +577,11 @@ static int plan_addition(struct session *s, struct admission *a, enum machine_ki
 			 const char *text)
 {
 	const char *address, *before;
-	struct machine *m = parse_name(s,
-				       kind == MACHINE_WITNESS && strchr(text, '=') == NULL
-					       ? TEXT(s, "witness=%s", text)
-					       : text,
-				       &address);
+	struct machine *m = machine_parse_name(s,
+					       kind == MACHINE_WITNESS && strchr(text, '=') == NULL
+						       ? TEXT(s, "witness=%s", text)
+						       : text,
+					       &address);
 
 	if (m == NULL)
 		return -1;
@@ -501,7 +599,7 @@ static int plan_addition(struct session *s, struct admission *a, enum machine_ki
 	before = machine_address(s, m, 0);
 	m->kind = kind;
 	a->plan.machine = m;
-	if (parse_address(s, m, address) < 0)
+	if (machine_parse_address(s, m, address) < 0)
 		return -1;
 	a->finished = m->is_member && !machine_is_pending(m, "add");
 	if (a->finished &&
@@ -510,8 +608,10 @@ static int plan_addition(struct session *s, struct admission *a, enum machine_ki
 			&s->error, "exists",
 			"To set up a successor under its name, use 'twinshore machine replace'.",
 			"cannot add %s: it is a member already", m->name);
+	if (!a->finished)
+		m->addresses = "";
 	m->is_member = true; /* its address is taken */
-	return a->finished ? 0 : prepare(s, a);
+	return a->finished ? 0 : server_prepare(s, a);
 }
 
 /* All machines are checked before the first is changed. */
@@ -536,7 +636,7 @@ static int add_servers(struct session *s, const char *zone, bool async)
 	for (struct admission *a = all; a < end; a++) {
 		if (a->finished)
 			session_step(s, a->plan.machine, "it is a member already");
-		else if (install(s, a) < 0)
+		else if (server_install(s, a) < 0)
 			return -1;
 	}
 	return 0;
@@ -544,6 +644,7 @@ static int add_servers(struct session *s, const char *zone, bool async)
 
 static int add_all(struct session *s, const char *zone, bool async)
 {
+	struct machine *admin = NULL;
 	const char *text, *host;
 
 	if (zone[0] != '\0' && !site_name_is_valid(zone))
@@ -552,22 +653,22 @@ static int add_all(struct session *s, const char *zone, bool async)
 			    zone);
 	if (session_open(s) < 0 || cluster_open(s, "") < 0 || add_servers(s, zone, async) < 0)
 		return -1;
+	text = ctl_next(s->ctl, "--workstation", &(int){0});
+	if (text != NULL && (admin = machine_parse_name(s, text, &host)) == NULL)
+		return -1;
+	if (admin != NULL && (host != NULL || s->output != NULL))
+		return FAIL(&s->error, "usage",
+			    "--workstation sets up this machine, and takes only a name");
+	if (admin != NULL && workstation_install(s, admin) < 0)
+		return -1;
 	for (int at = 0; (text = ctl_next(s->ctl, "--client", &at)) != NULL;) {
-		struct machine *m = parse_name(s, text, &host);
+		struct machine *m = machine_parse_name(s, text, &host);
 
 		if (m == NULL || client_install(s, m, host, false) < 0)
 			return -1;
 	}
 	return 0;
 }
-
-#define SERVER_OPTIONS(s, zone, repeated)                                                     \
-	{"--zone", &(zone)}, {"--store", &(repeated)}, {"--store-size", &(repeated)},         \
-		{"--like", &(repeated)}, {"--release", &(s).release}, {"--ssh", &(repeated)}, \
-		{"--output", &(s).output},                                                    \
-	{                                                                                     \
-		"--dry-run", NULL, &(s).dry_run                                               \
-	}
 
 int cmd_machine_add(struct ctl *ctl, int argc, char **argv)
 {
@@ -577,123 +678,13 @@ int cmd_machine_add(struct ctl *ctl, int argc, char **argv)
 	const struct opt opts[] = {{"--site", &machine},
 				   {"--witness", &machine},
 				   {"--client", &machine},
+				   {"--workstation", &machine},
 				   {"--async", NULL, &async},
 				   SERVER_OPTIONS(s, zone, repeated),
 				   {NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &s.directory);
 
 	if (rc == 0 && machine == NULL)
-		rc = ctl_usage(ctl, "specify --site, --witness or --client");
+		rc = ctl_usage(ctl, "specify --site, --witness, --client or --workstation");
 	return rc != 0 ? rc : session_close(&s, add_all(&s, zone, async));
-}
-
-/* A primary that has just died is replaced by its peer within seconds. */
-static int is_dispensable(struct session *s, struct machine *m)
-{
-	if (cluster_survey(s) < 0 || cluster_require_quorum(s, TEXT(s, "replace %s", m->name)) < 0)
-		return -1;
-	if (cluster_is_connected(s, m) || member_flag(cluster_voter(s, m->name), "reachable"))
-		return is_under_way(s, m, "replace")
-			       ? 1
-			       : FAIL_HINT(
-					 &s->error, "in_use",
-					 "Stop its daemon first. To retire a working site, use 'twinshore site drain'.",
-					 "cannot replace %s: it is connected", m->name);
-	EACH(g, json_object_get(s->status, "groups"))
-	{
-		const char *group = member_text(g, "name");
-		bool is_primary = same_text(member_text(g, "primary"), m->name);
-		bool is_peer = same_text(member_text(g, "peer"), m->name) ||
-			       same_text(member_text(g, "second_peer"), m->name);
-
-		if (!is_primary && (!is_peer || member_number(g, "in_sync") != 0))
-			continue;
-		error_set(
-			&s->error, "refused",
-			TEXT(s,
-			     "Bring it back, or see 'twinshore explain %s' for how to continue without it.",
-			     group),
-			member_number(g, "in_sync") == 0
-				? "cannot replace %s: no running site has a current copy of group %s"
-				: "cannot replace %s: it is still the primary of group %s",
-			m->name, group);
-		return member_number(g, "in_sync") == 0 ? -1 : 0;
-	}
-	return 1;
-}
-
-/* Directories of 0.3.0 and earlier have the certificate only with the machine's files. */
-static int require_certificate(struct session *s, const struct machine *m)
-{
-	if (ca_read(s, m->name, ".pem")[0] != '\0')
-		return 0;
-	return FAIL_HINT(
-		&s->error, "not_found",
-		TEXT(s, "Copy its certificate to %s/%s.pem.", s->ca_dir, m->name),
-		"cannot replace %s: the CA's directory lacks the certificate that must be revoked",
-		m->name);
-}
-
-static int replace(struct session *s, const char *text, const char *zone)
-{
-	struct admission a = {.command = "replace", .replacing = true};
-	const char *address, *before, *old_host;
-	struct machine *m;
-
-	if (zone != NULL && zone[0] != '\0' && !site_name_is_valid(zone))
-		return FAIL(&s->error, "usage",
-			    "invalid --zone '%.80s': use 1 to 32 lowercase letters, digits or '-'",
-			    zone);
-	if (session_open(s) < 0 || (m = parse_name(s, text, &address)) == NULL ||
-	    cluster_open(s, m->name) < 0)
-		return -1;
-	if (m->kind == MACHINE_CLIENT)
-		return client_install(s, m, address, true);
-	/* The quorum drops a voter before it admits the successor. */
-	if (!m->is_member && member_text(m->record, "witness")[0] != '\0') {
-		m->kind = MACHINE_WITNESS;
-		m->is_member = true;
-	}
-	if (address == NULL && member_text(m->record, "address")[0] != '\0')
-		address = TEXT(s, "%s", member_text(m->record, "address"));
-	if (!m->is_member || machine_is_pending(m, "add"))
-		return FAIL_HINT(
-			&s->error, "not_found",
-			"Use 'twinshore machine add' for a new or removed machine.",
-			"cannot replace %s: it is not a site, witness or client of the cluster",
-			m->name);
-	a.plan.machine = m;
-	a.plan.zone = zone != NULL ? zone : known_zone(s, m);
-	a.plan.async = member_flag(cluster_site(s, m->name), "async");
-
-	before = machine_address(s, m, 0);
-	old_host = m->host;
-	if (require_certificate(s, m) < 0 || (address != NULL && parse_address(s, m, address) < 0))
-		return -1;
-	a.plan.moved = !same_text(before, machine_address(s, m, 0)) ||
-		       member_text(m->record, "moved")[0] != '\0';
-	if (!same_text(old_host, m->host))
-		json_object_del(m->record, "ssh");
-	if (session_wait(s, FAILOVER_MS, is_dispensable, m) < 0)
-		return -1;
-	if (zone == NULL && lacks_zone(s, &a))
-		return FAIL_HINT(
-			&s->error, "invalid",
-			"Name it with --zone, or pass --zone '' if it has none.",
-			"cannot replace %s: its zone is not known, and other sites have one",
-			m->name);
-	return prepare(s, &a) < 0 ? -1 : install(s, &a);
-}
-
-int cmd_machine_replace(struct ctl *ctl, int argc, char **argv)
-{
-	struct session s = {ctl};
-	const char *zone = NULL, *repeated, *args[2];
-	const struct opt opts[] = {SERVER_OPTIONS(s, zone, repeated), {NULL}};
-	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
-
-	if (rc != 0)
-		return rc;
-	s.directory = args[0];
-	return session_close(&s, replace(&s, args[1], zone));
 }

@@ -10,26 +10,80 @@
 #include "tools/cmd/ctl/machine.h"
 #include "tools/lib/attach/remote.h"
 
-/* Connected sites come first, in case the list is too long. */
-static const char *site_addresses(struct session *s)
+#define DISTANT_PLACES 2U /* in a list that is too long for all sites */
+
+static const char *add_sites(struct session *s, const char *list, bool async, uint32_t limit,
+			     uint32_t *count)
 {
-	const char *list = "";
-	uint32_t count = 0;
-
 	for (int connected = 1; connected >= 0; connected--) {
-		for (const struct machine *m = s->machines; m != NULL; m = m->next) {
-			const json_t *site = cluster_site(s, m->name);
+		EACH_MACHINE(s, m)
+		{
+			const char *address =
+				TEXT(s, "'%s'", machine_endpoint(s, m, "nbd", PORT_NBD));
 
-			if (site != NULL && m->host[0] != '\0' &&
-			    cluster_is_connected(s, m) == (connected != 0) &&
-			    !member_flag(site, "async") &&
-			    !same_text(member_text(site, "state"), "async") &&
-			    count++ < REMOTE_SITES_MAX)
-				list = TEXT(s, "%s%s'%s'", list, count > 1 ? ", " : "",
-					    machine_address(s, m, PORT_NBD));
+			if (cluster_site(s, m->name) == NULL || m->host[0] == '\0' ||
+			    cluster_is_connected(s, m) != (connected != 0) ||
+			    cluster_is_async(s, m->name) != async || *count >= limit ||
+			    words_have(list, address))
+				continue;
+			list = words_plus(s, list, address);
+			++*count;
 		}
 	}
 	return list;
+}
+
+/* A client that has never attached knows only these, and must find a distant site when the others are lost. */
+static const char *site_addresses(struct session *s)
+{
+	uint32_t count = 0;
+	const char *list = add_sites(s, "", false, REMOTE_SITES_MAX - DISTANT_PLACES, &count);
+
+	list = add_sites(s, list, true, REMOTE_SITES_MAX, &count);
+	return words_shown(s, add_sites(s, list, false, REMOTE_SITES_MAX, &count));
+}
+
+/* The client's other addresses stay, because someone may have chosen them.  A full list loses its last one. */
+static int extend_sites(struct session *s, struct machine *m, const struct machine *site)
+{
+	const char *address = TEXT(s, "'%s'", machine_endpoint(s, site, "nbd", PORT_NBD)),
+		   *list = "";
+	uint32_t count = 0;
+
+	if (machine_identify(s, m) < 0)
+		return -1;
+	EACH(item, yaml_list(s, json_object_get(m->config, "nbd_sites")))
+	{
+		EACH_WORD(s, word, json_is_string(item) ? json_string_value(item) : "")
+		{
+			if (++count < REMOTE_SITES_MAX)
+				list = words_plus(
+					s, list,
+					TEXT(s, "'%.*s'",
+					     (int)strlen(word) - (word[strlen(word) - 1] == ','),
+					     word));
+		}
+	}
+	if (count == 0 || words_have(list, address) ||
+	    (count >= REMOTE_SITES_MAX && !cluster_is_async(s, site->name)) ||
+	    !session_step(s, m, "add the address of %s to its configuration", site->name))
+		return 0;
+	m->probed = false;
+	return remote_run(s, m,
+			  &(struct remote_call){
+				  "set_client_sites", "change the configuration",
+				  WORDS("sites", words_shown(s, words_plus(s, list, address)))});
+}
+
+void clients_learn_site(struct session *s, const struct machine *site)
+{
+	EACH_MACHINE(s, m)
+	{
+		if (m->kind == MACHINE_CLIENT && s->output == NULL && !machine_is_revoked(s, m) &&
+		    extend_sites(s, m, site) < 0)
+			session_warn(s, "%s; add %s to its nbd_sites yourself", s->error.message,
+				     machine_endpoint(s, site, "nbd", PORT_NBD));
+	}
 }
 
 static bool lists(json_t *entries, const char *name)
@@ -99,27 +153,6 @@ static int allow(struct session *s, const struct machine *m)
 			 m->name, absent);
 }
 
-static int check_is_idle(struct session *s, const struct machine *m)
-{
-	for (struct machine *site = s->machines; site != NULL; site = site->next) {
-		const json_t *answer;
-
-		if (cluster_site(s, site->name) == NULL || !cluster_is_connected(s, site))
-			continue;
-		answer = cluster_run(s, site, WORDS("clients"), NULL);
-		if (answer == NULL)
-			return -1;
-		EACH(client, json_object_get(answer, "clients"))
-		{
-			if (same_text(member_text(client, "certificate"), m->name))
-				return FAIL_HINT(&s->error, "in_use", "Detach its volumes first.",
-						 "cannot replace %s: it is connected to %s",
-						 m->name, site->name);
-		}
-	}
-	return 0;
-}
-
 /* `host` is the client's destination for ssh, or NULL. */
 static int choose_destination(struct session *s, struct machine *m, const char *host,
 			      bool replacing)
@@ -141,33 +174,35 @@ static int choose_destination(struct session *s, struct machine *m, const char *
 				 "Choose another name, or use 'twinshore machine replace'.",
 				 "cannot add %s: it is the name of the client at %s", m->name,
 				 known);
-	if (host != NULL)
-		json_object_del(m->record, "ssh");
+
 	m->host = host != NULL ? host : machine_destination(s, m)[0] == '\0' ? m->name : "";
+	if (host != NULL)
+		machine_redirect(s, m);
 	return 0;
 }
 
-static int call_client(struct session *s, struct machine *m, const char *function, bool with_key)
+static int call_client(struct session *s, const struct machine *m, const char *function,
+		       const char *cert, const char *key)
 {
 	const struct remote_call call = {
 		function, "set up the client", WORDS("sites", site_addresses(s)),
 		WORDS("own-ca.pem", s->ca_cert, "ca-crl.pem", ca_read(s, "ca-crl", ".pem"),
-		      "cert.pem", with_key ? ca_read(s, m->name, ".pem") : "", "key.pem",
-		      with_key ? ca_read(s, m->name, ".key") : "")};
+		      "cert.pem", cert, "key.pem", key)};
 
 	return remote_deliver(s, m, &call);
 }
 
-int client_install(struct session *s, struct machine *m, const char *host, bool replacing)
+int client_deliver(struct session *s, const struct machine *m, const char *cert, const char *key)
 {
-	const char *command = replacing ? "replace" : "add";
-	bool keeps_certificate;
+	return call_client(s, m, "install_client", cert, key);
+}
 
-	if (choose_destination(s, m, host, replacing) < 0 ||
-	    (replacing && member_text(m->record, "revoked")[0] == '\0' && check_is_idle(s, m) < 0))
+int client_check(struct session *s, struct machine *m, const char *host, bool replacing)
+{
+	if (choose_destination(s, m, host, replacing) < 0)
 		return -1;
 	if (s->output == NULL && (machine_check_system(s, m, "0.6.0") < 0 ||
-				  call_client(s, m, "check_client", false) < 0))
+				  call_client(s, m, "check_client", "", "") < 0))
 		return -1;
 	if (m->cert[0] != '\0' && !machine_has_own_certificate(m))
 		return FAIL_HINT(
@@ -175,13 +210,29 @@ int client_install(struct session *s, struct machine *m, const char *host, bool 
 			"A machine needs only one name. For a second certificate, use --output.",
 			"cannot add %s: %s is the certificate of another client", m->name,
 			m->cert_path);
+	return 0;
+}
+
+int client_install(struct session *s, struct machine *m, const char *host, bool replacing)
+{
+	const char *command = replacing ? "replace" : "add";
+	bool revokes = replacing && member_text(m->record, "revoked")[0] == '\0', keeps_certificate;
+	struct machine lost = *m;
+
+	lost.login = member_text(m->record, "ssh")[0] != '\0'
+			     ? TEXT(s, "%s", member_text(m->record, "ssh"))
+			     : machine_destination(s, m);
+	if (crl_refuse_withdrawn(s) < 0 || (revokes && holders_check(s, m, &lost) < 0) ||
+	    client_check(s, m, host, replacing) < 0)
+		return -1;
 	keeps_certificate = !replacing && m->cert[0] != '\0' && !machine_is_revoked(s, m) &&
 			    same_text(m->cert, ca_read(s, m->name, ".pem"));
-	if (machine_provide_packages(s, m) < 0 ||
+	if (machine_provide_packages(s, m) < 0 || (revokes && holders_separate(s, m, &lost) < 0) ||
 	    (!keeps_certificate && machine_issue(s, m, command, replacing) < 0))
 		return -1;
 	if (session_step(s, m, "install its certificate and the addresses of the sites") &&
-	    (call_client(s, m, "install_client", !keeps_certificate) < 0 ||
+	    (client_deliver(s, m, keeps_certificate ? "" : ca_read(s, m->name, ".pem"),
+			    keeps_certificate ? "" : ca_read(s, m->name, ".key")) < 0 ||
 	     (s->output == NULL &&
 	      machine_remember(s, m, WORDS("ssh", machine_destination(s, m))) < 0)))
 		return -1;

@@ -14,7 +14,7 @@
 #include "tools/lib/cli/client.h"
 #include "tools/lib/common/child.h"
 
-#define WORDS_MAX 64U
+#define WORDS_MAX (CTL_VALUES_MAX + 16U)
 #define COMMAND_MS (60ULL * MACHINE_MINUTE_MS) /* a backstop; each command has its own timeout */
 
 static json_t *parse_answer(struct session *s, const char *const *words, const char *text)
@@ -59,7 +59,10 @@ static json_t *run_here(struct session *s, const struct machine *site, const cha
 		file = TEXT(s, "./%s", file);
 	for (; words[count] != NULL; count++)
 		all[count] = file != NULL && same_text(words[count], "FILE") ? file : words[count];
-	all[count++] = site != NULL ? TEXT(s, "--on=%s", site->name) : "--cluster";
+	if (site != NULL || (s->as_typed && s->ctl->on != NULL))
+		all[count++] = TEXT(s, "--on=%s", site != NULL ? site->name : s->ctl->on);
+	else
+		all[count++] = !s->as_typed || s->ctl->cluster ? "--cluster" : "--no-cluster";
 	for (size_t i = 0; i < ARRAY_COUNT(passed); i++)
 		for (int at = 0;
 		     count + 8 < WORDS_MAX && (value = ctl_next(s->ctl, passed[i], &at)) != NULL;)
@@ -74,7 +77,7 @@ json_t *cluster_run(struct session *s, struct machine *site, const char *const *
 
 	s->refusal = NULL;
 	if (s->direct)
-		return run_here(s, site, words, file);
+		return run_here(s, site != NULL ? site : s->via, words, file);
 	site = site != NULL ? site : s->entry;
 	for (size_t i = 0; words[i] != NULL; i++)
 		line = TEXT(s, "%s %s", line, shell_quote(s, words[i]));
@@ -90,6 +93,39 @@ json_t *cluster_run(struct session *s, struct machine *site, const char *const *
 	return parse_answer(s, words, remote_fact(s, "json"));
 }
 
+/* A distant site outside the quorum cannot describe the cluster, but it knows its links and its own groups. */
+static json_t *survey_from_outside(struct session *s)
+{
+	json_t *sites =
+		json_object_get(cluster_run(s, NULL, WORDS("settings", "list"), NULL), "sites");
+	struct machine self = {.name = member_text(json_array_get(sites, 0), "name")};
+	json_t *status = sites != NULL ? cluster_run(s, s->direct ? &self : NULL,
+						     WORDS("status", "--no-cluster"), NULL)
+				       : NULL;
+
+	EACH(site, sites)
+	{
+		if (!same_text(member_text(site, "state"), "down"))
+			json_object_set_new(
+				site, "state",
+				json_string(same_text(member_text(site, "name"), self.name)
+						    ? "async"
+						    : "up"));
+	}
+	EACH(g, json_object_get(status, "groups"))
+	{
+		json_object_set_new(
+			g, "in_sync",
+			json_integer(!same_text(
+				member_text(item_named(sites, member_text(g, "primary")), "state"),
+				"down")));
+	}
+	json_object_set(status, "sites", sites);
+	json_object_set_new(status, "partial", json_true());
+	json_object_set_new(status, "quorum", json_pack("{ss}", "authority", "site"));
+	return status;
+}
+
 int cluster_survey(struct session *s)
 {
 	size_t height;
@@ -101,6 +137,8 @@ int cluster_survey(struct session *s)
 	status = cluster_run(s, NULL, WORDS("status", "--cluster"), NULL);
 	if (status != NULL)
 		quorum = cluster_run(s, NULL, WORDS("quorum", "status"), NULL);
+	else if (ts_error_is(&s->error, "unsupported"))
+		quorum = status = survey_from_outside(s);
 	if (quorum != NULL) {
 		json_decref(s->status);
 		json_decref(s->quorum);
@@ -154,10 +192,41 @@ bool cluster_is_connected(const struct session *s, const struct machine *m)
 	       !same_text(member_text(site, "state"), "unknown");
 }
 
+bool cluster_has_authority(const struct session *s, const char *kind)
+{
+	return same_text(member_text(s->quorum, "authority"), kind);
+}
+
+/* The status of 0.6.0 has only the state. */
+bool cluster_is_async(const struct session *s, const char *name)
+{
+	return member_flag(cluster_site(s, name), "async") ||
+	       same_text(member_text(cluster_site(s, name), "state"), "async");
+}
+
+struct machine *cluster_other_voter(struct session *s, const struct machine *except)
+{
+	for (struct machine *m = s->machines; m != NULL; m = m->next)
+		if (m != except && cluster_site(s, m->name) != NULL && cluster_is_connected(s, m) &&
+		    member_flag(cluster_voter(s, m->name), "vote"))
+			return m;
+	return NULL;
+}
+
 int cluster_require_quorum(struct session *s, const char *purpose)
 {
-	if (member_flag(s->status, "confirmed") &&
-	    !same_text(member_text(s->quorum, "authority"), "site"))
+	if (member_flag(s->status, "partial"))
+		return FAIL_HINT(&s->error, "no_quorum",
+				 "Start the other sites, or use 'twinshore machine replace'.",
+				 "cannot %s: only the distant site %s answers", purpose,
+				 member_text(s->status, "site"));
+	if (cluster_has_authority(s, "site"))
+		return FAIL_HINT(
+			&s->error, "no_quorum",
+			"Without one, edit the sites' files; see ADDING AND REMOVING SITES in twinshore(7).",
+			"cannot %s: %s has no quorum in its configuration", purpose,
+			member_text(s->status, "site"));
+	if (member_flag(s->status, "confirmed"))
 		return 0;
 	return FAIL_HINT(
 		&s->error, "no_quorum",
@@ -165,7 +234,24 @@ int cluster_require_quorum(struct session *s, const char *purpose)
 		"cannot %s: the cluster has no quorum", purpose);
 }
 
-/* A site that has a quorum, or else any that answers. */
+/* An old copy of the CA's directory may know none of the present sites. */
+static struct machine *find_unknown_entry(struct session *s)
+{
+	const char *text;
+
+	for (int at = 0; s->output == NULL && (text = ctl_next(s->ctl, "--ssh", &at)) != NULL;) {
+		const char *name = TEXT(s, "%.*s", (int)strcspn(text, "="), text);
+
+		if (!site_name_is_valid(name) || ca_read(s, name, ".pem")[0] != '\0')
+			continue;
+		s->entry = machine_named(s, name);
+		if (cluster_survey(s) == 0)
+			return s->entry;
+	}
+	return NULL;
+}
+
+/* A site that has a quorum, or else one that waits for it, or else any that answers. */
 static int find_entry(struct session *s, const char *avoid)
 {
 	struct machine *answered = NULL;
@@ -178,7 +264,8 @@ static int find_entry(struct session *s, const char *avoid)
 			continue;
 		s->entry = m;
 		if (cluster_survey(s) == 0) {
-			answered = m;
+			if (answered == NULL || !member_flag(s->status, "partial"))
+				answered = m;
 			if (member_flag(s->status, "confirmed"))
 				return 0;
 		} else if (!tried) {
@@ -186,9 +273,9 @@ static int find_entry(struct session *s, const char *avoid)
 			tried = true;
 		}
 	}
-	s->entry = answered;
-	if (answered != NULL)
-		return 0;
+	s->entry = answered != NULL ? answered : find_unknown_entry(s);
+	if (s->entry != NULL)
+		return cluster_survey(s);
 	if (s->output != NULL)
 		return FAIL_HINT(
 			&s->error, "unreachable",
@@ -236,21 +323,40 @@ static int reach(struct session *s, const char *avoid)
 	return 0;
 }
 
-int cluster_open(struct session *s, const char *avoid)
+bool cluster_is_direct(struct session *s)
 {
 	const struct ts_options own = client_options(s->ctl);
 
+	return own.tls_ca != NULL && own.tls_cert != NULL &&
+	       strstr(session_read(s, own.tls_ca), s->ca_cert) != NULL;
+}
+
+/* The program at a site of 0.7.0 cannot list the records. */
+static int merge_records(struct session *s)
+{
+	if (records_merge(s) == 0)
+		return 0;
+	if (!ts_error_is(&s->error, "usage") && !ts_error_is(&s->error, "unsupported"))
+		return -1;
+	session_warn(
+		s,
+		"%s is too old to compare %s with the cluster; use only the newest copy of that directory",
+		member_text(s->status, "site"), s->ca_dir);
+	return 0;
+}
+
+int cluster_open(struct session *s, const char *avoid)
+{
 	machines_load(s);
-	s->direct = own.tls_ca != NULL && own.tls_cert != NULL &&
-		    strstr(session_read(s, own.tls_ca), s->ca_cert) != NULL;
-	if (reach(s, avoid) < 0)
+	s->direct = cluster_is_direct(s);
+	if (reach(s, avoid) < 0 || merge_records(s) < 0)
 		return -1;
 	EACH(site, json_object_get(s->status, "sites"))
 	{
 		struct machine *m = mark_member(s, member_text(site, "name"), MACHINE_SITE);
 
 		/* The others may forget the zone of a dead site when they restart. */
-		if (cluster_is_connected(s, m) &&
+		if (cluster_is_connected(s, m) && !member_flag(s->status, "partial") &&
 		    machine_remember(s, m, WORDS("zone", member_text(site, "zone"))) < 0)
 			return -1;
 	}
@@ -260,6 +366,18 @@ int cluster_open(struct session *s, const char *avoid)
 
 		if (cluster_voter(s, name) != NULL && cluster_site(s, name) == NULL)
 			mark_member(s, name, MACHINE_WITNESS);
+	}
+	EACH_MACHINE(s, m)
+	{
+		/* A distant site does not know the quorum of the others. */
+		if (member_flag(s->status, "partial") &&
+		    same_text(member_text(m->record, "role"), "witness") &&
+		    !machine_is_revoked(s, m))
+			mark_member(s, m->name, MACHINE_WITNESS);
+		if (m->is_member &&
+		    machine_remember(
+			    s, m, WORDS("role", m->kind == MACHINE_SITE ? "site" : "witness")) < 0)
+			return -1;
 	}
 	return machines_check_logins(s);
 }

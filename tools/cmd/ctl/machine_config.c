@@ -6,7 +6,8 @@
  * it, such as timers and client access, except those that belong to one machine.  Hooks are among these,
  * because they run programs.  The stores get the model's present sizes.  The new site has `join: true` in
  * place of the lists of members, and learns those from the quorum's roster.  Only a successor in a cluster
- * that has no roster keeps the lists.  A witness lists the present voters.
+ * that has no roster keeps the lists.  A witness lists the present voters.  machine_restore.c then corrects
+ * a successor's stores and keys.
  */
 #include <stdlib.h>
 #include <strings.h>
@@ -14,61 +15,18 @@
 
 #include "engine/base/size.h"
 #include "engine/base/version.h"
-#include "engine/config/config.h"
-#include "engine/config/config_yaml.h"
+#include "engine/config/config_table.h"
+#include "engine/config/config_tree.h"
 #include "engine/os/posix/address_input.h"
 #include "tools/cmd/ctl/machine.h"
 
-#define DEPTH_MAX 5U
 #define STORE_BYTES_MIN (64U << 20)
+#define STORE_BYTES_DEFAULT (10ULL << 30)
 #define WITNESS_STATE "/var/lib/twinshore-witness"
-
-/* NULL for a null, and for what is nested deeper than any key is. */
-// NOLINTNEXTLINE(misc-no-recursion): bounded by DEPTH_MAX
-static json_t *convert(yaml_document_t *document, const yaml_node_t *node, uint32_t depth)
-{
-	struct config_pairs pairs;
-	json_t *result;
-
-	if (node == NULL || depth > DEPTH_MAX || config_yaml_is_null(node))
-		return NULL;
-	if (node->type == YAML_SCALAR_NODE)
-		return json_string((const char *)node->data.scalar.value);
-	if (node->type == YAML_SEQUENCE_NODE) {
-		result = json_array();
-		for (const yaml_node_item_t *id = node->data.sequence.items.start;
-		     id < node->data.sequence.items.top; id++)
-			json_array_append_new(result, convert(document,
-							      yaml_document_get_node(document, *id),
-							      depth + 1));
-		return result;
-	}
-	if (config_yaml_pairs(document, node, &pairs) != NULL)
-		return NULL;
-	result = json_object();
-	for (uint32_t i = 0; i < pairs.count; i++)
-		if (pairs.keys[i]->type == YAML_SCALAR_NODE)
-			json_object_set_new(result, (const char *)pairs.keys[i]->data.scalar.value,
-					    convert(document, pairs.values[i], depth + 1));
-	return result;
-}
 
 json_t *yaml_tree(struct session *s, const char *text)
 {
-	yaml_document_t document;
-	yaml_parser_t parser;
-	json_t *tree = NULL;
-
-	if (yaml_parser_initialize(&parser) != 0) {
-		yaml_parser_set_input_string(&parser, (const unsigned char *)text, strlen(text));
-		if (yaml_parser_load(&parser, &document) != 0) {
-			tree = session_keep(
-				s, convert(&document, yaml_document_get_root_node(&document), 0));
-			yaml_document_delete(&document);
-		}
-		yaml_parser_delete(&parser);
-	}
-	return json_is_object(tree) ? tree : session_keep(s, json_object());
+	return session_keep(s, config_tree_parse(text, strlen(text)));
 }
 
 const char *yaml_text(const json_t *tree, const char *section, const char *key)
@@ -108,7 +66,7 @@ static void print_item(FILE *out, json_t *item)
 	fputs(json_object_size(item) != 0 ? "}\n" : "\n", out);
 }
 
-// NOLINTNEXTLINE(misc-no-recursion): bounded by DEPTH_MAX
+// NOLINTNEXTLINE(misc-no-recursion): config_tree_parse limits the depth
 static void print_tree(FILE *out, json_t *tree, int indent)
 {
 	const char *key;
@@ -146,23 +104,64 @@ static json_t *section_of(json_t *tree, const char *key)
 	return json_object_get(tree, key);
 }
 
-/* A list key also takes a single value. */
-static json_t *list_of(struct session *s, json_t *value)
+json_t *yaml_list(struct session *s, json_t *value)
 {
 	return json_is_string(value) ? session_keep(s, json_pack("[O]", value)) : value;
 }
 
 /* A machine's own host name often resolves to a loopback address, so it is not used for listening. */
-static const char *listener(struct session *s, struct server_plan *plan, const char *host, int port)
+const char *listening_host(struct session *s, const char *host)
 {
-	struct machine place = {.host = host, .port_offset = plan->machine->port_offset};
-	struct address parsed;
+	struct address a;
 
-	if (address_parse(machine_address(s, &place, port), &parsed) < 0 || !parsed.numeric ||
-	    address_may_be_translated(&parsed))
-		place.host = "0.0.0.0";
-	plan->ports = TEXT(s, "%s%d\n", plan->ports, port + place.port_offset);
-	return machine_address(s, &place, port);
+	return address_parse(machine_address(s, &(struct machine){.host = host}, PORT_NBD), &a) <
+				       0 ||
+			       !a.numeric || address_may_be_translated(&a)
+		       ? "0.0.0.0"
+		       : host;
+}
+
+static const char *listener(struct session *s, const struct server_plan *plan, const char *host,
+			    int port)
+{
+	return machine_address(s, &(struct machine){.host = listening_host(s, host)},
+			       port + plan->machine->port_offset);
+}
+
+static bool is_wildcard(const char *host)
+{
+	return host[strspn(host, ":.0")] == '\0';
+}
+
+/* For a listener of the model in another network: the machine's further address that is most like it. */
+static const char *counterpart_host(struct session *s, const struct server_plan *plan,
+				    const struct address *a)
+{
+	const struct machine *m = plan->machine;
+	const char *further = words_minus(s, m->addresses, m->host), *best = NULL;
+	size_t best_bytes = 0;
+
+	if (same_text(a->host, plan->model->host))
+		return m->host;
+	if (address_is_loopback(a) || is_wildcard(a->host))
+		return is_wildcard(a->host) && further[0] == '\0' ? m->host : a->host;
+	EACH_WORD(s, host, further)
+	{
+		size_t bytes = 0;
+
+		while (host[bytes] != '\0' && host[bytes] == a->host[bytes])
+			bytes++;
+		if (best == NULL || bytes > best_bytes) {
+			best = host;
+			best_bytes = bytes;
+		}
+	}
+	if (best == NULL && m->report == NULL)
+		session_warn(
+			s,
+			"%s also listens at %s; name the address of %s in that network with --address",
+			plan->model->name, a->host, m->name);
+	return best != NULL ? best : m->host;
 }
 
 /* The new machine's counterpart of one of the model's listeners. */
@@ -175,11 +174,7 @@ static const char *counterpart(struct session *s, struct server_plan *plan, cons
 	if (text[0] == '\0' || address_complete(text, default_port, true, complete) < 0 ||
 	    address_parse(complete, &a) < 0 || a.is_unix)
 		return text;
-	return listener(s, plan,
-			address_is_loopback(&a) && !same_text(a.host, plan->model->host)
-				? a.host
-				: plan->machine->host,
-			a.port - plan->model->port_offset);
+	return listener(s, plan, counterpart_host(s, plan, &a), a.port - plan->model->port_offset);
 }
 
 static void move_listeners(struct session *s, struct server_plan *plan, json_t *config)
@@ -188,7 +183,7 @@ static void move_listeners(struct session *s, struct server_plan *plan, json_t *
 
 	set_text(config, "admin_listen",
 		 counterpart(s, plan, member_text(config, "admin_listen"), PORT_ADMIN));
-	EACH(item, list_of(s, json_object_get(nbd, "listen")))
+	EACH(item, yaml_list(s, json_object_get(nbd, "listen")))
 	{
 		json_t *own = session_keep(
 			s, json_string(counterpart(
@@ -205,6 +200,18 @@ static void move_listeners(struct session *s, struct server_plan *plan, json_t *
 	}
 	if (json_array_size(moved) != 0)
 		json_object_set(nbd, "listen", moved);
+	EACH_WORD(s, host,
+		  plan->former_host == NULL && json_array_size(moved) != 0
+			  ? words_minus(s, plan->machine->addresses, plan->machine->host)
+			  : "")
+	{
+		const char *all = session_own(s, json_dumps(moved, 0)),
+			   *own = listener(s, plan, host, PORT_NBD);
+
+		if (strstr(all, "\"0.0.0.0:") == NULL && !is_wildcard(listening_host(s, host)) &&
+		    strstr(all, TEXT(s, "\"%.*s", (int)(strrchr(own, ':') + 1 - own), own)) == NULL)
+			json_array_append_new(moved, json_string(own));
+	}
 	set_text(section_of(config, "replication"), "listen",
 		 listener(s, plan, plan->machine->host, PORT_REPLICATION));
 }
@@ -234,7 +241,7 @@ static void drop_own_keys(struct session *s, const struct server_plan *plan, jso
 					    ? json_object_get(config, keys[i].section)
 					    : config,
 				    keys[i].key) == 0 &&
-		    keys[i].mention)
+		    keys[i].mention && (plan->former_host == NULL || plan->machine->report == NULL))
 			session_warn(
 				s, "%s has the key %s, which is not copied; set it at %s yourself",
 				plan->model->name, keys[i].key, plan->machine->name);
@@ -278,21 +285,43 @@ static int add_store(struct session *s, struct server_plan *plan, json_t *paths,
 	else if (bytes == 0)
 		return FAIL_HINT(&s->error, "failed",
 				 "Pass --store-size, or choose another site with --like.",
-				 "cannot tell the size of %s at %s", path, plan->model->name);
+				 "cannot tell the size of %s", path);
 	plan->stores = TEXT(s, "%s%llu %s\n", plan->stores, (unsigned long long)bytes, path);
 	return 0;
 }
 
-static int plan_stores(struct session *s, struct server_plan *plan, json_t *config)
+static bool is_new_site(struct session *s, const char *name)
 {
-	json_t *paths = session_keep(s, json_array()),
-	       *stores = stores_of(s, machine_named(s, plan->model->name));
-	const char *path;
-	int rc = stores != NULL ? 0 : -1;
+	const char *text;
+
+	for (const char *const *option = WORDS("--site", "--async"); *option != NULL; option++)
+		for (int at = 0; (text = ctl_next(s->ctl, *option, &at)) != NULL;)
+			if (starts_with(text, TEXT(s, "%s=", name)))
+				return true;
+	return false;
+}
+
+/* `stores` are the default.  --store takes [SITE=]PATH. */
+static int plan_stores(struct session *s, struct server_plan *plan, json_t *config, json_t *stores)
+{
+	const char *path, *own = TEXT(s, "%s=", plan->machine->name);
+	json_t *paths = session_keep(s, json_array());
+	uint64_t bytes = (uint64_t)member_number(json_array_get(stores, 0), "size");
+	bool has_own;
+	int rc = 0;
 
 	for (int at = 0; rc == 0 && (path = ctl_next(s->ctl, "--store", &at)) != NULL;)
-		rc = add_store(s, plan, paths, path,
-			       (uint64_t)member_number(json_array_get(stores, 0), "size"));
+		if (starts_with(path, own))
+			rc = add_store(s, plan, paths, path + strlen(own), bytes);
+	has_own = json_array_size(paths) != 0;
+	for (int at = 0; rc == 0 && (path = ctl_next(s->ctl, "--store", &at)) != NULL;) {
+		const char *name = TEXT(s, "%.*s", (int)strcspn(path, "="), path);
+
+		if (path[0] == '/' ? !has_own
+				   : !starts_with(path, own) &&
+					     (strchr(path, '=') == NULL || !is_new_site(s, name)))
+			rc = add_store(s, plan, paths, path, bytes);
+	}
 	if (json_array_size(paths) != 0)
 		stores = NULL;
 	EACH(store, stores)
@@ -301,6 +330,8 @@ static int plan_stores(struct session *s, struct server_plan *plan, json_t *conf
 			rc = add_store(s, plan, paths, member_text(store, "path"),
 				       (uint64_t)member_number(store, "size"));
 	}
+	if (json_array_size(paths) != 1)
+		json_object_del(config, "store");
 	if (json_array_size(paths) == 1)
 		json_object_set(config, "store", json_array_get(paths, 0));
 	else
@@ -308,7 +339,7 @@ static int plan_stores(struct session *s, struct server_plan *plan, json_t *conf
 	return rc;
 }
 
-static bool is_true(const char *text)
+bool yaml_is_true(const char *text)
 {
 	return strcasecmp(text, "true") == 0 || strcasecmp(text, "yes") == 0 ||
 	       strcasecmp(text, "on") == 0;
@@ -323,11 +354,11 @@ static bool has_roster(const struct session *s, const struct server_plan *plan)
 	{
 		if (cluster_site(s, member_text(site, "name")) != NULL)
 			listed++;
-		else if (!is_true(member_text(site, "retired")))
+		else if (!yaml_is_true(member_text(site, "retired")))
 			return true;
 	}
 	return listed != json_array_size(json_object_get(s->status, "sites")) ||
-	       is_true(member_text(plan->model->config, "join")) ||
+	       yaml_is_true(member_text(plan->model->config, "join")) ||
 	       json_array_size(json_object_get(s->quorum, "followers")) != 0 ||
 	       member_number(cluster_voter(s, plan->machine->name), "id") > CONFIG_MEMBERS_MAX;
 }
@@ -339,7 +370,7 @@ static void update_members(const struct session *s, json_t *members)
 	{
 		const char *name = member_text(member, "name");
 
-		EACH(voter, json_object_get(s->quorum, "members"))
+		EACH(voter, s->lacks_quorum ? NULL : json_object_get(s->quorum, "members"))
 		{
 			if (cluster_voter(s, name) == NULL && cluster_site(s, name) == NULL &&
 			    item_named(members, member_text(voter, "name")) == NULL)
@@ -399,18 +430,26 @@ static int build_site(struct session *s, struct server_plan *plan, json_t *confi
 {
 	json_t *inherited = session_keep(s, json_deep_copy(plan->model->config)), *quorum;
 	struct machine *m = plan->machine;
+	json_t *stores = stores_of(s, cluster_is_connected(s, plan->model)
+					      ? machine_named(s, plan->model->name)
+					      : machine_named(s, member_text(s->status, "site")));
 	const json_t *listed = item_named(json_object_get(inherited, "sites"), m->name);
 
-	m->is_distant = cluster_site(s, m->name) != NULL && is_true(member_text(listed, "async")) &&
+	if (stores == NULL || (s->lacks_quorum && json_object_get(inherited, "quorum") == NULL &&
+			       restore_quorum(s, plan, inherited) < 0))
+		return -1;
+	m->is_distant = cluster_site(s, m->name) != NULL &&
+			yaml_is_true(member_text(listed, "async")) &&
 			cluster_voter(s, m->name) == NULL && cluster_follower(s, m->name) == NULL &&
 			item_named(json_object_get(json_object_get(inherited, "quorum"), "members"),
 				   m->name) == NULL;
+	m->is_distant |= s->lacks_quorum && json_object_get(inherited, "quorum") == NULL;
 	set_text(config, "site", m->name);
 	set_text(config, "zone", plan->zone);
-	plan->joins = !m->is_distant &&
+	plan->joins = !m->is_distant && !s->lacks_quorum &&
 		      (cluster_site(s, m->name) == NULL || plan->moved || has_roster(s, plan));
 	set_text(config, "join", plan->joins ? "true" : "");
-	if (plan_stores(s, plan, config) < 0)
+	if (plan_stores(s, plan, config, restore_stores(s, plan, stores)) < 0)
 		return -1;
 	drop_own_keys(s, plan, inherited);
 	json_object_update(config, inherited);
@@ -433,7 +472,6 @@ static int build_site(struct session *s, struct server_plan *plan, json_t *confi
 	}
 	if (member_text(quorum, "state")[0] == '\0')
 		set_text(quorum, "state", "/var/lib/twinshore/quorum");
-	plan->state = member_text(quorum, "state");
 	list_contacts(s, plan, quorum);
 	set_text(quorum, "listen", listener(s, plan, plan->machine->host, PORT_QUORUM));
 	return 0;
@@ -470,7 +508,7 @@ static void build_witness(struct session *s, struct server_plan *plan, json_t *c
 	json_t *quorum;
 
 	set_text(config, "name", plan->machine->name);
-	set_text(config, "state", plan->state = WITNESS_STATE);
+	set_text(config, "state", WITNESS_STATE);
 	quorum = section_of(config, "quorum");
 	set_text(quorum, "listen", listener(s, plan, plan->machine->host, PORT_QUORUM));
 	json_object_set_new(quorum, "members", list_members(s, plan->machine));
@@ -480,15 +518,63 @@ static void build_witness(struct session *s, struct server_plan *plan, json_t *c
 				    json_deep_copy(json_object_get(plan->model->config, *key)));
 }
 
-int server_plan_build(struct session *s, struct server_plan *plan)
+/* Derives what the machine must provide from its configuration. */
+static int complete_plan(struct session *s, struct server_plan *plan, json_t *config)
 {
-	json_t *config = session_keep(s, json_object()), *tls;
 	char *text = NULL, complete[ADDRESS_BYTES_MAX + 1];
-	struct address address;
+	const struct config_row *row;
+	struct address a;
 	size_t bytes;
 	FILE *out;
 
-	plan->state = plan->ports = plan->stores = "";
+	plan->tree = config;
+	plan->state =
+		yaml_text(config, plan->machine->kind == MACHINE_SITE ? "quorum" : NULL, "state");
+	plan->ports = plan->hosts = "";
+	for (uint32_t i = 0; (row = config_row_at(i)) != NULL; i++) {
+		const char *path = TEXT(s, "%.*s", (int)strcspn(row->path, "["), row->path);
+
+		EACH(item, strstr(path, "listen") != NULL
+				   ? yaml_list(s, config_tree_get(config, path))
+				   : NULL)
+		{
+			if (address_complete(json_string_value(item), (uint16_t)row->min, true,
+					     complete) < 0 ||
+			    address_parse(complete, &a) < 0 || a.is_unix)
+				continue;
+			plan->ports = TEXT(s, "%s%d\n", plan->ports, a.port);
+			plan->hosts = words_plus(s, plan->hosts, is_wildcard(a.host) ? "" : a.host);
+		}
+	}
+	out = open_memstream(&text, &bytes);
+	if (out == NULL)
+		return FAIL(&s->error, "no_memory", "out of memory");
+	fputs("# Created by 'twinshore machine'. See twinshored.yaml(5).\n", out);
+	print_tree(out, config, 0);
+	fclose(out);
+	plan->config = region_own(&s->memory, text, free);
+	return 0;
+}
+
+int server_plan_found(struct session *s, struct server_plan *plan, const char *config)
+{
+	json_t *tree = yaml_tree(s, config);
+	json_t *stores = session_keep(s, json_pack("[{sssI}]", "path", member_text(tree, "store"),
+						   "size", (json_int_t)STORE_BYTES_DEFAULT));
+
+	plan->stores = plan->mounts = "";
+	if (plan->machine->kind == MACHINE_SITE && plan_stores(s, plan, tree, stores) < 0)
+		return -1;
+	return complete_plan(s, plan, tree);
+}
+
+int server_plan_build(struct session *s, struct server_plan *plan)
+{
+	json_t *config = session_keep(s, json_object()), *tls;
+	char complete[ADDRESS_BYTES_MAX + 1];
+	struct address address;
+
+	plan->stores = plan->mounts = "";
 	if (address_complete(yaml_text(plan->model->config, "replication", "listen"),
 			     PORT_REPLICATION, true, complete) == 0 &&
 	    address_parse(complete, &address) == 0)
@@ -496,6 +582,9 @@ int server_plan_build(struct session *s, struct server_plan *plan)
 	if (plan->machine->kind == MACHINE_WITNESS)
 		build_witness(s, plan, config);
 	else if (build_site(s, plan, config) < 0)
+		return -1;
+	if (plan->machine->kind == MACHINE_WITNESS && s->lacks_quorum &&
+	    restore_quorum(s, plan, config) < 0)
 		return -1;
 	set_text(section_of(config, "metrics"), "listen",
 		 counterpart(s, plan, yaml_text(config, "metrics", "listen"), PORT_METRICS));
@@ -505,14 +594,8 @@ int server_plan_build(struct session *s, struct server_plan *plan)
 	set_text(tls, "key", TEXT(s, "/etc/twinshore/%s.key", plan->machine->name));
 	if (ca_read(s, "ca-crl", ".pem")[0] != '\0' || plan->revokes)
 		set_text(tls, "crl", "/etc/twinshore/ca-crl.pem");
-	out = open_memstream(&text, &bytes);
-	if (out == NULL)
-		return FAIL(&s->error, "no_memory", "out of memory");
-	fputs("# Created by 'twinshore machine'. See twinshored.yaml(5).\n", out);
-	print_tree(out, config, 0);
-	fclose(out);
-	plan->config = region_own(&s->memory, text, free);
-	return 0;
+	restore_keys(s, plan, config);
+	return complete_plan(s, plan, config);
 }
 
 /* Without SSH, the model's file is a copy.  The cluster still supplies all that it can report. */
@@ -541,7 +624,7 @@ static int read_copy(struct session *s, struct machine *model, const char *path)
 }
 
 /* The site with the most space, so that the new one can take any copy; if equal, one in the same zone. */
-static struct machine *largest_site(struct session *s, const struct server_plan *plan)
+static struct machine *largest_site(struct session *s, const struct server_plan *plan, bool async)
 {
 	struct machine *best = NULL;
 	int64_t best_score = -1;
@@ -551,7 +634,7 @@ static struct machine *largest_site(struct session *s, const struct server_plan 
 		int64_t score = same_text(member_text(site, "zone"), plan->zone) ? 1 : 0;
 
 		if (site == NULL || m == plan->machine || !cluster_is_connected(s, m) ||
-		    same_text(member_text(site, "state"), "async"))
+		    cluster_is_async(s, m->name) != async)
 			continue;
 		EACH(store, stores_of(s, m))
 		{
@@ -579,11 +662,14 @@ int server_plan_choose_model(struct session *s, struct server_plan *plan)
 			"--output needs --like FILE, with a copy of a running site's twinshored.yaml");
 	plan->model = like != NULL && cluster_site(s, like) != NULL ? machine_named(s, like) : NULL;
 	if (like == NULL)
-		plan->model = largest_site(s, plan);
-	if (plan->model == NULL || plan->model == plan->machine ||
-	    !cluster_is_connected(s, plan->model))
+		plan->model = largest_site(s, plan, false);
+	if (like == NULL && plan->model == NULL)
+		plan->model = largest_site(s, plan, true);
+	if (plan->model == NULL || (file == NULL && (plan->model == plan->machine ||
+						     !cluster_is_connected(s, plan->model))))
 		return FAIL_HINT(
-			&s->error, "not_found", "'twinshore status --cluster' lists the sites.",
+			&s->error, "not_found",
+			"Name one with --like. 'twinshore status --cluster' lists the sites.",
 			"cannot configure %s: %s is not another running site, or its configuration",
 			plan->machine->name,
 			file != NULL   ? file

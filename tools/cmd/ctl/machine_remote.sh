@@ -100,6 +100,7 @@ version_of() {
 probe() {
 	date +%s | fact time
 	version_of "${service:-twinshore}" | fact version
+	uname -n | sed 's/\..*//' | fact hostname
 	config_file | fact file
 	[ ! -e "$(config_file)" ] || fact config <"$(config_file)"
 	[ "$service" != twinshored ] || twinshored --check 2>/dev/null | sed -n 's/^ *prefix:/prefix:/p' | fact prefix
@@ -112,6 +113,18 @@ from_home() {
 read_certificates() {
 	[ ! -e "$(from_home "$ca")" ] || fact ca <"$(from_home "$ca")"
 	[ ! -e "$(from_home "$cert")" ] || fact cert <"$(from_home "$cert")"
+}
+
+# The key proves that the machine holds the certificate.  An interrupted replace_pair has moved only the key.
+read_certificate_holder() {
+	[ -e "$key.new" ] || [ ! -e "$cert.new" ] || cert=$cert.new
+	{
+		sed -n '/|--/{s/.* //; h}; /32 host LOCAL/{g; p}' /proc/net/fib_trie
+		[ ! -e /proc/net/if_inet6 ] || cut -d ' ' -f 1 /proc/net/if_inet6
+	} | tr '\n' ' ' | fact addresses
+	for file in "$etc"/*.key; do basename "$file" .key; done | tr '\n' ' ' | fact servers
+	fact cert <"$cert"
+	[ ! -e "$key" ] || fact key <"$key"
 }
 
 run_command() {
@@ -131,13 +144,14 @@ install_release() {
 }
 
 check_address() {
-	[ -z "$public" ] || return 0 # it may be translated
+	advice="Correct the address, or the login that --ssh names."
+	[ "$host" = "$main_host" ] || advice="Configure that address, or name the one that replaces it with --address $host=NEW."
 	case $host in
 	*:*) grep -qs "^$host_hex " /proc/net/if_inet6 ;;
 	127.*) ;;
 	*[!0-9.]*) getent ahosts "$host" >/dev/null || fail "the name $host does not resolve there" ;;
 	*) grep -A 2 -x -- " *|-- $host" /proc/net/fib_trie | sed -n '2,${/|--/q;p}' | grep -q '/32 host LOCAL' ;;
-	esac || fail "the machine does not have the address $host" "Correct the address, or the login that --ssh names."
+	esac || fail "the machine does not have the address $host" "$advice"
 }
 
 check_ports() {
@@ -190,7 +204,34 @@ check_content() {
 	fi
 }
 
+# A new store must not land on the system disk because the data disk is not mounted yet.
+check_mounts() {
+	while read -r mount && read -r store; do
+		[ -s "$store" ] || mountpoint -q "$mount" ||
+			fail "$store was on a filesystem of its own, and nothing is mounted at $mount" \
+				"Mount the data disk there, also in /etc/fstab, or name the place of the store with --store."
+	done <<-END
+		$mounts
+	END
+}
+
+list_copies() {
+	while read -r _ store; do
+		[ -b "$store" ] || [ -s "$store" ] || continue
+		if ! have twinshore; then
+			echo yes | fact unread
+		elif found=$(twinshore --json store inspect "$store" superblock floors groups 2>/dev/null </dev/null); then
+			printf '%s,\n' "$found" | fact json
+		elif systemctl is-active --quiet "$service"; then
+			fail "$service is using $store" "Stop it, and repeat this command."
+		fi
+	done <<-END
+		$stores
+	END
+}
+
 check_stores() {
+	check_mounts
 	needed=0
 	while read -r bytes store; do
 		[ -n "$store" ] || continue
@@ -235,11 +276,24 @@ check_server() {
 		[ -n "$replacing" ] && config_is_ours ||
 			fail "$(config_file) exists" "If the machine has left its cluster, delete that file and the store."
 	fi
-	check_address
+	while read -r host host_hex; do
+		[ -z "$host" ] || check_address
+	done <<-END
+		$hosts
+	END
 	# The member's own daemon holds the ports and the stores.
 	! systemctl is-active --quiet "$service" || [ -z "$replacing$resuming" ] || return 0
 	check_ports
 	check_stores
+}
+
+# On a new system, the service user can have another number than the one that owns a surviving store.
+adopt_store() {
+	former=$(stat -L -c %u "$store")
+	[ "$former" = 0 ] || chown --from="$former" "$user:" "$dir"
+	for file in "$store".* "$state"; do
+		[ ! -e "$file" ] || chown -R -h --from="$former" "$user:" "$file"
+	done
 }
 
 create_stores() {
@@ -252,6 +306,7 @@ create_stores() {
 		fi
 		dir=$(dirname "$store")
 		[ -d "$dir" ] || install -d -m 700 -o "$user" -g "$user" "$dir"
+		[ ! -s "$store" ] || adopt_store
 		runuser -u "$user" -- test -w "$dir" </dev/null ||
 			fail "$dir is not writable by the user $user" "Change its owner, and repeat this command."
 		if [ ! -s "$store" ]; then
@@ -283,6 +338,8 @@ forget_membership() {
 	set_aside "/var/lib/twinshore/$name.sites"
 	while read -r _ store; do
 		[ -z "$store" ] || set_aside "$store.sites"
+		# The site's files may have been lost with another disk.
+		[ ! -L "$store.site" ] || [ -e "$(readlink "$store.site").taken" ] || [ -e "$(readlink "$store.site").authority" ] || rm "$store.site"
 	done <<-END
 		$stores
 	END
@@ -321,6 +378,11 @@ withdraw_server() {
 	forget_membership
 }
 
+retire_server() {
+	must systemctl disable --now "$service"
+	set_aside "$(config_file)"
+}
+
 check_client() {
 	dir=$etc/client
 	if [ -e $dir/ca-cert.pem ] && ! grep -qF "$(sed -n 2p own-ca.pem)" $dir/ca-cert.pem; then
@@ -334,11 +396,22 @@ install_client() {
 	[ ! -e ca-crl.pem ] || put ca-crl.pem $dir/ca-crl.pem 600
 	key=$dir/client-key.pem cert=$dir/client-cert.pem
 	[ ! -e key.pem ] || replace_pair
+	set_client_key nbd_certs client
+	set_client_sites
+}
+
+# set_client_key KEY VALUE
+set_client_key() {
 	{
-		[ ! -e $etc/client.yaml ] || sed '/^[^ \t#-]/h; x; /^nbd_/{x; d}; x; $a\' $etc/client.yaml
-		printf 'nbd_certs: client\nnbd_sites: [%s]\n' "$sites"
+		[ ! -e $etc/client.yaml ] ||
+			sed '1s/^\xEF\xBB\xBF//; /^[^ \t\r#-]/h; x; /^["'\'']\?'"$1"'\b/{x; d}; x; /^\.\.\.\s*$/d; $a\' $etc/client.yaml
+		printf '%s: %s\n' "$1" "$2"
 	} >client.yaml
 	put client.yaml $etc/client.yaml 644
+}
+
+set_client_sites() {
+	set_client_key nbd_sites "[$sites]"
 }
 
 replace_pair() {
@@ -346,6 +419,7 @@ replace_pair() {
 	[ -z "$service" ] || mode=640
 	stage key.pem "$key" $mode
 	stage cert.pem "$cert" $mode
+	chmod a+r "$cert.new" # a site on this machine reports it
 	mv "$key.new" "$key"
 	mv "$cert.new" "$cert"
 }
@@ -427,6 +501,22 @@ check_upgrade() {
 
 restart_service() {
 	must systemctl restart "$service"
+}
+
+list_services() {
+	for file in "$etc"/services/*.json; do
+		[ ! -e "$file" ] || printf '%s,\n' "$(cat "$file")" | fact json
+	done
+}
+
+list_runners() {
+	for file in "$etc"/services/*.json; do
+		[ -e "$file" ] || continue
+		instance=$(basename "$file" .json)
+		pid=$(systemctl show --property MainPID --value "twinshore-service@$instance.service")
+		[ "$pid" = 0 ] || ! is_outdated "$pid" twinshore ||
+			printf '{"instance": "%s", "definition": %s},\n' "$instance" "$(cat "$file")" | fact json
+	done
 }
 
 list_attachments() {

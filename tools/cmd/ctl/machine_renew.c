@@ -59,22 +59,31 @@ static int note_done(struct session *s, const struct renewal *r, struct machine 
 {
 	const char *names = TEXT(s, "%s%s\n", names_done(s, r), m->name);
 
-	if (machine_remember(s, m, WORDS("renewing", "")) < 0)
+	if (machine_remember(s, m,
+			     WORDS("renewing", "", "installed",
+				   words_minus(s, member_text(m->record, "installed"),
+					       ca_issued(s, m->cert)->serial))) < 0 ||
+	    (machine_is_pending(m, "replace") && machine_finish(s, m) < 0))
 		return -1;
 	return r->progress != NULL
 		       ? file_publish(r->progress, names, strlen(names), false, &s->error)
 		       : 0;
 }
 
-static int renew(struct session *s, struct machine *m, const struct renewal *r)
+int machine_reissue(struct session *s, const struct machine *m)
+{
+	if (!s->dry_run &&
+	    command_run(s, WORDS("pki", "renew", "--offline", "--", s->ca_dir, m->name)) == NULL)
+		return -1;
+	records_publish(s);
+	return 0;
+}
+
+static int renew_own(struct session *s, struct machine *m, const struct renewal *r)
 {
 	const char *issued;
 	bool interrupted = member_text(m->record, "renewing")[0] != '\0';
 
-	if (strstr(names_done(s, r), TEXT(s, "\n%s\n", m->name)) != NULL) {
-		session_step(s, m, "an interrupted run has renewed its certificate");
-		return 0;
-	}
 	if (s->output != NULL)
 		assume_paths(s, m);
 	else if (machine_identify(s, m) < 0)
@@ -94,7 +103,7 @@ static int renew(struct session *s, struct machine *m, const struct renewal *r)
 		return 0;
 	if (machine_remember(s, m, WORDS("renewing", "yes")) < 0)
 		return -1;
-	if (command_run(s, WORDS("pki", "renew", "--", s->ca_dir, m->name)) == NULL)
+	if (machine_reissue(s, m) < 0)
 		return -1;
 	issued = ca_read(s, m->name, ".pem");
 	if (remote_deliver(s, m,
@@ -112,6 +121,38 @@ static int renew(struct session *s, struct machine *m, const struct renewal *r)
 	return 0;
 }
 
+/* A copy that fails does not hold up the client's own machine, but the name is not done then. */
+static int renew(struct session *s, struct machine *m, const struct renewal *r)
+{
+	int64_t due_s = r->only_due ? wall_s() + (int64_t)DUE_DAYS * DAY_S : INT64_MAX;
+	struct ts_error failure;
+	int copies;
+
+	if (strstr(names_done(s, r), TEXT(s, "\n%s\n", m->name)) != NULL) {
+		session_step(s, m, "an interrupted run has renewed its certificate");
+		return 0;
+	}
+	copies = m->kind == MACHINE_CLIENT ? holders_renew(s, m, due_s) : 0;
+	if (copies > 0 && machine_destination(s, m)[0] == '\0')
+		return ca_issued(s, ca_read(s, m->name, ".pem"))->end_s < due_s
+			       ? machine_reissue(s, m)
+			       : 0;
+	if (copies >= 0)
+		return renew_own(s, m, r);
+	failure = s->error;
+	if (renew_own(s, m, &(struct renewal){r->names, r->only_due}) < 0)
+		session_warn(s, "%s", s->error.message);
+	s->error = failure;
+	return -1;
+}
+
+/* A replacement that has revoked nothing is void once the old machine is back. */
+static bool is_repaired(struct session *s, const struct machine *m)
+{
+	return cluster_is_connected(s, m) && member_text(m->record, "revoked")[0] == '\0' &&
+	       member_text(m->record, "former_host")[0] == '\0';
+}
+
 /* NULL if the name may be renewed. */
 static const char *obstacle(struct session *s, const struct machine *m)
 {
@@ -121,7 +162,8 @@ static const char *obstacle(struct session *s, const struct machine *m)
 		return "its certificate is revoked";
 	if (m->kind <= MACHINE_WITNESS && !m->is_member)
 		return "it is not a member of the cluster";
-	if (machine_is_pending(m, "add") || machine_is_pending(m, "replace"))
+	if (machine_is_pending(m, "add") || machine_is_pending(m, "create") ||
+	    (machine_is_pending(m, "replace") && !is_repaired(s, m)))
 		return "a 'machine add' or 'machine replace' of it is unfinished";
 	return NULL;
 }
@@ -183,6 +225,7 @@ static int renew_all(struct session *s, const char *const *names, bool only_due)
 {
 	struct renewal r = {names, only_due};
 	struct machine *own = NULL;
+	bool is_open;
 
 	if (session_open(s) < 0)
 		return -1;
@@ -193,21 +236,25 @@ static int renew_all(struct session *s, const char *const *names, bool only_due)
 			return FAIL(&s->error, "usage", "invalid name '%.80s'", *name);
 		machine_named(s, *name);
 	}
-	/* The cluster would refuse our own certificate if it has expired, or is half replaced. */
-	machines_load(s);
+	/* The cluster refuses our own certificate if it has expired, or is half replaced, so that comes first. */
+	is_open = cluster_open(s, "") == 0;
+	if (!is_open && ts_error_is(&s->error, "usage"))
+		return -1;
 	for (struct machine *m = s->machines; m != NULL && s->output == NULL; m = m->next)
 		if (m->kind == MACHINE_ADMIN &&
 		    same_text(machine_destination(s, m), MACHINE_LOCAL) && is_selected(m, names) &&
 		    obstacle(s, m) == NULL)
 			own = m;
-	/* Only the cluster can tell a mistyped name from a member without a certificate here. */
-	if (machines_check_logins(s) < 0 && cluster_open(s, "") < 0)
+	if (!is_open && own == NULL)
 		return -1;
-	if ((own != NULL && renew(s, own, &r) < 0) || cluster_open(s, "") < 0 ||
+	if ((own != NULL && renew(s, own, &r) < 0) || (!is_open && cluster_open(s, "") < 0) ||
 	    renew_selected(s, &r, own) < 0)
 		return -1;
 	if (!s->ctl->json && json_array_size(json_object_get(s->result, "steps")) == 0)
 		printf("no certificate expires within %d days\n", DUE_DAYS);
+	else if (!s->dry_run && !s->ctl->json &&
+		 access(TEXT(s, "%s/../install.sh", s->ca_dir), F_OK) == 0)
+		printf("the directories of 'twinshore init' keep their old certificates; do not install from them\n");
 	return 0;
 }
 

@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "engine/tls/crl.h"
-#include "engine/tls/revocation.h"
 #include "tools/cmd/ctl/machine.h"
 
 #define LIST_BEGIN "-----BEGIN X509 CRL-----"
@@ -119,6 +118,15 @@ static int take_list(struct session *s, struct machine *m)
 		       : 0;
 }
 
+void machine_note_unreachable(struct session *s, const char *name, const char *advice)
+{
+	if (json_object_get(s->result, "unreachable") == NULL)
+		json_object_set_new(s->result, "unreachable", json_array());
+	json_array_append_new(json_object_get(s->result, "unreachable"), json_string(name));
+	session_warn(s, "%s was not reached (%s); when it is back, run %s", name, s->error.message,
+		     advice);
+}
+
 /* After a failure at one witness, the others still get the change. */
 static int change_at_others(struct session *s, const struct machine *except, bool withdraw)
 {
@@ -129,9 +137,14 @@ static int change_at_others(struct session *s, const struct machine *except, boo
 		    (m->kind == MACHINE_CLIENT && machine_destination(s, m)[0] == '\0') ||
 		    machine_is_revoked(s, m))
 			continue;
+		if (except != NULL && m->kind == MACHINE_CLIENT &&
+		    machine_is_at(s, except, machine_destination(s, m)))
+			continue;
 		if ((withdraw ? take_list(s, m) : give_list(s, m)) == 0)
 			continue;
-		if (m->kind == MACHINE_WITNESS)
+		if (except != NULL && (m->kind == MACHINE_CLIENT || !cluster_is_connected(s, m)))
+			machine_note_unreachable(s, m->name, session_command(s, "pki publish", ""));
+		else if (m->kind == MACHINE_WITNESS)
 			failure = s->error;
 		else
 			session_warn(s, "%s; %s its certificate directory", s->error.message,
@@ -173,32 +186,59 @@ static int export_list(struct session *s, const struct machine *except)
 	return 0;
 }
 
-int revocations_distribute(struct session *s, struct machine *m)
+int revocations_prepare(struct session *s, const struct machine *m)
 {
-	if (m->kind != MACHINE_CLIENT &&
-	    (s->output != NULL ? export_list(s, m) : change_at_others(s, m, false)) < 0)
-		return -1;
-	if (m->kind == MACHINE_SITE && same_text(member_text(s->quorum, "authority"), "etcd"))
-		session_warn(s, "withdraw the etcd credentials of the former %s yourself", m->name);
-	if (!session_step(s, m, "publish the revocation list to the sites"))
-		return 0;
-	/* A site that is down gets it at its first contact with another. */
-	if (cluster_run(s, NULL, WORDS("pki", "publish", "FILE"),
-			TEXT(s, "%s/ca-crl.pem", s->ca_dir)) != NULL)
-		return 0;
-	return ts_error_is(&s->error, "incomplete")
-		       ? session_wait(s, MACHINE_MINUTE_MS, has_list_everywhere, m)
-		       : -1;
+	EACH_MACHINE(s, witness)
+	{
+		if (witness != m && witness->kind == MACHINE_WITNESS && s->output == NULL &&
+		    cluster_is_connected(s, witness) &&
+		    (machine_identify(s, witness) < 0 ||
+		     (ca_read(s, "ca-crl", ".pem")[0] != '\0' &&
+		      read_remainder(s, witness, list_path(s, witness)) == NULL)))
+			return -1;
+	}
+	return crl_refuse_withdrawn(s);
 }
 
-/* In any other directory, nothing says that the addresses are machines to log in to. */
-static bool manages_machines(struct session *s)
+/* The CA's directory gets the list only from the cluster, so that a failed attempt leaves nothing for a later one to publish. */
+static int publish(struct session *s, struct machine *m, const char *serials)
 {
-	for (const struct machine *m = s->machines; m != NULL; m = m->next)
-		if (json_object_size(m->record) != 0)
-			return true;
-	return access(TEXT(s, "%s/../install.sh", s->ca_dir), F_OK) == 0 ||
-	       ctl_next(s->ctl, "--ssh", &(int){0}) != NULL;
+	const char *list = crl_extended(s, serials), *path = TEXT(s, "%s/.next-crl", s->ca_dir);
+	bool complete;
+
+	if (list == NULL || file_publish(path, list, strlen(list), false, &s->error) < 0)
+		return -1;
+	/* A site that is down gets it at its first contact with another. */
+	complete = cluster_run(s, NULL, WORDS("pki", "publish", "FILE"), path) != NULL;
+	(void)unlink(path);
+	if ((!complete && !ts_error_is(&s->error, "incomplete")) || crl_merge(s, list, false) < 0)
+		return -1;
+	return complete ? 0 : session_wait(s, MACHINE_MINUTE_MS, has_list_everywhere, m);
+}
+
+int revocations_distribute(struct session *s, struct machine *m, const char *serials)
+{
+	bool is_published =
+		s->is_merged &&
+		words_minus(s, words_plus(s, serials, crl_own_serials(s)), s->in_force)[0] == '\0';
+
+	if (session_step(s, m, "publish the revocation list to the sites") &&
+	    (is_published ? session_wait(s, MACHINE_MINUTE_MS, has_list_everywhere, m)
+			  : publish(s, m, serials)) < 0)
+		return -1;
+	EACH_MACHINE(s, site)
+	{
+		if (site != m && cluster_site(s, site->name) != NULL &&
+		    !cluster_is_connected(s, site))
+			session_warn(s,
+				     "%s is down, and gets the list when it reaches another site",
+				     site->name);
+	}
+	if (m->kind == MACHINE_SITE && cluster_has_authority(s, "etcd"))
+		session_warn(s, "withdraw the etcd credentials of the former %s yourself", m->name);
+	if (m->kind > MACHINE_WITNESS)
+		return 0;
+	return s->output != NULL ? export_list(s, m) : change_at_others(s, m, false);
 }
 
 /* The count includes the sites of which only earlier certificates are revoked. */
@@ -208,8 +248,7 @@ static void list_revoked_sites(struct session *s, struct name_list *ret)
 		if (m->kind == MACHINE_SITE && machine_is_revoked(s, m))
 			name_list_add(ret, m->name);
 		else if (m->kind == MACHINE_SITE &&
-			 revocation_lists(ca_read(s, "ca-crl", ".pem"),
-					  ca_read(s, m->name, ".previous")))
+			 words_common(s, machine_serials(s, m), crl_own_serials(s))[0] != '\0')
 			ret->count++;
 	}
 }
@@ -228,7 +267,7 @@ static int reach_witnesses(struct session *s, enum witness_action action,
 	}
 	machines_load(s);
 	list_revoked_sites(s, &revoked);
-	if (action == WITNESS_CHECK || revoked.count == 0 || !manages_machines(s))
+	if (action == WITNESS_CHECK || revoked.count == 0 || !machines_are_managed(s))
 		return machines_check_logins(s) == 0 ? 0 : cluster_open(s, "");
 	if (cluster_open(s, "") < 0 || change_at_others(s, NULL, action == WITNESS_WITHDRAW) < 0)
 		return -1;
@@ -240,7 +279,8 @@ static int reach_witnesses(struct session *s, enum witness_action action,
 int revocations_reach_witnesses(struct ctl *ctl, const char *directory, enum witness_action action,
 				bool force, struct name_list *ret_revoked, struct ts_error *error)
 {
-	struct session s = {ctl, .directory = directory, .force = force, .unlocked = true};
+	struct session s = {ctl, .directory = directory, .force = force, .unlocked = true,
+			    .keeps_list = true};
 	int rc = reach_witnesses(&s, action, ret_revoked);
 
 	*error = rc < 0 ? s.error : (struct ts_error){0};

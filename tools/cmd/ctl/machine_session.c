@@ -3,7 +3,7 @@
  * The state of one `machine` command: the CA's directory, the machines that it knows of, and the output.
  *
  * A machine is known by its certificate.  Beside that, NAME.machine records how SSH reaches it and how far
- * an unfinished command has come, so a backup of the CA's directory has everything.  A lock keeps two
+ * an unfinished command has come.  machine_records.c shares these with the cluster.  A lock keeps two
  * commands from interleaving their steps.
  */
 #include <errno.h>
@@ -16,6 +16,7 @@
 
 #include "engine/tls/revocation.h"
 #include "tools/cmd/ctl/machine.h"
+#include "tools/lib/cli/confirm.h"
 #include "tools/lib/common/yaml_file.h"
 
 #define POLL_MS 300U
@@ -42,7 +43,70 @@ const char *session_read(struct session *s, const char *path)
 
 const char *ca_read(struct session *s, const char *name, const char *suffix)
 {
-	return session_read(s, TEXT(s, "%s/%s%s", s->ca_dir, name, suffix));
+	const char *path = TEXT(s, "%s/%s%s", s->ca_dir, name, suffix);
+
+	return json_object_get(s->unwritten, path) != NULL
+		       ? TEXT(s, "%s", member_text(s->unwritten, path))
+		       : session_read(s, path);
+}
+
+int ca_write(struct session *s, const char *name, const char *suffix, const char *text)
+{
+	const char *path = TEXT(s, "%s/%s%s", s->ca_dir, name, suffix);
+
+	if (s->dry_run)
+		return json_object_set_new_nocheck(s->unwritten, path, json_string_nocheck(text));
+	if (file_publish(path, text, strlen(text), false, &s->error) < 0)
+		return -1;
+	return same_text(suffix, ".pem") && chmod(path, 0644) < 0
+		       ? FAIL_ERRNO(&s->error, "write", path)
+		       : 0;
+}
+
+const struct pki_pair *ca_pair(struct session *s)
+{
+	struct pki_pair *ca = region_allocate(&s->memory, sizeof(*ca));
+
+	COPY(ca->cert, s->ca_cert);
+	COPY(ca->key, ca_read(s, "ca", ".key"));
+	return ca;
+}
+
+const struct issued *ca_issued(struct session *s, const char *cert)
+{
+	struct issued *facts = region_allocate(&s->memory, sizeof(*facts));
+
+	(void)issued_read(s->ca_cert, cert, facts);
+	return facts;
+}
+
+const char *session_own(struct session *s, char *text)
+{
+	if (text == NULL) {
+		ctl_note("out of memory");
+		exit(CTL_FAILED);
+	}
+	return region_own(&s->memory, text, free);
+}
+
+const char *session_command(struct session *s, const char *verb, const char *arguments)
+{
+	const char *directory = starts_with(verb, "pki") ? s->ca_dir : s->directory;
+
+	return TEXT(s, "'twinshore %s %s%s%s'", verb, directory, arguments[0] != '\0' ? " " : "",
+		    arguments);
+}
+
+bool session_confirm(struct session *s)
+{
+	struct ctl quiet = *s->ctl;
+
+	quiet.quiet = true;
+	if (s->yes || s->dry_run)
+		return true;
+	s->was_asked = !s->ctl->json && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+	return s->was_asked &&
+	       ctl_confirm(&quiet, false, "this command cannot verify the above") == 0;
 }
 
 static const char *glob_escape(struct session *s, const char *path)
@@ -100,7 +164,7 @@ static void release_file(void *file)
 	fclose(file);
 }
 
-static int lock_directory(struct session *s)
+int session_lock(struct session *s)
 {
 	const char *path = TEXT(s, "%s/.lock", s->ca_dir);
 	FILE *lock = region_own(&s->memory, fopen(path, "ae"), release_file);
@@ -117,10 +181,14 @@ int session_open(struct session *s)
 {
 	s->result = session_keep(s, json_pack("{sssbs[]s[]}", "result", "done", "dry_run",
 					      s->dry_run, "steps", "warnings"));
-	s->ca_dir = TEXT(s, "%s/ca", s->directory);
+	s->unwritten = session_keep(s, json_object());
+	s->in_force = s->withdrawn = "";
+	if (s->ca_dir == NULL)
+		s->ca_dir = TEXT(s, "%s/ca", s->directory);
 	if (access(TEXT(s, "%s/ca.pem", s->ca_dir), F_OK) != 0)
 		s->ca_dir = s->directory;
 	s->ca_cert = ca_read(s, "ca", ".pem");
+	s->authority = machine_new(s, "ca");
 	if (check_destinations(s) < 0)
 		return -1;
 	if (s->ca_cert[0] == '\0')
@@ -134,13 +202,14 @@ int session_open(struct session *s)
 		return -1;
 	if (s->dry_run && !s->ctl->json)
 		puts("This is a dry run, which changes nothing.");
-	return s->dry_run || s->unlocked ? 0 : lock_directory(s);
+	return s->dry_run || s->unlocked ? 0 : session_lock(s);
 }
 
 int session_close(struct session *s, int rc)
 {
 	const struct ts_error *e = &s->error;
 
+	records_publish(s);
 	if (rc == 0 && s->ctl->json) {
 		json_dumpf(s->result, stdout, 0);
 		putchar('\n');
@@ -229,37 +298,61 @@ int session_wait(struct session *s, uint64_t default_ms,
 }
 
 /* A witness has the certificate of a site; only the running cluster tells them apart. */
-static void describe(struct session *s, struct machine *m)
+void machine_describe(struct session *s, struct machine *m)
 {
 	char hosts[PKI_ADDRESSES_MAX][NAMES_HOST_BYTES];
 	struct pki_request r = {.name = m->name};
 
 	if (!pki_describe(ca_read(s, m->name, ".pem"), &r, hosts))
 		return;
+	m->addresses = "";
+	for (uint32_t i = 0; i < r.address_count; i++)
+		m->addresses = words_plus(s, m->addresses, r.addresses[i]);
 	if (r.kind == PKI_CLIENT)
 		m->kind = r.role == ADMIN_ROLE_NONE ? MACHINE_CLIENT : MACHINE_ADMIN;
 	else
 		m->host = TEXT(s, "%s", r.address_count != 0 ? r.addresses[0] : m->name);
 }
 
-struct machine *machine_named(struct session *s, const char *name)
+struct machine *machine_new(struct session *s, const char *name)
 {
-	struct machine **at = &s->machines, *m;
+	struct machine *m = region_allocate(&s->memory, sizeof(*m));
 
-	for (; *at != NULL; at = &(*at)->next)
-		if (same_text((*at)->name, name))
-			return *at;
-	*at = m = region_allocate(&s->memory, sizeof(*m));
 	*m = (struct machine){.name = TEXT(s, "%s", name),
 			      .host = "",
+			      .addresses = "",
+			      .hostname = "",
 			      .version = "",
 			      .cert = "",
 			      .etcd_prefix = ""};
 	m->record = session_keep(s, json_loads(ca_read(s, name, ".machine"), 0, NULL));
 	if (!json_is_object(m->record))
 		m->record = session_keep(s, json_object());
-	describe(s, m);
 	return m;
+}
+
+struct machine *machine_named(struct session *s, const char *name)
+{
+	struct machine **at = &s->machines;
+
+	for (; *at != NULL; at = &(*at)->next)
+		if (same_text((*at)->name, name))
+			return *at;
+	*at = machine_new(s, name);
+	machine_describe(s, *at);
+	return *at;
+}
+
+bool machines_are_managed(struct session *s)
+{
+	EACH_MACHINE(s, m)
+	{
+		for (const char *const *key = WORDS("ssh", "zone", "role"); *key != NULL; key++)
+			if (member_text(m->record, *key)[0] != '\0')
+				return true;
+	}
+	return access(TEXT(s, "%s/../install.sh", s->ca_dir), F_OK) == 0 ||
+	       ctl_next(s->ctl, "--ssh", &(int){0}) != NULL;
 }
 
 void machines_load(struct session *s)
@@ -344,12 +437,22 @@ int machine_remember(struct session *s, struct machine *m, const char *const *pa
 		if (same_text(member_text(m->record, pairs[0]), pairs[1]))
 			continue;
 		changed = true;
+		if (record_key_is_shared(pairs[0]))
+			json_object_set_new(
+				m->record, "unpublished",
+				json_string(words_plus(s, member_text(m->record, "unpublished"),
+						       pairs[0])));
 		if (pairs[1][0] == '\0')
 			json_object_del(m->record, pairs[0]);
 		else
 			json_object_set_new(m->record, pairs[0], json_string(pairs[1]));
 	}
-	if (!changed || s->dry_run || s->unlocked)
+	return changed ? machine_save(s, m) : 0;
+}
+
+int machine_save(struct session *s, const struct machine *m)
+{
+	if (s->dry_run || s->unlocked)
 		return 0;
 	return document_save(TEXT(s, "%s/%s.machine", s->ca_dir, m->name), json_incref(m->record),
 			     &s->error);

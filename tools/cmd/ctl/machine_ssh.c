@@ -68,10 +68,24 @@ static bool names_machine(const char *cert, const struct machine *m)
 	return pki_describe(cert, &(struct pki_request){.name = m->name}, hosts);
 }
 
+const char *login_host(const char *login)
+{
+	return strrchr(login, '@') != NULL ? strrchr(login, '@') + 1 : login;
+}
+
+bool machine_is_at(struct session *s, const struct machine *m, const char *login)
+{
+	return words_have(
+		TEXT(s, "%s %s %s", login_host(machine_destination(s, m)), m->host, m->addresses),
+		login_host(login));
+}
+
 const char *machine_destination(struct session *s, const struct machine *m)
 {
 	const char *text, *own = client_options(s->ctl).tls_cert;
 
+	if (m->login != NULL)
+		return m->login;
 	for (int at = 0; (text = ctl_next(s->ctl, "--ssh", &at)) != NULL;)
 		if (starts_with(text, TEXT(s, "%s=", m->name)))
 			return strchr(text, '=') + 1;
@@ -82,6 +96,17 @@ const char *machine_destination(struct session *s, const struct machine *m)
 	if (m->kind == MACHINE_CLIENT && m->host[0] == '\0')
 		return names_machine(session_read(s, CLIENT_CERT), m) ? MACHINE_LOCAL : "";
 	return is_own_address(m->host) ? MACHINE_LOCAL : m->host;
+}
+
+void machine_redirect(struct session *s, struct machine *m)
+{
+	const char *former = member_text(m->record, "ssh");
+	struct machine moved = *m;
+
+	moved.record = NULL;
+	m->login = machine_destination(s, &moved);
+	if (m->kind != MACHINE_CLIENT && m->login == m->host) /* as the same user */
+		m->login = TEXT(s, "%.*s%s", (int)(login_host(former) - former), former, m->host);
 }
 
 static const char *script_of(struct session *s, const struct machine *m,
@@ -219,6 +244,9 @@ static int run_child(struct session *s, const struct machine *m, const struct re
 	child->argv = same_text(destination, MACHINE_LOCAL) ? local : ssh;
 	rc = child_run(child, &s->error);
 	child->argv = NULL;
+	if (rc < 0 &&
+	    strstr(s->transcript, "PRIVATE KEY") != NULL) /* the error quotes the output */
+		error_set(&s->error, "failed", "", "the connection was lost");
 	return rc == 0 ? 0 : explain(s, m, call, destination, child->exit_status);
 }
 
@@ -328,6 +356,7 @@ int machine_probe(struct session *s, struct machine *m)
 			   : clock_s > wall_s() ? clock_s - wall_s()
 						: 0;
 	m->version = remote_fact(s, "version");
+	m->hostname = remote_fact(s, "hostname");
 	m->config = yaml_tree(s, remote_fact(s, "config"));
 	m->etcd_prefix = yaml_text(yaml_tree(s, remote_fact(s, "prefix")), NULL, "prefix");
 	m->ca = m->cert = "";
@@ -342,7 +371,7 @@ int machine_probe(struct session *s, struct machine *m)
 		m->cert = remote_file(s, "cert");
 	}
 	m->probed = true;
-	return 0;
+	return records_learn(s, m->cert);
 }
 
 bool machine_has_own_certificate(const struct machine *m)
@@ -365,6 +394,9 @@ int machine_identify(struct session *s, struct machine *m)
 			"cannot use %s as %s: it does not have that certificate from the CA in %s",
 			same_text(destination, MACHINE_LOCAL) ? "this machine" : destination,
 			m->name, s->ca_dir);
+	if (s->is_merged &&
+	    machine_remember(s, m, WORDS("version", m->version, "hostname", m->hostname)) < 0)
+		return -1;
 	return machine_remember_destination(s, m);
 }
 
@@ -388,7 +420,8 @@ int machine_install_release(struct session *s, struct machine *m, const char *pa
 			       WORDS("package", package, "version", s->release_version),
 			       .with_release = true, .timeout_ms = 30ULL * MACHINE_MINUTE_MS}) < 0)
 		return -1;
+	m->version = s->release_version;
 	if (remote_fact(s, "advice")[0] != '\0')
 		session_warn(s, "at %s, %s", m->name, remote_fact(s, "advice"));
-	return 0;
+	return machine_remember(s, m, WORDS("version", m->version));
 }

@@ -270,6 +270,57 @@ static void list_attachments(struct session *s, const struct machine *m, json_t 
 	}
 }
 
+static bool stands_by(struct session *s, const char *service, const char *machine)
+{
+	EACH(item,
+	     json_object_get(cluster_run(s, NULL, WORDS("service", "list"), NULL), "services"))
+	{
+		if (same_text(
+			    TEXT(s, "%s/%s", member_text(item, "group"), member_text(item, "name")),
+			    service))
+			return same_text(member_text(item, "state"), "running") &&
+			       machine[0] != '\0' &&
+			       !same_text(member_text(item, "machine"), machine) &&
+			       member_text(item, "target")[0] == '\0';
+	}
+	return false;
+}
+
+/* The restart of a runner that has the service would interrupt it, so that is left to the administrator. */
+static void upgrade_runners(struct session *s, const struct machine *m, json_t *list)
+{
+	if (remote_run(s, m, &(struct remote_call){"list_runners", "list the runners"}) < 0) {
+		session_warn(s, "%s", s->error.message);
+		return;
+	}
+	EACH(runner,
+	     session_keep(s, json_loads(TEXT(s, "[%s null]", remote_fact(s, "json")), 0, NULL)))
+	{
+		char *service = TEXT(s, "%s", member_text(runner, "instance")),
+		     *colon = strchr(service, ':');
+		const char *unit = TEXT(s, "twinshore-service@%s.service", service);
+
+		if (colon == NULL)
+			continue;
+		*colon = '/';
+		if (stands_by(s, service, yaml_text(runner, "definition", "machine"))) {
+			session_step(s, m, "restart the runner of %s, which stands by", service);
+			if (remote_run(s, m,
+				       &(struct remote_call){"restart_service",
+							     "restart the runner",
+							     WORDS("service", unit)}) == 0)
+				continue;
+			session_warn(s, "%s", s->error.message);
+		}
+		json_array_append_new(list,
+				      json_pack("{ssss}", "machine", m->name, "service", service));
+		session_step(
+			s, m,
+			"the runner of %s still runs the old program; run 'systemctl restart %s' there, which stops the service or hands it over",
+			service, unit);
+	}
+}
+
 /* Only a machine that we can log in to tells the version of its helpers. */
 static void report_attachments(struct session *s)
 {
@@ -343,8 +394,10 @@ static int upgrade(struct session *s)
 		interrupted = m->is_member && m->rank == 0 ? m : interrupted;
 	}
 	if (members_are_up(s, interrupted) == 0)
-		return FAIL_HINT(&s->error, "failed", "Start, replace or remove it first.",
-				 "cannot upgrade the cluster: %s", s->error.message);
+		return FAIL_HINT(
+			&s->error, "failed",
+			"Start it first, or use 'twinshore machine replace' or 'twinshore machine remove'.",
+			"cannot upgrade the cluster: %s", s->error.message);
 	if (select_machines(s) < 0)
 		return -1;
 	for (struct machine *m = s->machines; m != NULL && s->release != NULL; m = m->next)
@@ -361,6 +414,14 @@ static int upgrade(struct session *s)
 				return -1;
 	if (s->dry_run)
 		return 0;
+	if (!s->keeps_records && records_merge(s) < 0) /* the upgraded sites can keep them */
+		session_warn(s, "cannot record the machines in the cluster: %s", s->error.message);
+	json_object_set_new(s->result, "old_runners", json_array());
+	EACH_MACHINE(s, m)
+	{
+		if (m->is_upgraded && !m->shares_machine)
+			upgrade_runners(s, m, json_object_get(s->result, "old_runners"));
+	}
 	report_attachments(s);
 	for (struct machine *m = s->machines; m != NULL; m = m->next)
 		if (machine_remember(s, m, WORDS("release", "")) < 0)

@@ -113,7 +113,8 @@ static bool name_laggards(const Adm__Settings *reply, const struct setting_draft
 
 		snprintf(text, sizeof(text), "%s (%s)", site->name,
 			 ignores ? "older-version" : site->state);
-		if (d->revoked != NULL && name_list_has(d->revoked, site->name))
+		if ((d->revoked != NULL && name_list_has(d->revoked, site->name)) ||
+		    (d->skips_down && strcmp(site->state, "down") == 0))
 			continue;
 		if (!current || ignores)
 			name_list_add(ret, text);

@@ -10,6 +10,7 @@
 struct setting_draft {
 	const char *kind, *name; /* the two parts of its name; `name` may be NULL */
 	bool force;
+	bool skips_down; /* it succeeds without the sites that are down */
 	const char *
 		crl; /* the text of a list that it publishes, which the receiving site must not be on */
 	const struct name_list *revoked; /* sites that no member admits any more, or NULL */
