@@ -7,8 +7,9 @@
 #define FAILOVER "'twinshore failover {group} --to {best}{ best-bypass} --on {best}'"
 #define FAILOVER_ALONE "'twinshore failover {group} --to {best}{ --without-quorum} --on {best}'"
 #define FAILOVER_NOW "'twinshore failover {group} --to {best}{ bypass} --on {best}'"
-#define RECONNECT_OR_FORCE                                         \
-	RECONNECT "; if it is permanently lost, run " FAILOVER_NOW \
+#define RECONNECT_OR_FORCE                                                     \
+	RECONNECT "; if only its store is left, use twinshore machine replace" \
+		  "; if it is permanently lost, run " FAILOVER_NOW             \
 		  " to see the data loss of a forced failover"
 #define RESTORE_QUORUM \
 	"restart or reconnect one of {voters}; if they are permanently lost, run " FAILOVER_ALONE
