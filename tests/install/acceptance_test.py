@@ -22,7 +22,7 @@ from machine import Skipped, kernel, outcome, sh
 from releases import release_packages
 from scenes import expect
 
-MOST_COMMANDS = 15
+MOST_COMMANDS = 8
 OLD = "681c9f8"  # machine_test.py upgrades the packages of the last release
 OPTIONAL = "twinshore-client twinshore-csi libtwinshore-dev"
 SITES = ("east", "west")
@@ -48,14 +48,11 @@ def blocks(page, heading):
 
 
 def manual(page, heading):
-    return blocks((ROOT / "docs" / page).read_text(), heading)
+    return blocks((ROOT / "docs" / page).read_text().replace("sudo ", ""), heading)  # as root
 
 
 def way_to_a_filesystem():
-    remote, local = manual("start/install.md", "Install the Debian packages")
-    commands = [local, *(line for site in SITES for line in remote.replace("10.0.0.1", SERVERS[site]).splitlines())]
-    init, _, on_the_witness, create = manual("start/metro-pair.md", "Set up the cluster")
-    return [*commands, init, on_the_witness, *create.splitlines(), *printed("Mount a filesystem")]
+    return [*printed("Set up the cluster"), *printed("Mount a filesystem")]
 
 
 def version_of(package):
@@ -83,6 +80,7 @@ class Acceptance:
     def machines(self, client):
         machines = Machines(self.build, self.system, self.work / "machines", client, self.verbose)
         shutil.copytree(self.apt, machines.work / "witness/root/release/apt")
+        shutil.copy(self.apt.parent / "install.sh", machines.work / "witness/root/release")
         return machines
 
     def install_old(self, root, names):
@@ -94,7 +92,8 @@ class Acceptance:
 
     def install(self):
         commands = way_to_a_filesystem()
-        expect("each line is one command", not re.search(r"[;|&`\n]|\$\(", " ".join(commands)), commands)
+        expect("each line is one command", not re.search(r"[;|&`\n]|\$\(", " ".join(commands).replace("| tee", ">")),
+               commands)
         expect(f"there are at most {MOST_COMMANDS} commands", len(commands) <= MOST_COMMANDS, commands)
         with self.machines(client="witness") as m:
             m.boot()

@@ -83,12 +83,15 @@ class Containers(Machines):
         for name in names:
             wait_for(f"{name} boots", SECONDS, lambda name=name: self._ssh(name, "true")[0] == 0)
 
-    def reinstall(self, name):
+    def power_off(self, name):
         self._ssh(name, "-Oexit")
         self.running[name].terminate()
         self.running[name].wait(60)
         remove_cgroup(f"ts-{name}-{os.getpid()}")
         wait_for("its link is gone", 60, lambda: f"vb-{name}@" not in sh(["ip", "link"]))
+
+    def reinstall(self, name):
+        self.power_off(name)
         shutil.rmtree(self.work / name)
         self.create(name)
         self.start(name)
@@ -135,8 +138,6 @@ class Scenes:
         with self.machines({**PAIR, **MORE}) as m:
             m.start(*PAIR)
             self.install_new_command(m)
-            for name in SERVERS:
-                m.desk(f"scp -r release/apt {name}:", f"ssh {name} sh apt/install.sh")
             m.desk(*printed("Set up the cluster"), *printed("Check the setup"), *printed("Keep deleted volumes"))
 
             add_client, _ = blocks("\n#" + (ROOT / "docs/start/add-client.md").read_text(), "Add a client")

@@ -42,9 +42,16 @@ WantedBy=multi-user.target
 SECONDS = 900
 
 
-def printed(heading):
-    section = TUTORIAL.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    return "".join(re.findall(r"```sh\n(.*?)```", section, re.S)).splitlines()
+def printed(heading, page=TUTORIAL):
+    """The commands of a section, as root types them."""
+    section = page.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return "".join(re.findall(r"```sh\n(.*?)```", section, re.S)).replace("sudo ", "").splitlines()
+
+
+def setup_from_directories():
+    """The tutorial's cluster for servers without SSH: `init`, its script, and the commands that follow."""
+    return (printed("Create a cluster from directories", ROOT / "docs/operate/machines.md")
+            + printed("Set up the cluster")[2:])
 
 
 def until(condition):
@@ -98,7 +105,7 @@ class Lab(contextlib.ExitStack):
 
     def prepare(self, system=None):
         twinshore = find_bin(self.build, "twinshore")
-        init = printed("Set up the cluster")[0].replace("--store-size 256MiB", "--in-place")
+        init = setup_from_directories()[0].replace("--store-size 256MiB", "--in-place")
         sh([twinshore, *init.split()[1:]], cwd=self.work)
         root = self.work / "root"
         sh(["cp", "-a", str(system or base_system()), str(root)])
@@ -169,7 +176,7 @@ def the_tutorial_mounts_a_filesystem(lab):
         lab.start(name)
     lab.run("sh /root/admin/install.sh; sh /root/client/install.sh",
             until("twinshore wait --for sites-up --timeout 5s"),
-            *printed("Set up the cluster")[2:], *printed("Mount a filesystem"),
+            *setup_from_directories()[2:], *printed("Mount a filesystem"),
             f"systemctl is-active {UNIT}; findmnt /srv/db", printed("Check the setup")[0])
 
 

@@ -17,7 +17,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from boot_mount_test import CONSOLE, ROOT, base_system, trixie, until
+from boot_mount_test import CONSOLE, ROOT, base_system, setup_from_directories, trixie, until
 from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome, sh
 from cluster import die_with_parent, find_bin, wait_for
 from scenes import expect, play
@@ -35,6 +35,7 @@ SECONDS = 900
 
 def printed(page, heading):
     section = (ROOT / "docs/start" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = section.replace("sudo ", "")  # the guests have only root
     return re.findall(r"```sh\n(.*?)```", section, re.S) or [re.sub(r"(?m)^(    |.*\n)", "", section)]
 
 
@@ -181,11 +182,11 @@ class Lab(contextlib.ExitStack):
 
 
 def the_first_tutorial_sets_up_the_pair(lab):
-    init, _, create = printed("metro-pair.md", "Set up the cluster")
+    init, _, *create = setup_from_directories()
     lab.boot(*GUESTS)
     lab.run(init, "sh cluster/install.sh witness admin client")
     lab.start_witness()
-    lab.run(until("twinshore wait --for sites-up --timeout 5s"), create)
+    lab.run(until("twinshore wait --for sites-up --timeout 5s"), *create)
     lab.await_sync()
 
 

@@ -14,7 +14,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from boot_mount_test import SERVERS, Lab, base_system, printed, refused, until
+from boot_mount_test import SERVERS, Lab, base_system, refused, setup_from_directories, until
 from machine import Failed, kernel, outcome, sh
 from cluster import find_bin, wait_for
 from scenes import expect, play
@@ -111,7 +111,7 @@ class StopLab(Lab):
         self.run("ip link set eth0 up; ip address add 192.168.76.15/24 dev eth0; ip route add default via 192.168.76.2",
                  "sysctl -q vm.dirty_writeback_centisecs=0")
         self.start_sites()
-        for command in printed("Set up the cluster")[2:4]:
+        for command in setup_from_directories()[2:4]:
             self.ctl(*command.split()[1:])
 
 

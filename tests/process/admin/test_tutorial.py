@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Run the commands of the tutorials in docs/start, and those of docs/operate/maintenance.md, as printed.
 
-Each case runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp
+Each case runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp, sudo
 and systemctl. The pages check their own data with qemu-io, and this test checks the roles that `status` printed.
 A socket stands in for the kernel's device, which tests/vm/boot_mount_test.py covers.
 """
@@ -44,14 +44,14 @@ def section(heading):
     return commands(MACHINES.split(f"\n## {heading}\n")[1].split("\n## ")[0])
 
 
+RELEASE = "mkdir -p release/apt; touch release/install.sh release/apt/twinshore_0.1.0_all.deb\n"  # none is needed
 SETUP = ("unset TWINSHORE_CLIENT_CONFIG XDG_CONFIG_HOME; export HOME=$MACHINES/home\n"
-         + section("Set up the cluster") + section("Check the setup"))
+         + RELEASE + section("Set up the cluster") + section("Check the setup"))
 ATTACH = """
     mount -t tmpfs tmpfs /srv; mkdir /srv/db
     twinshore attach pg/db --socket /run/db.sock
     qemu-io -f raw -c 'write -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'
 """
-RELEASE = "mkdir -p release/apt; touch release/install.sh release/apt/twinshore_0.1.0_all.deb\n"  # none is needed
 READ = "qemu-io -f raw -c 'read -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'\n"
 
 
@@ -80,7 +80,7 @@ def expect_failover_and_failback(output):
 
 def test_three_machines():
     setup = section("Set up the cluster") + section("Mount a filesystem")
-    expect("a mounted filesystem takes at most nine commands", len(setup.splitlines()) <= 9, setup)
+    expect("a mounted filesystem takes at most eight commands", len(setup.splitlines()) <= 8, setup)
     strangers = """
         twinshore pki client cluster/ca stranger
         mkdir anonymous stranger
@@ -117,7 +117,7 @@ def test_three_machines():
 
 def test_two_zones():
     machines = " ".join(f"10.0.{zone}.{n}" for zone in (0, 1) for n in (1, 2, 3))
-    output = run(f"machines {machines} 10.0.2.1\n" + SETUP + RELEASE
+    output = run(f"machines {machines} 10.0.2.1\n" + SETUP
                  + commands((HERE / "../../../docs/start/two-zones.md").read_text()))
     last = output.rsplit("+ twinshore status --cluster", 1)[1]
     up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))
@@ -125,7 +125,7 @@ def test_two_zones():
 
 
 def test_a_distant_site():
-    run("machines 10.0.0.1 10.0.1.1 10.0.2.1 10.9.0.1\n" + SETUP + ATTACH + RELEASE
+    run("machines 10.0.0.1 10.0.1.1 10.0.2.1 10.9.0.1\n" + SETUP + ATTACH
         + commands((HERE / "../../../docs/start/async-dr.md").read_text()) + """
         twinshore snapshot create pg@s
         ssh 10.9.0.1 twinshore wait pg --for snapshot=s --timeout 1m
