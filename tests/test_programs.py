@@ -72,6 +72,7 @@ PROGRAMS = [
     ("release-portable", "package", "tests/install/portable_test.py BUILD"),
     *((f"machine-{scene}", "package", f"tests/install/machine_test.py BUILD --only {scene}")
       for scene in ("tutorials", "upgrade")),
+    ("machine-seeds", "install root full", "tests/install/machine_model_test.py BUILD --seeds 1..3"),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
     *((f"kernel-{name}", "vm", f"{KERNEL} {name}") for name in ("oldest", "6.12-early", "6.12-late", "newest")),
