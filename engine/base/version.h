@@ -3,6 +3,6 @@
 #ifndef TS_BASE_VERSION_H
 #define TS_BASE_VERSION_H
 
-#define TWINSHORE_VERSION "0.7.0"
+#define TWINSHORE_VERSION "0.8.0"
 
 #endif

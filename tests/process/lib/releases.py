@@ -15,7 +15,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 # Rolling upgrades from each of these must work.
 RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8", "b897dd4", "72bba41")
-LOWER_VERSION = "b897dd4"  # the last one whose packages and chart have a lower version number than this tree
+LOWER_VERSION = "72bba41"  # the last one whose packages and chart have a lower version number than this tree
 BEFORE_LOCAL_PATH = "b897dd4"  # 0.6.0, which also lacks --direct and --locality
 PROGRAMS = ("twinshored", "twinshore-witness", "twinshore")
 
