@@ -9,6 +9,7 @@ import nbd
 import pytest
 
 from cluster import Cluster, wait_for
+from releases import release_build
 from volume_data import write_blocks
 
 PIECE = 64 << 10
@@ -301,3 +302,32 @@ def test_an_older_snapshot_does_not_stop_the_recovery_point_after_a_burst():
         wait_for("the write arrives", 120, lambda: has_all(c))
         assert "old" not in c.snapshots("south")
         wait_for("the snapshot arrives", 120, lambda: "old" in c.snapshots("south"))
+
+
+@pytest.mark.upgrade
+@pytest.mark.parametrize("order", [("south", "east"), pytest.param(("east", "south"), marks=pytest.mark.full)],
+                         ids="-".join)
+def test_a_downgrade_in_the_middle_of_a_round_loses_nothing(order):
+    release = release_build("72bba41")
+    with overloaded() as (c, writer):
+        await_round(c)
+        c.link.say(f"--rate {LINK_BYTES_S // 16}")
+        write_blocks(c, "east", 512, os.urandom(4 << 20))
+        sent = c.sent("east")["ship"]
+        wait_for("a round is under way", 120, lambda: c.sent("east")["ship"] > sent + PIECE)
+        writer.stop()
+        for site in order:
+            assert not has_all(c)
+            c.stop(site)
+            c.builds[site] = release
+            c.start(site)
+            wait_for("the sites replicate", 120,
+                     lambda: c.group(site) and south(c)["state"] not in ("down", "connecting"))
+        finish_quickly(c)
+        for site in "east", "south":
+            for name in c.snapshots(site):
+                assert name.startswith("ship-round-")
+                c.run(site, "snapshot", "delete", f"pg@{name}")  # east's deletion can reach south first
+        wait_for("the snapshots of the rounds are gone", 60, lambda: not c.snapshots("east") | c.snapshots("south"))
+        c.ctl("east", "switchover", "pg", "--to", "south")
+        assert last_write(c, "south") == writer.written
