@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The problems and volumes of all sites, for the web page.
+ * The problems, volumes and writable space of all sites, for the web page.
  *
  * Each site writes the public part of its status into a JSON bulletin, which engine/shard/core/bulletin.c
  * carries to the others.  The page gets the problems of all of them, and the volumes of each group as
@@ -28,6 +28,7 @@ struct writer {
 	char after[NAME_BYTES_MAX + 1];
 	json_t *problems, *groups;
 	size_t group_bytes;
+	uint64_t writable_bytes;
 	char *text;
 };
 
@@ -95,6 +96,8 @@ static void add_part(void *arg)
 	w->failed |= m == NULL;
 	if (m != NULL) {
 		w->last = m->last;
+		if (m->store != NULL)
+			w->writable_bytes = m->store->free;
 		add_problems(w, "", m->n_problems, m->problems);
 	}
 	for (size_t i = 0; m != NULL && i < m->n_groups; i++) {
@@ -134,8 +137,8 @@ void dashboard_publish(const struct admin_server *admin, struct call_queue *engi
 	while (!w.last && !w.failed)
 		if (call_queue_run(engine, add_part, &w, timeout_s) < 0)
 			w.failed = true;
-	bulletin = json_pack("{so so sb}", "problems", w.problems, "groups", w.groups, "incomplete",
-			     w.incomplete);
+	bulletin = json_pack("{so so sb sI}", "problems", w.problems, "groups", w.groups,
+			     "incomplete", w.incomplete, "writable", (json_int_t)w.writable_bytes);
 	w.text = bulletin != NULL && !w.failed ? json_dumps(bulletin, JSON_COMPACT) : NULL;
 	if (w.text != NULL)
 		(void)!call_queue_run(engine, offer, &w, timeout_s);
@@ -148,6 +151,7 @@ struct reader {
 	json_t *texts;	    /* by site; null if it has sent none */
 	json_t *last_texts; /* by site that is down */
 	json_t *problems, *groups, *unknown;
+	json_t *writable; /* by site; 0.7.0 does not report it */
 	bool found, failed, incomplete;
 };
 
@@ -189,10 +193,13 @@ static void merge_bulletin(struct reader *r, const char *site, const json_t *tex
 {
 	json_t *bulletin = parse_bulletin(text);
 	json_t *problems = json_object_get(bulletin, "problems"), *group;
+	json_t *writable = json_object_get(bulletin, "writable");
 	const char *name;
 
 	if (bulletin == NULL)
 		r->failed |= json_array_append_new(r->unknown, json_string(site)) < 0;
+	if (json_is_integer(writable))
+		r->failed |= json_object_set(r->writable, site, writable) < 0;
 	r->incomplete |= json_is_true(json_object_get(bulletin, "incomplete"));
 	for (size_t i = 0; i < json_array_size(problems); i++)
 		r->failed |= json_object_set_new(json_array_get(problems, i), "seen_by",
@@ -284,8 +291,8 @@ json_t *dashboard_reports_json(const struct admin_server *admin, struct call_que
 			       uint32_t timeout_s, const Adm__ClusterReply *cluster,
 			       const char *filter)
 {
-	struct reader r = {admin,	 json_object(), json_object(),
-			   json_array(), json_object(), json_array()};
+	struct reader r = {admin,	  json_object(), json_object(), json_array(),
+			   json_object(), json_array(),	 json_object()};
 	json_t *page = NULL, *text;
 	const char *site;
 
@@ -293,16 +300,17 @@ json_t *dashboard_reports_json(const struct admin_server *admin, struct call_que
 		json_object_foreach(r.texts, site, text) merge_bulletin(&r, site, text);
 		json_object_foreach(r.last_texts, site, text)
 			merge_last_bulletin(&r, text, cluster);
-		page = json_pack("{so sO so sb sO}", "unreported_groups",
+		page = json_pack("{so sO so sb sO sO}", "unreported_groups",
 				 list_unreported(&r, cluster, filter), "problems", r.problems,
 				 "volumes", list_volumes(&r, filter), "incomplete", r.incomplete,
-				 "unknown", r.unknown);
+				 "unknown", r.unknown, "writable", r.writable);
 	}
 	json_decref(r.texts);
 	json_decref(r.last_texts);
 	json_decref(r.problems);
 	json_decref(r.groups);
 	json_decref(r.unknown);
+	json_decref(r.writable);
 	if (page != NULL && !r.failed)
 		return page;
 	json_decref(page);

@@ -17,6 +17,7 @@ from monitoring.test_monitoring import Monitored
 from pool import Pool
 from reloading import Standalone, reload
 from scenes import Writer, Writes, expect
+from volume_data import volume_data, write_blocks
 
 MARKUP = '<img src=x> & <b id="markup">"flööd"</b>'
 FLAGS = ("--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking "
@@ -159,6 +160,25 @@ def test_the_page_shows_a_group_and_the_loss_of_its_site(cluster):
 
 
 @pytest.mark.full
+def test_a_site_has_one_figure_for_its_writable_space(cluster):
+    def agree(own):
+        free = {site: c.ctl(site, "df")["writable"] for site in c.sites}
+        shown = page.execute_script("""return import('./format.js').then(({bytes}) =>
+            Object.fromEntries(arguments[0].map(([name, value]) => [name, bytes(value)])))""",
+                                    [*free.items(), ("total", sum(free.values()))])
+        return (page.text("#space .figure") == shown[own] and shown["total"] in page.text("#totals")
+                and all(re.search(rf"(?m)^{site}\b.*\t{shown[site]}\t", page.text("#sites")) for site in c.sites))
+
+    c = cluster()
+    c.create_local()
+    c.do_io("east", "write -P 1 0 8M")
+    with Page(c) as page:
+        for name in c.sites:
+            page.visit(name)
+            wait_for(f"the page of {name} has the figures of df", 60, lambda own=name: agree(own))
+
+
+@pytest.mark.full
 def test_the_page_follows_a_failover():
     # The default cluster lets any TLS client in, which the page would report as a problem.
     with Monitored(size="256MiB", config={"nbd.client_certs": "required"}) as c, Page(c) as page:
@@ -211,7 +231,7 @@ def test_the_page_shows_the_cluster():
     with Pool(3, zones=zones, config={"nbd.client_certs": "required"}) as c, Page(c) as page:
         c.add("pg", "--sync", "west", "--bandwidth", "16KiB/s")
         c.add("placed", "--copies", "2")
-        c.do_io("east", "write -P 7 0 4M")
+        write_blocks(c, "east", 0, volume_data(4 << 20))  # a pattern would shrink, and move at once
         c.ctl("east", "group", "move", "pg", "--to", "north")
         page.visit("west")
         page.shows("#totals", r"2 of 2\s*served[\s\S]*Zone one: 2 of 2")

@@ -87,7 +87,7 @@ def test_the_page_keeps_the_volumes_of_a_dead_site(cluster):
     wait_for("the group is named without a report", 30, lambda: reports(c).get("unreported_groups") == ["far"])
 
 
-def test_the_page_shows_the_writable_space_of_status(cluster):
+def test_the_page_has_the_writable_space_of_status_and_df(cluster):
     def on_both():
         with urllib.request.urlopen(f"http://127.0.0.1:{c.metrics_port('east')}/cluster.json", timeout=20) as answer:
             sources = json.load(answer)["cluster"], c.ctl("east", "status", "--cluster")
@@ -98,6 +98,8 @@ def test_the_page_shows_the_writable_space_of_status(cluster):
     c.do_io("east", "write -P 1 0 8M")
     wait_for("the page is served", 30, lambda: reports(c)["volumes"])
     wait_for("both agree", 30, lambda: (both := on_both())[0] == both[1] and all(both[0].values()))
+    wait_for("each site reports what df shows", 30,
+             lambda: reports(c)["writable"] == {site: c.ctl(site, "df")["writable"] for site in c.sites})
 
 
 def test_expiring_certificates_of_the_witness_a_client_and_the_caller_are_shown(cluster):

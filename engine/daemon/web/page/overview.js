@@ -19,8 +19,9 @@ function siteRows({site: self, quorum, links, groups: local = [], store, overvie
     const row = {name, member, zone: "", state: {true: "up", false: "down"}[isUp] ?? "unknown", ...reported.find((site) => site.name === name)};
     const concerns = (problem) => (problem.site || self) === name && (!problem.group || row.state === "down");
     row.severity = severityOf(found.filter(concerns));
-    const own = store?.usage.writable;
-    return name === self ? {writable: own, ...row, writable_total: own} : row;
+    // As in `df`. The overview has only the room for new replicas, which is less.
+    row.writable = name === self ? store?.usage.writable : row.state === "down" ? undefined : overview?.reports?.writable[name];
+    return row;
   }).sort((a, b) => worstFirst(a, b) || a.zone.localeCompare(b.zone) || byName(a, b));
 }
 
@@ -39,7 +40,7 @@ export function sites(data) {
   return table(["Site", "Zone", "State", "Quorum", "Mode", "Writable", "Primaries", "Replicas", "Incoming"], siteRows(data).map((site) => [
     site.name === data.site ? element("span", "", element("b", "", site.name), " (this site)") : element("b", "", siteName(site.name, data.links)),
     site.zone || NONE, rating(site.severity === "ok" && ["down", "unknown"].includes(site.state) ? "unknown" : site.severity, site.state),
-    vote(site, data.quorum), mode(site), site.writable ? bytes(site.writable) : NONE, site.primaries ?? NONE, site.replicas ?? NONE,
+    vote(site, data.quorum), mode(site), site.writable >= 0 ? bytes(site.writable) : NONE, site.primaries ?? NONE, site.replicas ?? NONE,
     site.incoming || NONE,
   ]));
 }
@@ -117,11 +118,12 @@ export function totals(data) {
   const {quorum, groups: local} = data;
   const cluster = data.overview?.cluster;
   const rows = siteRows(data).filter((site) => cluster ? site.mode : site.state !== "unknown");
+  const measured = siteRows(data).filter((site) => site.writable >= 0);
   return [
     cluster ? tile("Groups", `${cluster.total - cluster.unavailable} of ${cluster.total}`, "served", `${cluster.unavailable} unavailable, ${cluster.impaired} impaired`)
       : tile("Groups", local.length, "at this site", `${local.filter((entry) => entry.problems.length).length} with problems`),
     tile("Sites", `${rows.filter((site) => site.state !== "down").length} of ${rows.length}`, "connected", zones(rows)),
-    tile("Capacity", bytes(sum(rows, (site) => site.writable_total ?? 0)), cluster ? "writable at those sites" : "writable",
+    tile("Capacity", bytes(sum(measured, (site) => site.writable)), `writable at ${count(measured.length, "site")}`,
          `${bytes(cluster?.bytes ?? sum(local, (entry) => entry.usage.live))} of data, before replication`),
     ["alone", "none"].includes(quorum.state) ? ""
       : tile("Quorum", quorum.state, "", `${quorum.members.filter((member) => member.reachable).length} of ${count(quorum.members.length, "member")} reachable`),
