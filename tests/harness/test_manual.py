@@ -26,6 +26,12 @@ def test_nothing_else_may_differ(old, new):
     assert not agrees(STATUS, STATUS.replace(old, new))
 
 
+def test_only_warnings_of_an_overloaded_machine_are_ignored():
+    starved = "warning  cpu  east: a thread of the daemon of east waits for a CPU 40% of the time, which delays I/O\n"
+    assert agrees("errors: 0, warnings: 0", starved + "errors: 0, warnings: 1")
+    assert not agrees("errors: 0, warnings: 0", starved + "errors: 0, warnings: 2")
+
+
 def test_omitted_lines_hide_no_problem():
     assert agrees("...\ndone\n", "one\ntwo\ndone\n")
     assert not agrees("...\ndone\n", "one\n  ! warning\ndone\n")

@@ -20,9 +20,10 @@ BLOCK = re.compile(r"```sh\n(?P<fenced>.*?) *```(?:\n\n *```text\n(?P<output>.*?
 REPORT = re.compile(r"(ssh \S+ )?(sudo )?twinshore (--admin \S+ )?"
                     r"(status|doctor|explain|attached|\w+ (status|list|show))\b")
 PROGRESS = re.compile(r"(\S+: )?waiting: |twinshore: note: left out site \S+ timed out")
+OVERLOAD = re.compile(r"(?m)^.* (waits for a CPU|stalls for) \d+% of the time.*")
 VARYING = (
     (r"\d{4}-?\d\d-?\d\d[T ]\d\d:?\d\d(:?\d\d)?(\.\d+)?Z?", "TIME"),
-    (r"(?<![\w.])\d+(\.\d+)? (ms|s|min|h|more days)\b( \d+ (s|min)\b)?", "DURATION"),
+    (r"(?<![\w.])\d+(\.\d+)? (ms|s|min|h|more days)\b( \d+ (s|min)\b)?|(?<=for )(\d+[hms])+\b", "DURATION"),
     (r"\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b|\b[0-9a-f]{16,}\b", "ID"),
     (r"(?<![\w.])\d+\.\d+\.\d+(?![\w.])", "VERSION"),
     (r"\b(epoch |term |LSN |branch-|nbd)\d+", r"\1N"),
@@ -63,6 +64,8 @@ def commands(text, indented=False):
 
 
 def _stable_lines(output, varying):
+    output, overloads = OVERLOAD.subn("", output)
+    output = re.sub(r"(?<=, warnings: )\d+", lambda total: str(int(total[0]) - overloads), output)
     epoch_column = None
     for line in output.splitlines():
         cells = re.split(r" {2,}", line.strip())
