@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The life cycle of a group in every topology, driven by the commands in docs/recover/runbooks.md.
 After each step the whole volume is compared with what was written, and no other site may serve it.
+The output that a runbook shows is compared in the topology that it was taken from.
 """
 import contextlib
 import itertools
@@ -18,19 +19,22 @@ import topology as shapes
 from advice import find, follow, problems
 from cluster import BUILD, Failed, wait_for
 from machine_image import restore_image, take_image
+from manual import Block, blocks, read, run_block
 from marks import full
 from operations.client import PATIENCE_S, WRITE, Client, Disconnected, read_export
 from scenes import expect, play
 from volume_data import volume_data, write_blocks
 
-RUNBOOKS = pathlib.Path(__file__).resolve().parents[3] / "docs/recover/runbooks.md"
+RUNBOOKS = "docs/recover/runbooks.md"
+VARYING = ((r"at least \d+ bytes", "at least N bytes"), (r"backup-nas-\w+", "backup-nas-ID"),
+           (r"(was recovered; .* --on) (east|west)", r"\1 SITE"))
 BLOCKS, RUN_BLOCKS = 1024, 32
 SHIP = ("--mode", "snapshot", "--every", "1h")
 
 
 class Life:
-    def __init__(self, cluster, mode):
-        self.c, self.mode = cluster, mode
+    def __init__(self, cluster, mode, uncompared=()):
+        self.c, self.mode, self.uncompared = cluster, mode, set(uncompared)
         self.image, self.tags = [0] * BLOCKS, itertools.count(1)
         self.replica = cluster.sites[-1]
         self.home = self.home_modes()
@@ -39,20 +43,33 @@ class Life:
         far = "snapshot" if self.mode else "async"
         return {site: far if site == "south" else "sync" for site in self.c.sites if site != "east"}
 
+    def run(self, site, args, want, stderr):
+        done = subprocess.run([self.c.bin("twinshore"), "--admin", self.c.path(site, "admin"), *args], cwd=self.c.dir,
+                              stdout=subprocess.PIPE, stderr=stderr, text=True, timeout=120, check=False)
+        expect(f"{' '.join(args)} at {site} exits with {want}", done.returncode == want, done)
+        return done.stdout
+
     def ctl(self, site, *args, want=0):
-        command = [self.c.bin("twinshore"), "--admin", self.c.path(site, "admin"), "--json", *args]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, cwd=self.c.dir)
-        expect(f"{' '.join(args)} at {site} exits with {want}", done.returncode == want, done.stdout + done.stderr)
-        return json.loads(done.stdout)
+        return json.loads(self.run(site, ("--json", *args), want, subprocess.PIPE))
 
     def steps(self, title, extra=(), **names):
-        """Run the commands under a heading one by one, and yield their results."""
-        section = RUNBOOKS.read_text(encoding="utf-8").split(f"## {title}\n")[1].split("\n## ")[0]
-        section = re.sub(r"\w+", lambda m: {"south": self.replica, **names}.get(m[0], m[0]), section)
-        commands = re.findall(r"^    twinshore (.*? --on (\w+)) *(?:# exit status (\d))?$", section, re.M)
-        expect(f"the runbook '{title}' has commands", commands)
-        for line, site, status in commands:
-            yield self.ctl(site, *line.split(), *extra, want=int(status or 0))
+        """Run the commands under a heading one by one, and yield the results of all but `status`."""
+        def run(line):
+            words, site, status = re.fullmatch(r"twinshore (.*? --on (\w+)) *(?:# exit status (\d))?", line).groups()
+            args, want = [*words.split(), *(() if words.startswith("status") else extra)], int(status or 0)
+            return self.run(site, args, want, subprocess.STDOUT) if compares else str(self.ctl(site, *args, want=want))
+
+        section = re.sub(r"\w+", lambda m: {"south": self.replica, **names}.get(m[0], m[0]), read(RUNBOOKS, title))
+        compares = title in self.uncompared
+        expect(f"the runbook '{title}' has commands", blocks(section))
+        for block in blocks(section):
+            earlier, last = block.split()
+            yield from map(run, earlier.splitlines())
+            result = run_block(Block(last, block.output if compares else None), run, VARYING)
+            if block == blocks(section)[-1]:
+                self.uncompared.discard(title)
+            if not last.startswith("twinshore status"):
+                yield result
 
     def runbook(self, title, extra=(), **names):
         return list(self.steps(title, extra, **names))
@@ -197,7 +214,8 @@ class Life:
         quorum = self.c.topology.is_member(self.replica) and len(others) == 1
         if quorum and self.replica == "west":
             self.c.wait_state("west", "blocked")
-        self.runbook(f"Disaster {'with' if quorum else 'without'} a quorum", ("--fenced", others[-1]))
+        self.runbook(f"Disaster {'with' if quorum else 'without'} a quorum",
+                     ("--fenced", "west") if "west" in others else ())
         self.serves(self.replica)
         self.c.start_all()
         self.holds("east", f"pg/db@{self.new_branch(old)}", lost)
@@ -210,7 +228,7 @@ class Life:
         self.c.reinstall({self.replica})
         self.c.start_all([self.replica])
         risk = self.runbook("Only a store is left", east=self.replica)[0]
-        expect("the risk is stated", "newer data" in risk["error"]["message"], risk)
+        expect("the risk is stated", "newer data" in risk, risk)
         self.serves(self.replica)
         self.c.start_all()
         if self.replica != "east":
@@ -425,7 +443,11 @@ class Life:
         self.restore_images("east", "west")
         self.c.start_all()
         find(self.c, "east", "newer-copy")
-        self.runbook("Both synchronous sites were restored from images")
+        steps = self.steps("Both synchronous sites were restored from images")
+        next(steps)
+        wait_for("south is connected to both", PATIENCE_S, lambda: "--fenced" not in str(
+            self.c.run("south", "failover", "pg", "--to", "south", "--without-quorum")))
+        next(steps)
         self.south_takes_over_and_back()
 
     def restored_pair_by_the_advice(self):
@@ -524,15 +546,29 @@ CASES = {  # the topology, the mode of south, the steps, and the arguments of Li
     "reinstalled-primary": (shapes.ASYNC_PAIR, (), (Life.reinstalled_primary,), None),
     "every-copy-lost": (shapes.SYNC_PAIR, (), (Life.every_copy_is_lost,), None),
 }
-
-
+SHOWN = {  # the runbooks whose output each case compares, at their first use
+    "standalone": ("Only a store is left", "Restore from archives"),
+    "async-pair": ("Add an asynchronous replica", "Planned move", "Failback", "Disaster without a quorum",
+                   "Split brain"),
+    "async-witness": ("Disaster with a quorum",),
+    "one-site-returns": ("Add a synchronous replica", "Only one site returns after a power failure"),
+    "restored-pair": ("Both synchronous sites were restored from images",),
+    "reinstalled-primary": ("The primary was reinstalled",),
+    "every-copy-lost": ("Every copy is lost",),
+}
 SAMPLE = ("async-pair", "async-pair-snapshots", "standalone-to-metro", "sync-distant", "restored-pair")
 
 
 @pytest.mark.parametrize("name", [name if name in SAMPLE else full(name) for name in CASES])
 def test_the_runbooks_work(name):
     shape, mode, steps, growth = CASES[name]
-    with shapes.TopologyCluster(BUILD, shape, size="128MiB") as cluster:
-        life = Life(cluster, mode)
+    with shapes.TopologyCluster(BUILD, shape, size="128MiB", config={"nbd.client_certs": "required"}) as cluster:
+        life = Life(cluster, mode, SHOWN.get(name, ()))
         scenes = [(step.__name__, step.__get__(life)) for step in (Life.set_up, *steps)]
         play(scenes + ([("grow", lambda: life.grow(*growth))] if growth else []))
+        assert not life.uncompared
+
+
+def test_a_case_compares_each_output_of_the_runbooks():
+    with_output = {part.split("\n")[0] for part in read(RUNBOOKS).split("\n## ") if "```text" in part}
+    assert with_output == {title for name in CASES for title in SHOWN.get(name, ())}
