@@ -22,6 +22,7 @@ sys.path.insert(0, str(ROOT / "tests/distro"))
 import trixie  # noqa: E402
 from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome, sh  # noqa: E402
 from cluster import die_with_parent, find_bin  # noqa: E402
+from manual import commands, follow, read  # noqa: E402
 from scenes import expect, play  # noqa: E402
 from systemd_test import CONSOLE  # noqa: E402
 
@@ -42,10 +43,14 @@ WantedBy=multi-user.target
 SECONDS = 900
 
 
+def as_root(heading, page=TUTORIAL):
+    """A section for the guests, which have only root."""
+    return read(page, heading).replace("sudo ", "")
+
+
 def printed(heading, page=TUTORIAL):
     """The commands of a section, as root types them."""
-    section = page.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    return "".join(re.findall(r"```sh\n(.*?)```", section, re.S)).replace("sudo ", "").splitlines()
+    return commands(as_root(heading, page)).splitlines()
 
 
 def setup_from_directories():
@@ -156,12 +161,18 @@ class Lab(contextlib.ExitStack):
         self.guest.send("run", "systemctl reboot")
         self.guest.p.communicate(timeout=SECONDS)
 
-    def run(self, *commands):
-        for command in commands:
+    def run(self, *lines):
+        for command in lines:
             if remote := re.fullmatch(r"ssh 10\.0\.0\.1 systemctl (start|stop) twinshored", command):
                 getattr(self, remote[1])("east")
             else:
                 self.guest.do("run", f"export HOME=/root; {command}", seconds=SECONDS)
+
+    def type(self, script):
+        """Returns the output of the last line."""
+        *earlier, last = script.splitlines()
+        self.run(*earlier)
+        return self.guest.output(last, SECONDS)
 
     def expect_clean_shutdown(self):
         self.run("journalctl -b -1 -o cat > /run/last",
@@ -176,8 +187,9 @@ def the_tutorial_mounts_a_filesystem(lab):
         lab.start(name)
     lab.run("sh /root/admin/install.sh; sh /root/client/install.sh",
             until("twinshore wait --for sites-up --timeout 5s"),
-            *setup_from_directories()[2:], *printed("Mount a filesystem"),
-            f"systemctl is-active {UNIT}; findmnt /srv/db", printed("Check the setup")[0])
+            *setup_from_directories()[2:])
+    follow(as_root("Mount a filesystem"), lab.type)
+    lab.run(f"systemctl is-active {UNIT}; findmnt /srv/db", printed("Check the setup")[0])
 
 
 def it_stays_mounted_through_a_failover_and_back(lab):
@@ -188,8 +200,8 @@ def it_returns_after_a_reboot(lab):
     lab.run("systemctl enable --now writer")
     lab.reboot()
     lab.boot()
-    lab.run(until("systemctl -q is-active writer"), f"test \"$({printed('Reboot')[0]} | xargs)\" = 'before after'",
-            until("test \"$(xargs < /srv/db/starts)\" = 'start stop start'"))
+    lab.run(until("systemctl -q is-active writer"), until("test \"$(xargs < /srv/db/starts)\" = 'start stop start'"))
+    follow(as_root("Reboot"), lab.type)
     lab.expect_clean_shutdown()
 
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The distribution's kernel in qemu, with an initramfs of what a test needs and `guest` as init."""
+import base64
 import fcntl
 import lzma
 import os
@@ -204,6 +205,17 @@ class Machine:
         said = self.tell(*words, seconds=seconds)
         if said != "0":
             raise Failed(f"{' '.join(words)} in the machine: exit {said}: {self.text[-400:]}")
+
+    def output(self, script, seconds=60):
+        """Runs a script that must succeed, in a system with tests/distro/boot, and returns what it prints."""
+        self.send("run", f"echo {base64.b64encode(script.encode()).decode()} | base64 -d > /run/script; status=0; "
+                  "rm -f /run/output; HOME=/root sh -e /run/script > /run/output 2>&1 || "
+                  "{ status=$?; journalctl -n 40 -o cat >> /run/output; }; "
+                  "echo @ output $(base64 -w0 /run/output); exit $status")
+        said = base64.b64decode(self.wait("output", seconds)).decode(errors="replace")
+        if (status := self.wait("run", seconds)) != "0":
+            raise Failed(f"{script} in the machine: exit {status}: {said}")
+        return said
 
     def acked(self):
         return int(self.tell("acked"))

@@ -6,16 +6,16 @@ usage: nfs_test.py BUILD [--verbose]
 
 Two servers and a client are guests with systemd on one bridge.  The sites run on this machine, as in stop_test.py.
 """
-import base64
 import os
 import sys
 import tempfile
 from pathlib import Path
 
-from boot_mount_test import GUEST_NETWORK, SECONDS, SERVERS, until
+from boot_mount_test import GUEST_NETWORK, SECONDS, SERVERS, as_root, until
 from machine import Machine, kernel, outcome, sh
+from manual import follow
 from scenes import play
-from service_test import printed, server_system
+from service_test import server_system
 from stop_test import StopLab
 
 GUESTS = "one", "two", "client"
@@ -54,9 +54,10 @@ class NfsLab(StopLab):
         self.ctl("volume", "create", "files/nfs", "--size", "32MiB")
 
     def on(self, name, *lines):
-        script = base64.b64encode("\n".join(lines).encode()).decode()
-        self.guests[name].do("run", f"echo {script} | base64 -d > /run/script; HOME=/root sh -e /run/script || "
-                             "{ journalctl -n 40 -o cat --no-pager; exit 1; }", seconds=SECONDS)
+        return self.guests[name].output("\n".join(lines), SECONDS)
+
+    def follow(self, name, heading):
+        follow(as_root(heading, "docs/start/ha-nfs.md"), lambda script: self.on(name, script))
 
     def expect_locked_write(self, word, server):
         self.on("client", f"echo {word} > /run/words", until(f"test -s /run/{word}"), f"grep ok /run/{word}")
@@ -65,10 +66,12 @@ class NfsLab(StopLab):
 
 
 def the_tutorial_serves_a_client(lab):
-    lab.on("one", *printed("ha-nfs.md", "Prepare the volume"))
+    lab.follow("one", "Prepare the volume")
     for name in "one", "two":
-        lab.on(name, *printed("ha-nfs.md", "Add the service"))
-    lab.on("client", *printed("ha-nfs.md", "Mount it"), WRITER)
+        lab.follow(name, "Add the service")
+    lab.follow("two", "Check it")
+    lab.follow("client", "Mount it")
+    lab.on("client", WRITER)
     lab.expect_locked_write("first", "one")
 
 

@@ -17,9 +17,10 @@ import tempfile
 import threading
 from pathlib import Path
 
-from boot_mount_test import CONSOLE, ROOT, base_system, setup_from_directories, trixie, until
+from boot_mount_test import CONSOLE, ROOT, as_root, base_system, setup_from_directories, trixie, until
 from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome, sh
 from cluster import die_with_parent, find_bin, wait_for
+from manual import blocks, commands, follow, run_block
 from scenes import expect, play
 
 GUESTS = {"east": "10.0.0.1", "west": "10.0.1.1"}
@@ -31,12 +32,6 @@ VOLUME_GROUP = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=vgchange
 MOUNT = "[Unit]\nAfter=data.service\n[Mount]\nWhat=/dev/data/files\nWhere=/srv/files\nOptions=_netdev\n"
 SYSTEM = "postgresql", "postgresql openssh-server lvm2"
 SECONDS = 900
-
-
-def printed(page, heading):
-    section = (ROOT / "docs/start" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    section = section.replace("sudo ", "")  # the guests have only root
-    return re.findall(r"```sh\n(.*?)```", section, re.S) or [re.sub(r"(?m)^(    |.*\n)", "", section)]
 
 
 def server_system(name, packages):
@@ -132,10 +127,10 @@ class Lab(contextlib.ExitStack):
         return done.stdout
 
     def tutorial(self, heading):
-        return printed("ha-postgres.md", heading)
+        return as_root(heading, "docs/start/ha-postgres.md")
 
-    def on(self, name, *commands):
-        return self.run(*(f"ssh {GUESTS[name]} sh -e <<'END'\n{command}\nEND" for command in commands))
+    def on(self, name, *scripts):
+        return self.run(*(f"ssh {GUESTS[name]} sh -e <<'END'\n{script}\nEND" for script in scripts))
 
     def await_service(self, machine, standby):
         self.run(until(f"twinshore service list | grep -E '^pg/sql +running +{machine} .* {standby}$'"),
@@ -192,8 +187,8 @@ def the_first_tutorial_sets_up_the_pair(lab):
 
 def the_tutorial_runs_postgresql_and_moves_it(lab):
     for heading in "Prepare the volume", "Create the database", "Add the service", "Use it":
-        lab.run(*lab.tutorial(heading))
-    expect("the row moves with it", "before" in lab.run(*lab.tutorial("Move it")))
+        follow(lab.tutorial(heading), lab.run)
+    expect("the row moves with it", "before" in follow(lab.tutorial("Move it"), lab.run))
     lab.await_service("east", "west")
     lab.on("west", f"if systemctl start {UNIT}; then exit 1; fi; test ! -e /srv/sql/data",
            "! ip address | grep 10.0.0.50")
@@ -203,14 +198,14 @@ def a_power_cut_loses_no_commit(lab):
     lab.await_sync()
     lab.run(until("twinshore switchover pg --to east"))
     lab.await_sync()
-    after_the_cut, after_the_return = lab.tutorial("Cut the power")
+    query, listing, after_the_return = blocks(lab.tutorial("Cut the power"))
     with lab.committing():
         lab.guests.pop("east").end()
-        said = lab.run(after_the_cut)
-    expect("west has both rows", "before" in said and "after" in said, said)
+        run_block(query, lab.run)
+    run_block(listing, lab.run)
     lab.run(until("twinshore status pg | grep 'no machine stands by'"))
     lab.boot("east")
-    lab.run(after_the_return)
+    run_block(after_the_return, lab.run)
     lab.await_service("west", "east")
 
 
@@ -291,13 +286,13 @@ def a_damaged_filesystem_moves_nothing(lab):
 
 def lvm_moves_data_in_and_becomes_a_service(lab):
     """The page for users of DRBD.  A loop device stands for /dev/drbd0."""
-    steps, = printed("from-drbd.md", "Move the data in")
-    steps = steps.replace("pg/db", "pg/lvm").replace("100GiB", "32MiB").replace("/dev/drbd0", "/dev/loop0").splitlines()
+    steps = commands(as_root("Move the data in", "docs/start/from-drbd.md"))
+    create, move = steps.replace("100GiB", "32MiB").replace("/dev/drbd0", "/dev/loop0").split("\n", 1)
     lab.on("east", "truncate -s 24M /run/old; losetup /dev/loop0 /run/old; vgcreate data /dev/loop0",
            "lvcreate -n files -L 16M data; mkfs.ext4 -q /dev/data/files; systemctl start srv-files.mount",
            "echo kept > /srv/files/note")
-    lab.run(steps[0])
-    lab.on("east", *steps[1:], "umount /srv/files; vgchange --setautoactivation n data; vgchange -an data",
+    lab.run(create)
+    lab.on("east", move, "umount /srv/files; vgchange --setautoactivation n data; vgchange -an data",
            "twinshore detach pg/lvm")
     for name in GUESTS:
         lab.on(name, "twinshore service add pg/lvm --start data.service --start srv-files.mount")

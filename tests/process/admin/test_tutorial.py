@@ -2,11 +2,13 @@
 """Run the commands of the tutorials in docs/start, and those of docs/operate/maintenance.md, as printed.
 
 Each case runs in private network, mount and PID namespaces. The scripts in tutorial/ stand in for ssh, scp, sudo
-and systemctl. The pages check their own data with qemu-io, and this test checks the roles that `status` printed.
+and systemctl. The pages check their own data with qemu-io, and the output that they show is compared.
 A socket stands in for the kernel's device, which tests/vm/boot_mount_test.py covers.
 """
+import contextlib
 import os
 import re
+import select
 import shutil
 import subprocess
 import tempfile
@@ -14,11 +16,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster import BUILD
+from cluster import BUILD, die_with_parent, find_bin
+from manual import blocks, commands, follow, read, run_block
 from scenes import expect
+from starvation import PATIENT_TIMERS, stretch
 
 HERE = Path(__file__).resolve().parent
-MACHINES, ONE_MACHINE = (HERE / "../../../docs/start/metro-pair.md").read_text().split("## Try it on one machine")
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 # The working directory can be in /dev/shm.
 PRIVATE_MOUNTS = """
@@ -36,17 +39,15 @@ def namespaces():
         pytest.skip("cannot create namespaces")
 
 
-def commands(text):
-    return "".join(re.findall(r"```sh\n(.*?)```", text, re.S))
-
-
 def section(heading):
-    return commands(MACHINES.split(f"\n## {heading}\n")[1].split("\n## ")[0])
+    return read("docs/start/metro-pair.md", heading)
 
 
 RELEASE = "mkdir -p release/apt; touch release/install.sh release/apt/twinshore_0.1.0_all.deb\n"  # none is needed
-SETUP = ("unset TWINSHORE_CLIENT_CONFIG XDG_CONFIG_HOME; export HOME=$MACHINES/home\n"
-         + RELEASE + section("Set up the cluster") + section("Check the setup"))
+WORKSTATION = "unset TWINSHORE_CLIENT_CONFIG XDG_CONFIG_HOME; export HOME=$MACHINES/home\n" + RELEASE
+FIRST_STEPS = section("Set up the cluster") + section("Check the setup")
+SETUP = WORKSTATION + commands(FIRST_STEPS)
+SOUTH, CLIENT, ZONES = "10.9.0.1", "10.0.4.1", "10.0.0.2 10.0.0.3 10.0.1.2 10.0.1.3"
 ATTACH = """
     mount -t tmpfs tmpfs /srv; mkdir /srv/db
     twinshore attach pg/db --socket /run/db.sock
@@ -55,31 +56,60 @@ ATTACH = """
 READ = "qemu-io -f raw -c 'read -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'\n"
 
 
-def run(script):
-    """Run a script that must succeed at every step, and return its output."""
+@contextlib.contextmanager
+def workstation():
+    """Yields a function that runs a script in one lasting shell, and returns its output. Every step must succeed."""
+    def type_in(script):
+        output = Path(work, "output")
+        output.unlink(missing_ok=True)  # a daemon of an earlier script can have it open
+        Path(work, "script").write_text(script)
+        print('. "$MACHINES/script" < /dev/null &> "$MACHINES/output"; echo', file=shell.stdin, flush=True)
+        succeeded = select.select([shell.stdout], [], [], stretch(280))[0] and shell.stdout.readline()
+        logs = "".join(f"\n{log}:\n{log.read_text()[-1500:]}" for log in Path(work).glob("*/*/log"))
+        expect("every command succeeds", succeeded,
+               Path(work, "trace").read_text()[-600:] + output.read_text()[-4000:] + logs)
+        return output.read_text()
+
     with tempfile.TemporaryDirectory(prefix="ts-tutorial-") as work:
         shutil.copytree(HERE / "tutorial", f"{work}/bin")
-        for program in ("engine/daemon/node/twinshored", "engine/daemon/node/twinshore-witness",
-                        "tools/cmd/ctl/twinshore"):
-            shutil.copy(Path(BUILD, program), f"{work}/bin")
+        for program in "twinshored", "twinshore-witness", "twinshore", "twinshore-protect":
+            shutil.copy(find_bin(BUILD, program), f"{work}/bin")
         env = dict(os.environ, PATH=f"{work}/bin:{os.environ['PATH']}", MACHINES=work)
-        p = subprocess.run(["timeout", "-s", "KILL", "280", *UNSHARE, "bash", "-exc",
-                            PRIVATE_MOUNTS + script],
-                           cwd=work, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-        logs = "".join(f"\n{log}:\n{log.read_text()[-1500:]}" for log in Path(work).glob("*/*/log"))
-        expect("every command succeeds", p.returncode == 0, p.stdout[-4000:] + logs)
-        return p.stdout
+        with subprocess.Popen([*UNSHARE, "bash", "-e"], cwd=work, env=env, stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, text=True, preexec_fn=die_with_parent) as shell:
+            try:
+                type_in("exec {BASH_XTRACEFD}> trace; set -x" + PRIVATE_MOUNTS)
+                yield type_in
+                shell.communicate(timeout=stretch(60))  # until the namespace is empty
+            finally:
+                shell.kill()
 
 
-def expect_failover_and_failback(output):
-    primaries = re.findall(r"^pg +\w+ +[\w-]+ +(\w+)", output, re.M)
-    expect("the primary moves to west and back", primaries == ["west", "east"], output)
-    expect("doctor verifies the peer over TLS", re.search(r"^ok +certificate .* of west ", output, re.M), output)
-    expect("doctor finds no open access", re.search(r"^ok +access ", output, re.M), output)
+def run(script):
+    with workstation() as shell:
+        return shell(script)
+
+
+@contextlib.contextmanager
+def pair(*spare_machines):
+    """The first tutorial's cluster. The pages show roles, so a stalled daemon must not cause a failover."""
+    timers = ", ".join(f"{name}: {value}" for name, value in PATIENT_TIMERS.items())
+    with workstation() as shell:
+        shell(f"export TIMERS='{timers}'; machines 10.0.0.1 10.0.1.1 10.0.2.1 {' '.join(spare_machines)}")
+        shell(WORKSTATION)
+        follow(FIRST_STEPS, shell)
+        shell(ATTACH)
+        yield shell
+        shell(READ)
+
+
+def expect_secure_links(doctor):
+    expect("doctor verifies the peer over TLS", re.search(r"^ok +certificate .* of west ", doctor, re.M), doctor)
+    expect("doctor finds no open access", re.search(r"^ok +access ", doctor, re.M), doctor)
 
 
 def test_three_machines():
-    setup = section("Set up the cluster") + section("Mount a filesystem")
+    setup = commands(section("Set up the cluster") + section("Mount a filesystem"))
     expect("a mounted filesystem takes at most eight commands", len(setup.splitlines()) <= 8, setup)
     strangers = """
         twinshore pki client cluster/ca stranger
@@ -95,7 +125,6 @@ def test_three_machines():
         ssh 10.0.0.1 nbdinfo --size nbd+unix:///pg/db?socket=/run/twinshore/nbd.sock
         twinshore --admin 10.0.0.1 --admin-cert /etc/twinshore/client/client-cert.pem \\
             --admin-key /etc/twinshore/client/client-key.pem status && exit 1
-        ssh 10.0.0.1 twinshore doctor
         ssh 10.0.2.1 twinshore doctor
         ssh 10.0.1.1 twinshore snapshot create pg && exit 1
         scp -r cluster/admin 10.0.1.1:
@@ -104,44 +133,117 @@ def test_three_machines():
         ssh 10.0.1.1 twinshore group delete pg --force && exit 1
         test "$(ls /dev/shm/twinshore-var-lib-twinshore-store.* | wc -l)" = 2  # same path, different stores
     """
-    undelete = section("Keep deleted volumes") + """
+    undelete = commands(section("Keep deleted volumes")) + """
         twinshore group create later --sync west
         twinshore volume create later/v --size 4MiB
         twinshore volume delete later/v
         twinshore volume undelete later/v
     """
-    expect_failover_and_failback(run("machines 10.0.0.1 10.0.1.1 10.0.2.1\n" + SETUP + ATTACH + section("Fail over")
-                                     .replace("twinshore status", READ + "twinshore status")
-                                     + section("Fail back") + READ + strangers + undelete))
+    with pair(CLIENT) as shell:
+        follow(section("Fail over").replace("twinshore status", READ + "twinshore status"), shell)
+        follow(section("Fail back"), shell)
+        expect_secure_links(shell("ssh 10.0.0.1 twinshore doctor"))
+        shell(strangers + undelete)
+        follow(read("docs/start/add-client.md"), shell)
 
 
 def test_two_zones():
-    machines = " ".join(f"10.0.{zone}.{n}" for zone in (0, 1) for n in (1, 2, 3))
-    output = run(f"machines {machines} 10.0.2.1\n" + SETUP
-                 + commands((HERE / "../../../docs/start/two-zones.md").read_text()))
-    last = output.rsplit("+ twinshore status --cluster", 1)[1]
-    up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))
-    expect("four sites remain", up == ["east2", "east3", "west2", "west3"], last)
+    grow, lose, retire = re.split(r"## \w+ a machine\n", read("docs/start/two-zones.md"))
+    with pair(ZONES) as shell:
+        follow(grow, shell)
+        follow(lose, shell, [(r"east3?,west2|west2,east3?\b", "BOTH")])
+        follow(retire, shell, [(r"(east3?,west3?|west3?,east3?)\b", "BOTH"), (r"\b(east|west)3?\b", "SURVIVOR")])
+        last = shell("twinshore status --cluster")
+        up = sorted(re.findall(r"^(\w+) .* up ", last, re.M))
+        expect("four sites remain", up == ["east", "east3", "west", "west3"], last)
+
+
+@pytest.mark.full
+def test_a_client_outlasts_both_of_its_first_sites():
+    with pair(ZONES) as shell:
+        for heading in "Name the zones", "Add the machines":
+            follow(read("docs/start/two-zones.md", heading), shell)
+        shell(f"""
+            twinshore group set pg --copies 2 --rebuild-after 10s
+            ssh 10.0.0.1 systemctl stop twinshored
+            {READ}
+            twinshore machine remove cluster east --yes
+            twinshore machine remove cluster west
+        """)
 
 
 def test_a_distant_site():
-    run("machines 10.0.0.1 10.0.1.1 10.0.2.1 10.9.0.1\n" + SETUP + ATTACH
-        + commands((HERE / "../../../docs/start/async-dr.md").read_text()) + """
-        twinshore snapshot create pg@s
-        ssh 10.9.0.1 twinshore wait pg --for snapshot=s --timeout 1m
-        ssh 10.9.0.1 "qemu-io -rf raw -c 'read -P 0x11 0 1M' nbd+unix:///pg/db@s?socket=/run/twinshore/nbd.sock"
-        ssh 10.9.0.1 twinshore wait logs --for exists --timeout 1m
-        twinshore group set pg --remove south
-    """)
+    add, stream, ship = blocks(read("docs/start/async-dr.md"))
+    with pair(SOUTH) as shell:
+        for block in add, stream, *blocks(read("README.md", "Twinshore")), ship:
+            run_block(block, shell)
+        shell("""
+            twinshore snapshot create pg@s
+            ssh 10.9.0.1 twinshore wait pg --for snapshot=s --timeout 1m
+            ssh 10.9.0.1 "qemu-io -rf raw -c 'read -P 0x11 0 1M' nbd+unix:///pg/db@s?socket=/run/twinshore/nbd.sock"
+            ssh 10.9.0.1 twinshore wait logs --for exists --timeout 1m
+            twinshore group set pg --remove south
+        """)
+
+
+def add_a_service():
+    """What ha-postgres.md asks of the cluster. tests/vm/service_test.py has its devices and units."""
+    return blocks(read("docs/start/ha-postgres.md", "Prepare the volume"))[0].split()[0] + """
+        ssh 10.0.0.1 twinshore attach pg/sql --socket /run/sql.sock
+    """
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("order", [list, reversed], ids=["forward", "backward"])
+def test_the_tutorials_work_in_any_order(order):
+    """Each runs once before and once after each other. The output has the others' objects, and is not compared."""
+    tutorials = (commands(read("docs/start/async-dr.md")), add_a_service(), commands(read("docs/start/add-client.md")),
+                 commands(read("docs/start/libvirt.md", "Start a guest")),
+                 commands(read("docs/start/from-drbd.md")).splitlines()[0], commands(read("docs/start/two-zones.md")))
+    with pair(SOUTH, CLIENT, ZONES) as shell:
+        shell("groupadd --force libvirt-qemu")
+        for script in order(tutorials):
+            shell(script)
+        shell(commands(section("Check the setup")))
+
+
+@pytest.mark.full
+def test_clients_get_a_network_of_their_own():
+    with pair(CLIENT) as shell:
+        shell("twinshore detach pg/db; ip address add 192.168.0.9/24 dev lan")
+        for number, machine in enumerate(("10.0.0.1", "10.0.1.1", CLIENT), 1):
+            shell(f"ssh {machine} ip address add 192.168.0.{number}/24 dev eth0")
+        follow(read("docs/operate/networks.md") + read("docs/start/add-client.md", "Add a client"), shell)
+        shell(f"""
+            nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=cluster/client && exit 1
+            twinshore attach pg/db --socket /run/db.sock
+            ssh {CLIENT} 'ip address delete {CLIENT}/8 dev eth0 && twinshore attach pg/db --socket /run/db.sock'
+            twinshore switchover pg --to west
+            ssh {CLIENT} "{READ}"
+        """)
 
 
 def test_the_holders_of_a_guest():
     """The workstation is the first host. tests/vm/test_libvirt.py has libvirt and the second one."""
-    page = (HERE / "../../../docs/start/libvirt.md").read_text()
-    *start, add, release, detach = re.findall(r"(?m)^ {4,}((?:twinshore|token=|install) ?.*\n)", page)
+    add, _, release = blocks(read("docs/start/libvirt.md", "Migrate a guest"))
+    release, detach = release.split()
     write = "qemu-io -f raw -c 'write 0 4k' nbd+unix:///vms/web?socket=/run/twinshore-vms/web.sock"
-    run("machines 10.0.0.1 10.0.1.1 10.0.2.1\ngroupadd --force libvirt-qemu\n" + SETUP + "".join(start)
-        + f"{add}{write}\n{release}{write} && exit 1\n{detach}")
+    with pair() as shell:
+        shell("groupadd --force libvirt-qemu")
+        follow(read("docs/start/libvirt.md", "Start a guest"), shell)
+        run_block(add, shell)
+        shell(f"{write}\n{release}\n{write} && exit 1\n{detach}")
+
+
+@pytest.mark.full
+def test_the_status_of_a_degraded_pair():
+    with pair() as shell:
+        shell("ssh 10.0.1.1 systemctl stop twinshored; twinshore wait pg --for degraded --timeout 1m")
+        follow(read("docs/operate/monitoring.md", "Status"), shell)
+
+
+def test_the_capacity_plan():
+    follow(read("docs/recover/drills.md", "Capacity"), run)
 
 
 def on_the_pair(script):
@@ -154,7 +256,7 @@ def on_the_pair(script):
 
 @pytest.mark.full
 def test_rolling_restart_and_power_down():
-    on_the_pair(commands((HERE / "../../../docs/operate/maintenance.md").read_text()))
+    on_the_pair(commands(read("docs/operate/maintenance.md")))
 
 
 @pytest.mark.full
@@ -202,7 +304,7 @@ def test_the_ca_is_replaced_and_a_distant_site_joins():
 
 @pytest.mark.full
 def test_the_disk_of_a_running_qemu_is_imported():
-    requests = re.findall(r"```json\n(.*?)```", (HERE / "../../../docs/start/clients.md").read_text(), re.S)[0]
+    requests = re.findall(r"```json\n(.*?)```", read("docs/start/clients.md"), re.S)[0]
     on_the_pair(f"""
         mkdir -p /run/twinshore
         mke2fs -qt ext4 -d cluster disk.raw 16M
@@ -222,7 +324,8 @@ def test_the_disk_of_a_running_qemu_is_imported():
 
 
 def test_one_machine():
-    expect_failover_and_failback(run(commands(ONE_MACHINE)))
+    with workstation() as shell:
+        expect_secure_links(follow(section("Try it on one machine"), shell))
 
 
 def test_the_installer_handles_a_service_user_and_a_custom_store():

@@ -8,12 +8,15 @@ import struct
 import pytest
 
 from cluster import ROOT, wait_for
+from manual import blocks, read, run_block
 from marks import needs_root
 from service_bed import HERE, Bed
 
 pytestmark = needs_root("/usr/bin/systemd-nspawn")
-DISK, COMMANDS = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/start/ha-guest.md").read_text(), re.S)
-DOMAIN = f"""<domain type='qemu'><name>web</name><memory unit='MiB'>16</memory>
+PAGE = read("docs/start/ha-guest.md")
+DISK = re.search(r"```xml\n(.*?)```", PAGE, re.S)[1]
+ADD, CHECK = blocks(PAGE)
+DOMAIN = f"""<domain type='qemu'><name>wiki</name><memory unit='MiB'>16</memory>
 <os><type arch='x86_64' machine='pc'>hvm</type></os><devices>{DISK}
 <serial type='file'><source path='/var/log/numbers' append='on'/></serial>
 <controller type='usb' model='none'/><memballoon model='none'/></devices></domain>"""
@@ -32,7 +35,7 @@ def install_libvirt(m):
     m.write("/etc/hosts", f"127.0.0.1 localhost {m.name}\n")
     m.write("/etc/libvirt/qemu.conf", QEMU_CONF)
     m.write("/etc/libvirt/libvirtd.conf", 'auth_unix_rw = "none"\nauth_unix_ro = "none"\n')
-    m.write("/root/web.xml", DOMAIN)
+    m.write("/root/wiki.xml", DOMAIN)
     m.write("/var/log/numbers", "")
     m.write_unit("libvirtd.service", "Type=notify", "ExecStart=libvirtd", "[Install]", "WantedBy=multi-user.target")
     shutil.copy(ROOT / "tools/deploy/systemd" / GUEST, m.path("/etc/systemd/system"))
@@ -57,22 +60,23 @@ def test_a_guest_boots_on_the_other_host_with_its_writes():
         east, west = bed["east"], bed["west"]
         prelude = f"cd /root; PATH=$(dirname {bed.twinshore}):$PATH\n"
         bed.ok("group", "create", "vms", "--primary", "east", "--sync", "west")
-        bed.ok("volume", "create", "vms/web", "--size", "8MiB")
+        bed.ok("volume", "create", "vms/wiki", "--size", "8MiB")
         east.sh(f"""{prelude} as --32 -o guest.o {HERE}/guest.s
             ld -m elf_i386 -Ttext=0x7c00 -e 0x7c00 --oformat=binary -o guest guest.o; truncate -s 4096 guest
-            twinshore attach vms/web --socket /run/image; nbdcopy --flush guest nbd+unix:///?socket=/run/image
-            twinshore detach vms/web""")
+            twinshore attach vms/wiki --socket /run/image; nbdcopy --flush guest nbd+unix:///?socket=/run/image
+            twinshore detach vms/wiki""")
         for m in east, west:
             install_libvirt(m)
-            m.sh(prelude + COMMANDS)
+            m.sh(prelude + ADD.commands)
+        run_block(CHECK, lambda script: west.sh(prelude + script))
         await_writes(east)
         bed.ok("wait", "vms", "--for", "in-sync")
         east.power_off()
         await_writes(west)
         assert numbers(west)[0] > numbers(east)[-1]
-        west.sh("pid=$(cat /run/libvirt/qemu/web.pid); test $(stat -c %U /proc/$pid) = libvirt-qemu; kill -KILL $pid")
+        west.sh("pid=$(cat /run/libvirt/qemu/wiki.pid); test $(stat -c %U /proc/$pid) = libvirt-qemu; kill -KILL $pid")
         await_writes(west)
         east.boot()
-        wait_for("it moves back", 180, lambda: bed.ctl("service", "move", "vms/web", "--to", "east")[0] == 0)
+        wait_for("it moves back", 180, lambda: bed.ctl("service", "move", "vms/wiki", "--to", "east")[0] == 0)
         await_writes(east)
-        assert west.sh("virsh domstate web") == "shut off"
+        assert west.sh("virsh domstate wiki") == "shut off"
