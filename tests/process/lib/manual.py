@@ -19,7 +19,7 @@ BLOCK = re.compile(r"```sh\n(?P<fenced>.*?) *```(?:\n\n *```text\n(?P<output>.*?
                    r"|(?<=\n\n)(?P<indented>(?: {4}[^\n]*\n)+)", re.S)
 REPORT = re.compile(r"(ssh \S+ )?(sudo )?twinshore (--admin \S+ )?"
                     r"(status|doctor|explain|attached|\w+ (status|list|show))\b")
-PROGRESS = re.compile(r"(\S+: )?waiting: |twinshore: note: left out site \S+ timed out")
+PROGRESS = re.compile(r"(\S+: )?waiting: |twinshore: note: left out site ")  # depends on the site that is tried first
 OVERLOAD = re.compile(r"(?m)^.* (waits for a CPU|stalls for) \d+% of the time.*")
 VARYING = (
     (r"\d{4}-?\d\d-?\d\d[T ]\d\d:?\d\d(:?\d\d)?(\.\d+)?Z?", "TIME"),
