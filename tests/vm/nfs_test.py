@@ -45,7 +45,7 @@ class NfsLab(StopLab):
         for number, name in enumerate(GUESTS, 1):
             self.guests[name].wait("up", SECONDS)
             self.on(name, f"hostname {name}; echo 127.0.0.1 localhost {name} > /etc/hosts; : > /etc/resolv.conf",
-                    "udevadm settle; set -- $(ls /sys/class/net); ip link set $1 up; ip link set $2 up",
+                    until("udevadm settle"), "set -- $(ls /sys/class/net); ip link set $1 up; ip link set $2 up",
                     f"ip address add 192.168.76.15/24 dev $1; ip address add 10.0.9.{number}/16 dev $2",
                     *(f"ip route add {address} via 192.168.76.2" for address in SERVERS.values()))
         self.start_sites()
