@@ -18,6 +18,7 @@ from scenes import play
 from service_test import server_system
 from stop_test import StopLab
 
+PAGE = "docs/start/ha-nfs.md"
 GUESTS = "one", "two", "client"
 SYSTEM = "nfs", "nfs-kernel-server"
 # It appends each word that it is given, through one locked descriptor.  A lost lock would make that fail.
@@ -57,7 +58,7 @@ class NfsLab(StopLab):
         return self.guests[name].output("\n".join(lines), SECONDS)
 
     def follow(self, name, heading):
-        follow(as_root(heading, "docs/start/ha-nfs.md"), lambda script: self.on(name, script))
+        follow(as_root(heading, PAGE), lambda script: self.on(name, script))
 
     def expect_locked_write(self, word, server):
         self.on("client", f"echo {word} > /run/words", until(f"test -s /run/{word}"), f"grep ok /run/{word}")
@@ -69,7 +70,7 @@ def the_tutorial_serves_a_client(lab):
     lab.follow("one", "Prepare the volume")
     for name in "one", "two":
         lab.follow(name, "Add the service")
-    lab.follow("two", "Check it")
+    follow(as_root("Check it", PAGE), lambda command: lab.ctl(*command.split()[1:]))
     lab.follow("client", "Mount it")
     lab.on("client", WRITER)
     lab.expect_locked_write("first", "one")
