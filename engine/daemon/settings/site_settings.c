@@ -29,6 +29,7 @@
 #define TICK_S 5U
 
 #define REFUSE(cause, rc, ...) (snprintf(cause, SETTINGS_CAUSE_BYTES, __VA_ARGS__), rc)
+#define RECORDS_RESERVE_BYTES (128U << 10)
 
 struct site_settings {
 	struct settings_port port;
@@ -202,12 +203,29 @@ static void compare_allow_lists(struct site_settings *s)
 	}
 }
 
+/* However many clients are recorded, a site can still report, and a known name can still be renewed. */
+static uint32_t limit_for(const struct site_settings *s, const Adm__Setting *setting,
+			  const Adm__Setting *old)
+{
+	char report[SETTING_NAME_BYTES];
+
+	if (!setting_is_record(setting))
+		return SETTINGS_BYTES_MAX;
+	snprintf(report, sizeof(report), SETTING_SITE "%s", strchr(setting->name, '.') + 1);
+	if (setting_is(setting, SETTING_SITE) || (old != NULL && old->n_fields != 0) ||
+	    strcmp(setting->name, SETTING_MACHINE "ca") == 0 ||
+	    setting_find(s->set.list, report) != NULL)
+		return SETTINGS_BYTES_MAX + RECORDS_RESERVE_BYTES;
+	return SETTINGS_BYTES_MAX;
+}
+
 static int store_change(struct site_settings *s, Adm__Setting *setting, struct pem_text cas,
 			char *cause)
 {
 	const Adm__Setting *old = setting_find(s->set.list, setting->name);
 	Adm__Settings one = ADM__SETTINGS__INIT;
 	bool is_record = setting_is_record(setting);
+	uint32_t limit = limit_for(s, setting, old);
 	struct setting_set merged;
 	int rc;
 
@@ -221,11 +239,10 @@ static int store_change(struct site_settings *s, Adm__Setting *setting, struct p
 	if (rc < 0)
 		return REFUSE(cause, rc, "%s", err_text(rc));
 	if (setting_set_part_bytes(&merged, is_record) >
-	    max_u64(SETTINGS_BYTES_MAX, setting_set_part_bytes(&s->set, is_record))) {
+	    max_u64(limit, setting_set_part_bytes(&s->set, is_record))) {
 		setting_set_free(&merged);
 		return REFUSE(cause, -ERR_FULL, "%s would exceed %u KiB",
-			      is_record ? "the records of machines" : "they",
-			      SETTINGS_BYTES_MAX >> 10);
+			      is_record ? "the records of machines" : "they", limit >> 10);
 	}
 	rc = setting_files_save(s->path, &merged);
 	setting_set_free(rc < 0 ? &merged : &s->set);
