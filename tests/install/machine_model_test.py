@@ -95,9 +95,18 @@ class Seed:
                           f"twinshore machine renew cluster {site}")
                 self.m.run(f"sed -i s/{host}:10809/{SITES[site]}/ /etc/twinshore/twinshored.yaml",
                            "systemctl reload twinshored", on=site)
+            if len(self.stores[site]) == 2:
+                self.move_the_quorum_state(site)
             if self.roles[site] != "none":
                 wait_for("the role is listed", 60, lambda s=site: re.search(
                     rf"(?m)^{s} .*client:", self.type("twinshore machine list cluster")))
+
+    def move_the_quorum_state(self, site):
+        self.m.run("systemctl stop twinshored", "mv /var/lib/twinshore/quorum /opt",
+                   "sed -i s,/var/lib/twinshore/quorum,/opt/quorum, /etc/twinshore/twinshored.yaml",
+                   "echo ReadWritePaths=/opt/quorum >> /etc/systemd/system/twinshored.service.d/store.conf",
+                   "systemctl daemon-reload", "systemctl start twinshored", on=site)
+        self.type(IN_SYNC)
 
     def connect(self, site, certs):
         handle = nbd.NBD()
@@ -122,6 +131,8 @@ class Seed:
             for client in self.clients:
                 self.write(site, client)
             expect(f"{site} refuses the old clients", not [c for c in self.lost if self.connect(site, c)])
+            expect(f"{site} refuses the machines that are no clients", not [
+                n for n in SERVERS if n not in self.clients and self.connect(site, self.m.work / n / CERTS)])
             self.m.run(*(f"test -s {path}" for path in self.stores[site]), on=site)
             for cert in self.lost_servers:
                 crl, = (p for d in ("var/lib/twinshore", "data/ts") for p in (self.m.work / site / d).glob("*.crl"))
@@ -183,13 +194,23 @@ class Seed:
         for command in manual("operate/machines.md", "Set up a workstation"):
             self.follow(command.replace("carol", self.admin).replace("admin", former))
 
+    def move_a_client_and_lose_its_former_machine(self):
+        site = max(SITES, key=lambda name: (self.roles[name] == "own", len(self.stores[name])))
+        if self.roles[site] == "own" and "witness" not in self.clients:
+            self.follow(f"twinshore machine renew cluster sql-{site}")
+            self.follow(f"twinshore machine replace cluster sql-{site}={SERVERS['witness']}")
+            self.roles[site], self.clients[self.clients.index(site)] = "none", "witness"
+        self.reinstall(site)
+        self.type(f"twinshore machine replace cluster {site} --release release --yes")
+
     def renew(self):
         self.follow("twinshore machine renew cluster")
 
     def play(self, count):
         self.set_up()
         self.check()
-        events = [self.lose_a_server, self.lose_the_system_of_the_only_copy, self.lose_the_workstation, self.renew]
+        events = [self.lose_a_server, self.lose_the_system_of_the_only_copy, self.lose_the_workstation, self.renew,
+                  self.move_a_client_and_lose_its_former_machine]
         for event in self.random.sample(events * -(-count // len(events)), count):
             print(event.__name__, flush=True)
             self.restore_a_backup()
@@ -218,6 +239,6 @@ class Seeds(Scenes):
 if __name__ == "__main__":
     parser = argument_parser(__doc__, ("losses",))
     parser.add_argument("--seeds", default="1")
-    parser.add_argument("--events", type=int, default=4)
+    parser.add_argument("--events", type=int, default=5)
     parser.add_argument("--hold", action="store_true")
     sys.exit(outcome(lambda args: play_isolated(Seeds, args), parser.parse_args()))

@@ -148,7 +148,7 @@ class Scenes:
             m.run("twinshore attach pg/db --socket /run/db.sock", f"qemu-io -f raw -c 'write -P 7 0 1M' {VOLUME}",
                   on="db1")
 
-            replace, = manual("recover/dead-machine.md", "Replace it")
+            replace = "\n".join(manual("recover/dead-machine.md", "Replace it"))
             for name in "west", "witness":
                 m.reinstall(name)
                 m.desk("interrupt " + replace.replace("west", name))

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from cluster import wait_for
 from scenes import expect
 from test_machine import CONFIG, EAST, OTHER, SPARE, WEST, WITNESS, bed_fixture  # noqa: F401
 from test_machine_replace import CERTS, IN_SYNC, await_down, copy_client, reads
@@ -62,6 +63,7 @@ def test_offline_work_is_merged_later(bed):
     bed.run("twinshore pki revoke backup db1 --publish")
     for address in SPARE, OTHER:
         bed.on(address, f"! {reads(EAST)}")
+    bed.run("twinshore pki client cluster/ca web; twinshore pki client backup web; test -s backup/web.key")
 
     bed.run(f"""twinshore detach pg/db; twinshore pki renew backup client --offline
         cp backup/client.pem {CERTS}/client-cert.pem; cp backup/client.key {CERTS}/client-key.pem
@@ -99,6 +101,7 @@ def test_only_what_the_ca_has_signed_is_trusted(bed):
     expect("64 sites fit", 64 * (len(found["site.east"]) + len(found["machine.east"])) < 192 << 10, found)
     report = json.loads(found["site.west"])
     report["cert"] = (bed.work / "foreign/west.pem").read_text()
+    report["stores"] = [{**report["stores"][0], "draining": True}] * 2
     report["config"].update({"hooks.directory": "/tmp", "insecure": "true", "overcommit": "700%"})
     store_records(bed, {"machine.db1": found["machine.db1"].replace(SPARE, OTHER), "site.west": json.dumps(report),
                         "machine.db3": found["machine.db2"], "site.east": "[1"})
@@ -112,6 +115,11 @@ def test_only_what_the_ca_has_signed_is_trusted(bed):
 
     (bed.work / "records").write_text(json.dumps({f"machine.m{i}": "x" * (4096 >> i // 60) for i in range(400)}))
     bed.refuses("the records of machines would exceed", "settings record records")
+    bed.on(EAST, f"echo 'overcommit: 250%\nscrub: {{bandwidth: 12MiB}}' >> {CONFIG}; systemctl reload twinshored")
+    bed.await_report("east", "250%")
+    bed.run("twinshore pki client cluster/ca another; twinshore machine renew cluster db2")
+    expect("a known name is still recorded", len(json.loads(
+        records(bed)["machine.db2"].splitlines()[0])["serials"].split()) == 2)
     bed.run("twinshore pki revoke backup db2 --publish")
     bed.on(OTHER, f"! {reads(EAST)}")
 
@@ -193,3 +201,23 @@ def test_a_machine_is_removed_only_when_nothing_needs_it(bed):
         twinshore machine remove cluster witness""")
     states = {name: m["state"] for name, m in listed(bed).items()}
     expect("they are revoked", {n for n in states if states[n] == "revoked"} == {"east", "db", "witness"}, states)
+
+
+@pytest.mark.full
+def test_a_site_with_an_only_copy_or_a_branch_is_not_removed(bed):
+    bed.start()
+    bed.run(f"""twinshore machine add cluster --site north={SPARE} --release release
+        twinshore group create two --primary north --sync west; twinshore volume create two/v --size 1MiB
+        twinshore wait two --for in-sync --timeout 1m; twinshore switchover two --to north""")
+    bed.on(WEST, "systemctl stop twinshored")
+    bed.on(SPARE, "qemu-io -f raw -c 'write 0 4k' nbd+unix:///two/v?socket=/run/twinshore/nbd.sock && "
+           "systemctl stop twinshored")
+    bed.on(WEST, "systemctl start twinshored")
+    await_down(bed, "north")
+    wait_for("west has the quorum", 60, lambda: "quorum ok" in bed.on(WEST, "twinshore status"))
+    remove = "machine remove cluster north --yes --force --timeout 1m"
+    bed.refuses("cannot remove north: group two", remove, 3)
+    bed.run("twinshore failover two --to west --accept-loss unknown --fenced north --on west")
+    bed.on(SPARE, "systemctl start twinshored")
+    bed.run("twinshore wait two --for in-sync --timeout 1m")
+    bed.refuses("branch", remove, 3)

@@ -1,10 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """`machine replace` for machines that differ from the others, and on the worst days."""
+import re
+
 import pytest
 
 from cluster import wait_for
+from manual import follow, read
+from marks import needs_root
 from scenes import expect
 from test_machine import CONFIG, EAST, OTHER, SPARE, VOLUME, WEST, WITNESS, bed_fixture  # noqa: F401
+from test_machine_disks import device  # noqa: F401
 from test_tutorial import namespaces  # noqa: F401
 
 IN_SYNC = "twinshore wait pg --for primary --for in-sync --timeout 1m"
@@ -26,6 +31,13 @@ def copy_client(bed, *addresses):
     """As the PostgreSQL tutorial of 0.7.0 did."""
     for address in addresses:
         bed.on(address, "sh $MACHINES/cluster/client/install.sh")
+
+
+def test_the_page_about_a_dead_machine(bed):
+    bed.start()
+    bed.wipe(WEST)
+    follow(read("docs/recover/dead-machine.md"), bed.run)
+    bed.expect_data()
 
 
 def test_the_only_current_copy_returns_on_its_surviving_disk(bed):
@@ -81,6 +93,7 @@ overcommit: 250%' >> {CONFIG}; systemctl reload twinshored""")
         expect(f"a dry run says {text}", text in said, said)
     bed.run(f"twinshore {replace} --yes; {IN_SYNC}; twinshore switchover pg --to west; {reads('10.5.0.3')}")
     expect("it has its store", bed.ask("status --on west")["store"]["uuid"] == store)
+    bed.run("grep -q 10.5.0.3 /etc/twinshore/client.yaml")
     bed.on(WEST, f"grep -q 250% {CONFIG} && test ! -e {STORE}")
 
 
@@ -149,6 +162,8 @@ def test_a_lost_data_center_is_rebuilt_from_the_distant_site(bed, founder):
     bed.wipe(EAST)
     bed.wipe(WEST)
     await_down(bed, "east", "west")
+    if not founder:
+        wait_for("south has lost the quorum", 60, lambda: "quorum ok" not in bed.on(OTHER, "twinshore status"))
     bed.run("twinshore failover pg --to south --without-quorum --accept-loss unknown --fenced east --fenced west "
             "--on south")
     bed.on(SPARE, "twinshore attach pg/db --socket /run/db.sock --timeout 20s > log 2>&1")
@@ -190,3 +205,55 @@ def test_one_of_two_sites_without_a_quorum_is_replaced(bed, lost):
     bed.run("""twinshore wait pg --for primary --timeout 30s; twinshore snapshot create pg@t
         for site in east south; do twinshore wait pg --for snapshot=t --on $site --timeout 1m; done""")
     bed.expect_data()
+
+
+@pytest.mark.full
+@pytest.mark.may_skip
+@needs_root("/dev/loop-control")
+def test_each_attempt_examines_the_stores(device, bed):  # noqa: F811
+    bed.start()
+    bed.run(f"""twinshore machine add cluster --site north={SPARE} --store {device} --release release
+        for name in solo kept; do
+            twinshore group create $name --on north --keep-deleted 1d; twinshore volume create $name/v --size 1MiB
+        done
+        twinshore group delete kept --force""")
+    bed.await_report("north", "uuid")
+    bed.wipe(SPARE)
+    bed.wipe(WEST)
+    await_down(bed, "north", "west")
+    bed.refuses("is a store of north", REPLACE.format(f"west --store {device}"), 3)
+
+    bed.on(SPARE, "ip link set eth0 down")
+    bed.refuses("it has not connected", REPLACE.format("north --timeout 5s"))
+    bed.on(SPARE, "systemctl stop twinshored; ip link set eth0 up")
+    said = bed.run(f"twinshore {REPLACE.format('north')} --store {STORE}", 3)
+    expect("both groups are missed", "current copy of group solo" in said and "deleted group kept" in said, said)
+    said = bed.run(f"twinshore {REPLACE.format('north')}; twinshore wait solo --for primary --timeout 1m")
+    expect("the device is used again", f"the store {device} has survived" in said, said)
+    bed.run("twinshore group undelete kept")
+
+
+@pytest.mark.full
+def test_a_site_of_a_cluster_with_etcd_needs_its_credentials_first(bed):
+    url, ca = "https://10.0.9.9:2379", "/etc/twinshore/etcd-ca.pem"
+    bed.run(f"""ip link set lo up; twinshore pki init etcd; twinshore pki site etcd server 10.0.9.9
+        etcd --data-dir /run/etcd --listen-client-urls {url} --advertise-client-urls {url} \\
+            --cert-file etcd/server.pem --key-file etcd/server.key &> etcd.log &
+        twinshore init cluster --cluster --site east={EAST} --site west={WEST} --witness {WITNESS} --store-size 64MiB
+        sh cluster/admin/install.sh""")
+    for name, address in ("east", EAST), ("west", WEST):
+        path = bed.work / "cluster" / name / "twinshored.yaml"
+        path.write_text(re.sub(r"(?m)^quorum:.*\n( .*\n)+", f"quorum:\n  etcd: {{endpoints: ['{url}'], ca: {ca}}}\n",
+                               path.read_text()))
+        bed.on(address, f"cp $MACHINES/etcd/ca.pem {ca}; sh $MACHINES/cluster/{name}/install.sh")
+    bed.run(f"""twinshore wait --for sites-up --timeout 1m; twinshore group create pg --primary east --sync west
+        twinshore volume create pg/db --size 8MiB; {IN_SYNC}""")
+    bed.wipe(WEST)
+    await_down(bed, "west")
+    bed.refuses(ca, REPLACE.format("west"))
+    bed.run("test ! -e cluster/ca/ca-crl.pem")
+    for address in WEST, SPARE:
+        bed.on(address, f"cp $MACHINES/etcd/ca.pem {ca}")
+    bed.run(f"""twinshore {REPLACE.format('west')}; {IN_SYNC}
+        twinshore machine add cluster --site north={SPARE} --release release
+        twinshore machine remove cluster east; {IN_SYNC}""")

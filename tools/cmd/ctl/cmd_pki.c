@@ -20,10 +20,10 @@
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
+#include "engine/os/posix/file.h"
 #include "engine/tls/names.h"
 #include "engine/tls/pki.h"
 #include "engine/tls/revocation.h"
-#include "engine/os/posix/file.h"
 #include "tools/cmd/ctl/cmd_revocation.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/machine_pki.h"
@@ -259,6 +259,18 @@ static void note_first_day(const struct pki *p, const char *name)
 			 script, name);
 }
 
+/* A certificate that was merged from the cluster has no key here.  Any other key was moved on purpose. */
+static bool lacks_key(const struct pki *p, const struct pki_request *r, const char *cert)
+{
+	char key[PKI_PATH_BYTES], mark[PKI_PATH_BYTES], merged[sizeof(p->ca.cert)] = "";
+	struct wall_ns end;
+
+	pki_path(p, r->name, ".key", key);
+	pki_path(p, r->name, ".merged", mark);
+	return access(key, F_OK) != 0 && file_read(mark, merged, sizeof(merged) - 1) > 0 &&
+	       strcmp(merged, cert) == 0 && pki_fits(cert, r, &end);
+}
+
 static int pki_cert(struct pki *p, const struct pki_request *r)
 {
 	struct pki_pair pair;
@@ -272,7 +284,7 @@ static int pki_cert(struct pki *p, const struct pki_request *r)
 		return ctl_usage(p->ctl,
 				 "the name '" CRL_NAME "' is reserved for the revocation list");
 	if (pki_read(p, r->name, ".pem", old, sizeof(old), &rc) && !p->force &&
-	    !is_revoked(p, old, &rc) && rc == 0) {
+	    !lacks_key(p, r, old) && !is_revoked(p, old, &rc) && rc == 0) {
 		if (pki_fits(old, r, &end))
 			return pki_told(p, r->name, old, false, r); /* K2 */
 		return ctl_fail(

@@ -45,6 +45,8 @@ struct machine {
 	const char *login;     /* overrides the destination for ssh, unless it is NULL */
 	json_t *record;	       /* CA/NAME.machine; see machine_records.c */
 	json_t *report; /* what a site says about itself, which any site can forge; or NULL */
+	const char *
+		planned_nbd; /* of a site that is being installed; it overrides the report, unless it is NULL */
 	const char *published; /* its signed record in the cluster, or NULL */
 
 	/* From machine_probe.  A text is "" if the machine lacks it. */
@@ -78,9 +80,10 @@ struct session {
 	bool direct;   /* we have an administrator's certificate for this cluster */
 	struct machine *entry; /* otherwise the site that runs the cluster's commands */
 	struct machine *machines;
-	struct machine *authority; /* stands for the CA, which has a record too */
-	struct holder *holders;	   /* machine_holders.c */
-	json_t *unwritten;	   /* the files of the CA that a dry run would have changed */
+	struct machine *authority;  /* stands for the CA, which has a record too */
+	struct holder *holders;	    /* machine_holders.c */
+	json_t *serials, *verified; /* caches, by the text of certificates */
+	json_t *unwritten;	    /* the files of the CA that a dry run would have changed */
 
 	/* From records_merge. */
 	bool is_merged, has_warned;
@@ -264,6 +267,7 @@ MUST_CHECK int server_plan_build(struct session *s, struct server_plan *plan);
 MUST_CHECK int server_plan_found(struct session *s, struct server_plan *plan, const char *config);
 bool yaml_is_true(const char *text);
 json_t *yaml_list(struct session *s, json_t *value); /* a list key also takes a single value */
+bool host_is_wildcard(const char *host);
 const char *listening_host(struct session *s, const char *host);
 
 /* machine_restore.c.  Applies --address to the hosts that the next certificate gets. */
@@ -285,11 +289,16 @@ MUST_CHECK int holders_separate(struct session *s, struct machine *client,
 				const struct machine *lost);
 /* Renews the copies that expire before `due_s`.  The number of all copies, or -1. */
 MUST_CHECK int holders_renew(struct session *s, struct machine *client, int64_t due_s);
+const char *holders_reported_name(struct session *s, const struct machine *server); /* or "" */
+MUST_CHECK int holders_forget(struct session *s, struct machine *server, const char *name);
+/* The machines that are said to have a client's name, as a list of their own.  They have no record. */
+struct machine *holders_places(struct session *s, const struct machine *client);
 MUST_CHECK int holders_restore(struct session *s, struct machine *client, struct machine *server);
 
 struct admission {
 	struct server_plan plan;
-	const char *command; /* "add", "create" or "replace" */
+	const char *command;	/* "add", "create" or "replace" */
+	const char *former_nbd; /* of a predecessor: its address for clients */
 	bool replacing;
 	bool finished; /* by an earlier command */
 };
@@ -339,8 +348,8 @@ MUST_CHECK int client_check(struct session *s, struct machine *m, const char *ho
 /* Installs the addresses of the sites, and the certificate unless that is "". */
 MUST_CHECK int client_deliver(struct session *s, const struct machine *m, const char *cert,
 			      const char *key);
-/* Adds a site to the configuration of the known clients.  Failures give warnings. */
-void clients_learn_site(struct session *s, const struct machine *site);
+/* Updates the known clients after a site has joined, moved or left.  `former` is its old NBD address, or "".  Failures give warnings. */
+void clients_follow_site(struct session *s, const struct machine *site, const char *former);
 
 /* machine_revoke.c.  Checks the logins that the revocation of a server needs. */
 MUST_CHECK int revocations_prepare(struct session *s, const struct machine *m);

@@ -107,13 +107,14 @@ int machine_issue(struct session *s, struct machine *m, const char *command, boo
 
 int machine_finish(struct session *s, struct machine *m)
 {
-	return machine_remember(
-		s, m,
-		WORDS("pending", "", "former", "", "revoked", "", "admitted", "", "moved", "",
-		      "address", "", "witness", "", "written", "", "former_host", "", "version",
-		      m->version[0] != '\0' ? m->version
-					    : TEXT(s, "%s", member_text(m->record, "version")),
-		      "hostname", m->hostname));
+	return machine_remember(s, m,
+				WORDS("pending", "", "former", "", "revoked", "", "admitted", "",
+				      "moved", "", "address", "", "witness", "", "written", "",
+				      "former_host", "", "former_nbd", "", "version",
+				      m->version[0] != '\0'
+					      ? m->version
+					      : TEXT(s, "%s", member_text(m->record, "version")),
+				      "hostname", m->hostname));
 }
 
 int machine_check_system(struct session *s, struct machine *m, const char *least_version)
@@ -203,6 +204,19 @@ static const char *required_hosts(struct session *s, const struct server_plan *p
 	return lines;
 }
 
+static const char *lines_of(struct session *s, const json_t *section, const char *keys)
+{
+	const char *lines = "";
+
+	EACH_WORD(s, key, keys)
+	{
+		const char *value = json_string_value(config_tree_get(section, key));
+
+		lines = TEXT(s, "%s%s\n", lines, value != NULL ? value : "");
+	}
+	return lines;
+}
+
 int server_call(struct session *s, const struct admission *a, const char *function,
 		const char *purpose)
 {
@@ -215,15 +229,21 @@ int server_call(struct session *s, const struct admission *a, const char *functi
 	const struct remote_call call = {
 		function, purpose,
 		WORDS("hosts", required_hosts(s, p), "main_host", m->host, "mounts", p->mounts,
-		      "ports", p->ports, "stores", p->stores, "state", p->state, "replacing",
-		      a->replacing || has_leftovers ? "yes" : ""),
+		      "ports", p->ports, "stores", p->stores, "state", p->state, "state_dirs",
+		      lines_of(s, p->tree, "quorum.state protect.state"), "site_files",
+		      member_text(p->tree, "site_files"), "credentials",
+		      lines_of(s, config_tree_get(p->tree, "quorum.etcd"),
+			       "ca cert key password_file"),
+		      "replacing", a->replacing || has_leftovers ? "yes" : ""),
 		WORDS("own-ca.pem", s->ca_cert, "ca.pem",
 		      p->model != NULL ? p->model->ca : s->ca_cert, "ca-crl.pem",
 		      ca_read(s, "ca-crl", ".pem"), "config.yaml", p->config, "cert.pem",
 		      issued ? ca_read(s, m->name, ".pem") : "", "key.pem",
 		      installs ? ca_read(s, m->name, ".key") : ""),
-		.timeout_ms = installs ? 24ULL * 60 * MACHINE_MINUTE_MS
-				       : 0}; /* a store file is written in full */
+		/* A store file is written in full, and a journal is replayed. */
+		.timeout_ms = installs || same_text(function, "list_copies")
+				      ? 24ULL * 60 * MACHINE_MINUTE_MS
+				      : 0};
 
 	return installs ? remote_deliver(s, m, &call) : remote_run(s, m, &call);
 }
@@ -383,17 +403,39 @@ static int withdraw(struct session *s, const struct admission *a)
 		log[0] != '\0' ? "; its log ends with: " : "", log);
 }
 
+/* The address that the site will announce, or "". */
+static const char *planned_nbd(struct session *s, const struct server_plan *plan)
+{
+	json_t *advertised = config_tree_get(plan->tree, "nbd.advertise");
+
+	EACH(item, yaml_list(s, advertised != NULL ? advertised
+						   : config_tree_get(plan->tree, "nbd.listen")))
+	{
+		char full[ADDRESS_BYTES_MAX + 1];
+		struct address a;
+
+		if (address_complete(json_string_value(item), PORT_NBD, true, full) < 0 ||
+		    address_parse(full, &a) < 0 || a.is_unix || address_is_loopback(&a))
+			continue;
+		return host_is_wildcard(a.host)
+			       ? machine_address(s, &(struct machine){.host = plan->machine->host},
+						 a.port)
+			       : TEXT(s, "%s", full);
+	}
+	return "";
+}
+
 static int restore_clients(struct session *s, const struct admission *a)
 {
 	struct machine *m = a->plan.machine;
 
+	m->planned_nbd = planned_nbd(s, &a->plan);
 	EACH_WORD(s, name, a->replacing ? member_text(m->record, "clients") : "")
 	{
 		if (holders_restore(s, machine_named(s, name), m) < 0)
 			return -1;
 	}
-	if (m->kind == MACHINE_SITE && (a->replacing ? a->plan.moved : a->plan.async))
-		clients_learn_site(s, m);
+	clients_follow_site(s, m, a->replacing ? a->former_nbd : "");
 	return 0;
 }
 
@@ -535,8 +577,8 @@ int server_install(struct session *s, struct admission *a)
 		return -1;
 	if (a->replacing &&
 	    (machine_remember(s, m,
-			      WORDS("former_host", a->plan.former_host, "moved",
-				    a->plan.moved ? "yes" : "", "witness",
+			      WORDS("former_nbd", a->former_nbd, "former_host", a->plan.former_host,
+				    "moved", a->plan.moved ? "yes" : "", "witness",
 				    m->kind == MACHINE_WITNESS ? "yes" : "", "address",
 				    machine_address(s, m,
 						    m->kind == MACHINE_SITE ? PORT_REPLICATION

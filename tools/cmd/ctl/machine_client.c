@@ -21,8 +21,8 @@ static const char *add_sites(struct session *s, const char *list, bool async, ui
 			const char *address =
 				TEXT(s, "'%s'", machine_endpoint(s, m, "nbd", PORT_NBD));
 
-			if (cluster_site(s, m->name) == NULL || m->host[0] == '\0' ||
-			    cluster_is_connected(s, m) != (connected != 0) ||
+			if (cluster_site(s, m->name) == NULL || !m->is_member ||
+			    m->host[0] == '\0' || cluster_is_connected(s, m) != (connected != 0) ||
 			    cluster_is_async(s, m->name) != async || *count >= limit ||
 			    words_have(list, address))
 				continue;
@@ -40,50 +40,96 @@ static const char *site_addresses(struct session *s)
 	const char *list = add_sites(s, "", false, REMOTE_SITES_MAX - DISTANT_PLACES, &count);
 
 	list = add_sites(s, list, true, REMOTE_SITES_MAX, &count);
-	return words_shown(s, add_sites(s, list, false, REMOTE_SITES_MAX, &count));
+	return add_sites(s, list, false, REMOTE_SITES_MAX, &count);
 }
 
-/* The client's other addresses stay, because someone may have chosen them.  A full list loses its last one. */
-static int extend_sites(struct session *s, struct machine *m, const struct machine *site)
+/* A client's nbd_sites as a set of quoted addresses with ports. */
+static const char *listed_sites(struct session *s, const struct machine *m)
 {
-	const char *address = TEXT(s, "'%s'", machine_endpoint(s, site, "nbd", PORT_NBD)),
-		   *list = "";
-	uint32_t count = 0;
+	const char *list = "";
 
-	if (machine_identify(s, m) < 0)
-		return -1;
 	EACH(item, yaml_list(s, json_object_get(m->config, "nbd_sites")))
 	{
 		EACH_WORD(s, word, json_is_string(item) ? json_string_value(item) : "")
 		{
-			if (++count < REMOTE_SITES_MAX)
-				list = words_plus(
-					s, list,
-					TEXT(s, "'%.*s'",
-					     (int)strlen(word) - (word[strlen(word) - 1] == ','),
-					     word));
+			const char *text =
+				TEXT(s, "%.*s", (int)strlen(word) - (word[strlen(word) - 1] == ','),
+				     word);
+			char full[ADDRESS_BYTES_MAX + 1];
+			struct address a;
+
+			list = words_plus(
+				s, list,
+				TEXT(s, "'%s'",
+				     address_of_peer(text, PORT_NBD, full, &a) ? full : text));
 		}
 	}
-	if (count == 0 || words_have(list, address) ||
-	    (count >= REMOTE_SITES_MAX && !cluster_is_async(s, site->name)) ||
-	    !session_step(s, m, "add the address of %s to its configuration", site->name))
-		return 0;
-	m->probed = false;
-	return remote_run(s, m,
-			  &(struct remote_call){
-				  "set_client_sites", "change the configuration",
-				  WORDS("sites", words_shown(s, words_plus(s, list, address)))});
+	return list;
 }
 
-void clients_learn_site(struct session *s, const struct machine *site)
+/* The client's other addresses stay, because someone may have chosen them.  A distant site displaces the last of a full list. */
+static int update_sites(struct session *s, struct machine *m, const struct machine *site,
+			const char *former)
 {
+	const char *address = TEXT(s, "'%s'", machine_endpoint(s, site, "nbd", PORT_NBD)), *before,
+		   *wanted, *list = "";
+	uint32_t count = 0;
+
+	if (machine_probe(s, m) < 0)
+		return -1;
+	before = listed_sites(s, m);
+	if (!same_text(ca_issued(s, m->cert)->name, m->name) || before[0] == '\0')
+		return 0;
+	wanted = words_minus(s, before, TEXT(s, "'%s'", former));
+	if (site->is_member)
+		wanted = words_plus(s, wanted, address);
+	else if (!same_text(wanted, before))
+		wanted = words_plus(s, wanted, site_addresses(s));
+	EACH_WORD(s, word, wanted)
+	{
+		if (++count == REMOTE_SITES_MAX && site->is_member &&
+		    cluster_is_async(s, site->name) && !words_have(list, address))
+			word = address;
+		list = words_plus(s, list, count <= REMOTE_SITES_MAX ? word : "");
+	}
+	if (same_text(list, before) ||
+	    !session_step(s, m,
+			  site->is_member ? "add the address of %s to its configuration"
+					  : "take the address of %s out of its configuration",
+			  site->name))
+		return 0;
+	return remote_run(s, m,
+			  &(struct remote_call){"set_client_sites", "change the configuration",
+						WORDS("sites", words_shown(s, list))});
+}
+
+void clients_follow_site(struct session *s, const struct machine *site, const char *former)
+{
+	const char *address = machine_endpoint(s, site, "nbd", PORT_NBD), *missed = "";
+
+	if (site->kind != MACHINE_SITE || (site->is_member && same_text(address, former)))
+		return;
 	EACH_MACHINE(s, m)
 	{
-		if (m->kind == MACHINE_CLIENT && s->output == NULL && !machine_is_revoked(s, m) &&
-		    extend_sites(s, m, site) < 0)
-			session_warn(s, "%s; add %s to its nbd_sites yourself", s->error.message,
-				     machine_endpoint(s, site, "nbd", PORT_NBD));
+		struct machine *place;
+
+		if (m->kind != MACHINE_CLIENT || machine_is_revoked(s, m))
+			continue;
+		place = s->output == NULL ? holders_places(s, m) : NULL;
+		missed = words_plus(s, missed, place == NULL ? m->name : "");
+		for (; place != NULL; place = place->next) {
+			if (update_sites(s, place, site, former) == 0)
+				continue;
+			session_warn(s, "%s", s->error.message);
+			missed = words_plus(s, missed, m->name);
+		}
 	}
+	if (missed[0] != '\0')
+		session_warn(s,
+			     site->is_member
+				     ? "add %s to nbd_sites yourself at these clients: %s"
+				     : "replace %s in nbd_sites yourself at these clients: %s",
+			     address, words_shown(s, missed));
 }
 
 static bool lists(json_t *entries, const char *name)
@@ -185,7 +231,7 @@ static int call_client(struct session *s, const struct machine *m, const char *f
 		       const char *cert, const char *key)
 {
 	const struct remote_call call = {
-		function, "set up the client", WORDS("sites", site_addresses(s)),
+		function, "set up the client", WORDS("sites", words_shown(s, site_addresses(s))),
 		WORDS("own-ca.pem", s->ca_cert, "ca-crl.pem", ca_read(s, "ca-crl", ".pem"),
 		      "cert.pem", cert, "key.pem", key)};
 
@@ -204,7 +250,8 @@ int client_check(struct session *s, struct machine *m, const char *host, bool re
 	if (s->output == NULL && (machine_check_system(s, m, "0.6.0") < 0 ||
 				  call_client(s, m, "check_client", "", "") < 0))
 		return -1;
-	if (m->cert[0] != '\0' && !machine_has_own_certificate(m))
+	if (m->cert[0] != '\0' && !machine_has_own_certificate(m) &&
+	    !words_have(s->in_force, ca_issued(s, m->cert)->serial))
 		return FAIL_HINT(
 			&s->error, "exists",
 			"A machine needs only one name. For a second certificate, use --output.",

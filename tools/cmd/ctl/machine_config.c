@@ -128,7 +128,7 @@ static const char *listener(struct session *s, const struct server_plan *plan, c
 			       port + plan->machine->port_offset);
 }
 
-static bool is_wildcard(const char *host)
+bool host_is_wildcard(const char *host)
 {
 	return host[strspn(host, ":.0")] == '\0';
 }
@@ -143,8 +143,8 @@ static const char *counterpart_host(struct session *s, const struct server_plan 
 
 	if (same_text(a->host, plan->model->host))
 		return m->host;
-	if (address_is_loopback(a) || is_wildcard(a->host))
-		return is_wildcard(a->host) && further[0] == '\0' ? m->host : a->host;
+	if (address_is_loopback(a) || host_is_wildcard(a->host))
+		return host_is_wildcard(a->host) && further[0] == '\0' ? m->host : a->host;
 	EACH_WORD(s, host, further)
 	{
 		size_t bytes = 0;
@@ -208,7 +208,8 @@ static void move_listeners(struct session *s, struct server_plan *plan, json_t *
 		const char *all = session_own(s, json_dumps(moved, 0)),
 			   *own = listener(s, plan, host, PORT_NBD);
 
-		if (strstr(all, "\"0.0.0.0:") == NULL && !is_wildcard(listening_host(s, host)) &&
+		if (strstr(all, "\"0.0.0.0:") == NULL &&
+		    !host_is_wildcard(listening_host(s, host)) &&
 		    strstr(all, TEXT(s, "\"%.*s", (int)(strrchr(own, ':') + 1 - own), own)) == NULL)
 			json_array_append_new(moved, json_string(own));
 	}
@@ -543,7 +544,8 @@ static int complete_plan(struct session *s, struct server_plan *plan, json_t *co
 			    address_parse(complete, &a) < 0 || a.is_unix)
 				continue;
 			plan->ports = TEXT(s, "%s%d\n", plan->ports, a.port);
-			plan->hosts = words_plus(s, plan->hosts, is_wildcard(a.host) ? "" : a.host);
+			plan->hosts =
+				words_plus(s, plan->hosts, host_is_wildcard(a.host) ? "" : a.host);
 		}
 	}
 	out = open_memstream(&text, &bytes);

@@ -24,6 +24,7 @@ struct holder {
 	struct ts_error failure;	 /* of the login */
 	const struct issued *cert;	 /* empty without a valid one and its key */
 	const char *addresses, *servers; /* sets */
+	bool is_lost;			 /* it is the machine that is being revoked */
 };
 
 static struct machine *client_at(struct session *s, const char *name, const char *login)
@@ -116,12 +117,25 @@ static void visit_all(struct session *s, const struct machine *client, const str
 
 static bool holds(const struct holder *h, const struct machine *client)
 {
-	return same_text(h->cert->name, client->name);
+	return !h->is_lost && same_text(h->cert->name, client->name);
 }
 
-static const char *reported_client(struct session *s, const struct machine *server)
+/* A revoked certificate stays on its machine.  It counts only if that machine was due for a new one, but out of reach. */
+const char *holders_reported_name(struct session *s, const struct machine *server)
 {
-	return ca_issued(s, member_text(server->report, "client"))->name;
+	const struct issued *cert = ca_issued(s, member_text(server->report, "client"));
+
+	return words_have(crl_own_serials(s), cert->serial) &&
+			       !same_text(member_text(server->record, "missed"), cert->serial)
+		       ? ""
+		       : cert->name;
+}
+
+int holders_forget(struct session *s, struct machine *server, const char *name)
+{
+	return machine_remember(
+		s, server,
+		WORDS("clients", words_minus(s, member_text(server->record, "clients"), name)));
 }
 
 /* Whether a machine that probably has the certificate was not reached.  It sets the error. */
@@ -133,7 +147,7 @@ static bool is_missed(struct session *s, const struct holder *h, const struct ma
 	return words_have(logins_of(s, client), h->place->login) ||
 	       (h->server != NULL &&
 		(words_have(member_text(h->server->record, "clients"), client->name) ||
-		 same_text(reported_client(s, h->server), client->name)));
+		 same_text(holders_reported_name(s, h->server), client->name)));
 }
 
 static bool is_own_machine(struct session *s, const struct holder *h, const struct machine *client)
@@ -161,10 +175,42 @@ static const char *assume_names(struct session *s, const struct machine *m)
 	return names;
 }
 
+/* For a server without a client on record or in its report. */
+static const char *guess_names(struct session *s, const struct machine *m)
+{
+	const char *revoked = ca_issued(s, member_text(m->report, "client"))->name;
+
+	if (revoked[0] != '\0') {
+		session_warn(s,
+			     "%s is no longer the client %s, because that certificate is revoked",
+			     m->name, revoked);
+		return "";
+	}
+	if (m->kind == MACHINE_SITE)
+		return m->report == NULL || json_object_get(m->report, "client") != NULL
+			       ? assume_names(s, m)
+			       : "";
+	EACH_MACHINE(s, site)
+	{
+		const char *name = holders_reported_name(s, site);
+
+		if (!name_is_valid(name) ||
+		    machine_is_at(s, site, machine_destination(s, machine_named(s, name))))
+			continue;
+		session_warn(
+			s,
+			"if %s had a copy of the certificate of %s, as %s does, also run %s and %s",
+			m->name, name, site->name, session_command(s, "machine renew", name),
+			session_command(s, "pki revoke", TEXT(s, "%s --previous --publish", name)));
+		break;
+	}
+	return "";
+}
+
 const char *holders_names_at(struct session *s, const struct machine *m, struct server_plan *plan)
 {
-	const char *reported = reported_client(s, m), *known = member_text(m->record, "clients"),
-		   *names = "";
+	const char *reported = holders_reported_name(s, m),
+		   *known = member_text(m->record, "clients"), *names = "";
 
 	EACH_MACHINE(s, other)
 	{
@@ -179,9 +225,8 @@ const char *holders_names_at(struct session *s, const struct machine *m, struct 
 			session_warn(s, "%s was on the same machine; replace or remove it too",
 				     other->name);
 	}
-	if (m->kind == MACHINE_SITE && known[0] == '\0' && reported[0] == '\0' &&
-	    (m->report == NULL || json_object_get(m->report, "client") != NULL))
-		known = assume_names(s, m);
+	if (known[0] == '\0' && reported[0] == '\0')
+		known = guess_names(s, m);
 	EACH_MACHINE(s, other)
 	{
 		bool is_known = words_have(known, other->name);
@@ -213,11 +258,30 @@ static bool is_accounted_for(struct session *s, const char *address, const struc
 	       machine_is_at(s, lost, a.host);
 }
 
+/* The login of a client can be another name for a server's machine, which then is no survivor. */
+static void exclude_aliases(struct session *s, const struct machine *lost)
+{
+	struct holder own = {.addresses = ""};
+
+	for (struct holder *h = s->holders; h != NULL; h = h->next) {
+		if (!holds(h, lost))
+			continue;
+		if (own.place == NULL) {
+			own.place = client_at(s, lost->name, machine_destination(s, lost));
+			if (examine(s, &own) < 0)
+				return;
+		}
+		h->is_lost = same_text(h->addresses, own.addresses);
+	}
+}
+
 int holders_check(struct session *s, struct machine *client, const struct machine *lost)
 {
 	if (client->kind != MACHINE_CLIENT)
 		return 0;
 	visit_all(s, client, lost);
+	if (lost->kind == MACHINE_CLIENT)
+		exclude_aliases(s, lost);
 	for (const struct holder *h = s->holders; h != NULL && !s->force; h = h->next)
 		if (is_missed(s, h, client) && h->server != NULL &&
 		    cluster_is_connected(s, h->server))
@@ -310,6 +374,33 @@ static int give_own(struct session *s, const struct holder *h, struct machine *c
 	return note_installed(s, client, h->cert->serial, pair->cert);
 }
 
+static int note_missed(struct session *s, const struct holder *h, const struct machine *client)
+{
+	machine_note_unreachable(s, h->place->name,
+				 session_command(s, "machine renew",
+						 TEXT(s, "%s --ssh %s=%s", client->name,
+						      client->name, h->place->login)));
+	if (h->server == NULL)
+		return 0;
+	return machine_remember(
+		s, h->server,
+		WORDS("missed", ca_issued(s, member_text(h->server->report, "client"))->serial));
+}
+
+/* An idle machine that was set up by hand, or another administrator's workstation, cannot be found. */
+static void warn_of_unknown(struct session *s, const struct machine *client,
+			    const struct machine *lost)
+{
+	if (lost->kind == MACHINE_CLIENT || machine_is_at(s, lost, machine_destination(s, client)))
+		return;
+	session_warn(
+		s,
+		"any other machine with a certificate of %s loses its access; give it a new one with %s",
+		client->name,
+		session_command(s, "machine renew",
+				TEXT(s, "%s --ssh %s=HOST", client->name, client->name)));
+}
+
 int holders_separate(struct session *s, struct machine *client, const struct machine *lost)
 {
 	const char *before = TEXT(s, "%s", member_text(client->record, "installed")), *copies = "";
@@ -318,17 +409,23 @@ int holders_separate(struct session *s, struct machine *client, const struct mac
 	if (client->kind != MACHINE_CLIENT)
 		return 0;
 	for (const struct holder *h = s->holders; h != NULL; h = h->next) {
-		if (is_missed(s, h, client))
-			machine_note_unreachable(
-				s, h->place->name,
-				session_command(s, "machine renew",
-						TEXT(s, "%s --ssh %s=%s", client->name,
-						     client->name, h->place->login)));
+		if ((is_missed(s, h, client) && note_missed(s, h, client) < 0) ||
+		    (h->is_lost && h->server != NULL &&
+		     holders_forget(s, h->server, client->name) < 0))
+			return -1;
 		if (!holds(h, client))
 			continue;
 		if (note_holder(s, h, client) < 0 || give_own(s, h, client) < 0)
 			return -1;
 		count++;
+	}
+	warn_of_unknown(s, client, lost);
+	EACH_MACHINE(s, server)
+	{
+		if (lost->kind == MACHINE_CLIENT && server->is_member &&
+		    machine_is_at(s, server, machine_destination(s, lost)) &&
+		    holders_forget(s, server, client->name) < 0)
+			return -1;
 	}
 	EACH_WORD(s, login, member_text(client->record, "copies"))
 	{
@@ -375,6 +472,26 @@ int holders_renew(struct session *s, struct machine *client, int64_t due_s)
 	}
 	s->error = failure;
 	return failure.code[0] != '\0' ? -1 : count;
+}
+
+struct machine *holders_places(struct session *s, const struct machine *client)
+{
+	const char *logins = logins_of(s, client);
+	struct machine *places = NULL, **end = &places;
+
+	EACH_MACHINE(s, server)
+	{
+		if (server->is_member && cluster_is_connected(s, server) &&
+		    (words_have(member_text(server->record, "clients"), client->name) ||
+		     same_text(holders_reported_name(s, server), client->name)))
+			logins = words_plus(s, logins, machine_destination(s, server));
+	}
+	EACH_WORD(s, login, words_plus(s, logins, ""))
+	{
+		*end = client_at(s, client->name, login);
+		end = &(*end)->next;
+	}
+	return places;
 }
 
 int holders_restore(struct session *s, struct machine *client, struct machine *server)

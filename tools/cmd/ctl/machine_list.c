@@ -37,8 +37,7 @@ static const char *roles_of(struct session *s, const struct machine *m)
 		roles = words_plus(s, roles, "voter");
 	if (cluster_is_async(s, m->name))
 		roles = words_plus(s, roles, "async");
-	clients = words_plus(s, member_text(m->record, "clients"),
-			     ca_issued(s, member_text(m->report, "client"))->name);
+	clients = words_plus(s, member_text(m->record, "clients"), holders_reported_name(s, m));
 	EACH_MACHINE(s, other)
 	{
 		if (m->is_member && other->kind == MACHINE_CLIENT &&

@@ -29,8 +29,13 @@ const char *machine_serials(struct session *s, const struct machine *m)
 {
 	const char *certs =
 		TEXT(s, "%s\n%s", ca_read(s, m->name, ".pem"), ca_read(s, m->name, ".previous"));
+	const char *serials = json_string_value(json_object_get(s->serials, certs));
 
-	return words_plus(s, session_own(s, issued_serials(s->ca_cert, certs)), "");
+	if (serials == NULL) {
+		serials = session_own(s, issued_serials(s->ca_cert, certs));
+		json_object_set_new_nocheck(s->serials, certs, json_string(serials));
+	}
+	return words_plus(s, serials, "");
 }
 
 const char *machine_replaced_serials(struct session *s, const struct machine *m)
@@ -49,10 +54,12 @@ int machine_keep_certificate(struct session *s, const struct machine *m, const c
 const char *machine_endpoint(struct session *s, const struct machine *m, const char *key,
 			     int default_port)
 {
+	const char *text = m->planned_nbd != NULL && same_text(key, "nbd")
+				   ? m->planned_nbd
+				   : member_text(m->report, key);
 	struct address a;
 
-	if (address_parse(member_text(m->report, key), &a) < 0 || a.is_unix ||
-	    !words_have(m->addresses, a.host))
+	if (address_parse(text, &a) < 0 || a.is_unix || !words_have(m->addresses, a.host))
 		return machine_address(s, m, default_port);
 	return machine_address(s, &(struct machine){.host = a.host}, a.port);
 }
@@ -95,6 +102,9 @@ static int learn(struct session *s, const char *cert, bool is_present)
 	if (is_present && !revocation_lists(ca_read(s, "ca-crl", ".pem"), cert))
 		supersedes |=
 			machine_is_revoked(s, m) || (!is_known && found->begin_s == own->begin_s);
+	/* The revoked certificate of one machine does not end a name that the CA's record has as valid. */
+	if (!is_present && m->published != NULL && words_have(crl_own_serials(s), found->serial))
+		supersedes = false;
 	if (!is_known)
 		note_escape(s, m, found->serial);
 	if (!supersedes)
@@ -103,7 +113,8 @@ static int learn(struct session *s, const char *cert, bool is_present)
 		return -1;
 	if (!s->dry_run) /* it belongs to the old certificate */
 		(void)unlink(TEXT(s, "%s/%s.key", s->ca_dir, m->name));
-	if (ca_write(s, m->name, ".pem", found->text) < 0)
+	if (ca_write(s, m->name, ".merged", found->text) < 0 ||
+	    ca_write(s, m->name, ".pem", found->text) < 0)
 		return -1;
 	if (!m->is_member)
 		machine_describe(s, m);
@@ -228,6 +239,22 @@ static int merge_each(struct session *s, json_t *settings, const char *prefix,
 	return 0;
 }
 
+/* The name of a revoked client may be given to another machine later. */
+static int forget_revoked_roles(struct session *s)
+{
+	EACH_MACHINE(s, m)
+	{
+		EACH_WORD(s, name, member_text(m->record, "clients"))
+		{
+			if (words_minus(s, machine_serials(s, machine_new(s, name)),
+					s->in_force)[0] == '\0' &&
+			    ca_read(s, name, ".pem")[0] != '\0' && holders_forget(s, m, name) < 0)
+				return -1;
+		}
+	}
+	return 0;
+}
+
 int records_merge(struct session *s)
 {
 	const json_t *answer =
@@ -246,7 +273,7 @@ int records_merge(struct session *s)
 			 member_text(item_named(settings, SETTING_MACHINE "ca"), "document")) < 0 ||
 	    crl_merge(s, member_text(list, "document"), member_flag(list, "withdrawn")) < 0 ||
 	    merge_each(s, settings, SETTING_MACHINE, merge_record) < 0 ||
-	    merge_each(s, settings, SETTING_SITE, merge_report) < 0)
+	    merge_each(s, settings, SETTING_SITE, merge_report) < 0 || forget_revoked_roles(s) < 0)
 		return -1;
 	s->is_merged = true;
 	return 0;
@@ -340,8 +367,12 @@ void records_publish(struct session *s)
 	if (!s->is_merged || !s->keeps_records || s->dry_run)
 		return;
 	s->authority->next = s->machines;
-	for (struct machine *m = s->authority; rc == 0 && m != NULL; m = m->next)
-		rc = add_change(s, m, changes);
+	/* New names come last, because only they can find the cluster's records full. */
+	for (int is_new = 0; is_new <= 1; is_new++)
+		for (struct machine *m = s->authority; rc == 0 && m != NULL; m = m->next)
+			if ((m->published == NULL && m != s->authority && m->report == NULL) ==
+			    is_new)
+				rc = add_change(s, m, changes);
 	if (rc == 0 && json_object_size(changes) != 0)
 		rc = send_changes(s, changes);
 	for (struct machine *m = s->authority; rc == 0 && m != NULL; m = m->next)

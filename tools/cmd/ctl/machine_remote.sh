@@ -215,19 +215,36 @@ check_mounts() {
 	END
 }
 
-list_copies() {
+# inspect_stores PART...: a store that cannot be read is an error, because it may still have the data.
+inspect_stores() {
 	while read -r _ store; do
-		[ -b "$store" ] || [ -s "$store" ] || continue
+		[ -n "$store" ] || continue
+		found=null
 		if ! have twinshore; then
-			echo yes | fact unread
-		elif found=$(twinshore --json store inspect "$store" superblock floors groups 2>/dev/null </dev/null); then
-			printf '%s,\n' "$found" | fact json
-		elif systemctl is-active --quiet "$service"; then
-			fail "$service is using $store" "Stop it, and repeat this command."
+			[ ! -b "$store" ] && [ ! -s "$store" ] || echo yes | fact unread
+		elif is_store "$store"; then
+			found=$(twinshore --json store inspect "$store" "$@" 2>/dev/null </dev/null) ||
+				fail "the store $store cannot be read" "Run 'twinshore store check' on it there, or name only the others with --store."
 		fi
+		printf '{"path": "%s", "content": %s},\n' "$store" "$found" | fact json
 	done <<-END
 		$stores
 	END
+}
+
+list_stores() {
+	if systemctl is-active --quiet "$service"; then echo yes | fact running; else inspect_stores superblock; fi
+}
+
+# An interrupted run may have started the successor on the stores that it had checked.
+list_copies() {
+	if ! systemctl is-active --quiet "$service"; then
+		inspect_stores superblock floors groups
+	elif same_file cert.pem "$etc/$name.pem" && same_file config.yaml "$(config_file)"; then
+		echo yes | fact running
+	else
+		fail "$service is using its stores" "Stop it, and repeat this command."
+	fi
 }
 
 check_stores() {
@@ -281,6 +298,12 @@ check_server() {
 	done <<-END
 		$hosts
 	END
+	while read -r file; do
+		case $file in '' | "$etc/ca.pem" | "$etc/$name.pem" | "$etc/$name.key") continue ;; esac
+		[ -e "$file" ] || fail "$file, which it needs for etcd, does not exist" "Put it there, and repeat this command."
+	done <<-END
+		$credentials
+	END
 	# The member's own daemon holds the ports and the stores.
 	! systemctl is-active --quiet "$service" || [ -z "$replacing$resuming" ] || return 0
 	check_ports
@@ -294,6 +317,18 @@ adopt_store() {
 	for file in "$store".* "$state"; do
 		[ ! -e "$file" ] || chown -R -h --from="$former" "$user:" "$file"
 	done
+}
+
+# The unit provides only /var/lib/twinshore.
+create_state_directories() {
+	while read -r dir; do
+		case $dir/ in / | /dev/* | /var/lib/twinshore/*) continue ;; esac
+		[ -d "$dir" ] || install -d -m 700 -o "$user" -g "$user" "$dir"
+		writable="$writable \"$dir\""
+	done <<-END
+		$state_dirs
+		${site_files%/*}
+	END
 }
 
 create_stores() {
@@ -321,6 +356,7 @@ create_stores() {
 	done <<-END
 		$stores
 	END
+	create_state_directories
 	[ -n "$writable" ] || return 0
 	printf '[Service]\nReadWritePaths=%s\n' "${writable# }" >store.conf
 	put store.conf "/etc/systemd/system/$service.service.d/store.conf" 644

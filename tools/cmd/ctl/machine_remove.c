@@ -6,6 +6,7 @@
  * machine out of the cluster, and revokes its certificates, including those that it had as a client.  No store is erased.
  * A name that has left by other means is only revoked, which is also how an interrupted command continues.
  */
+#include "engine/os/posix/address_input.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/machine.h"
 
@@ -375,6 +376,8 @@ static int remove_machine(struct session *s, const char *name)
 	if (revoke_all(s, m, clients) < 0 || machine_finish(s, m) < 0 ||
 	    machine_remember(s, m, WORDS("clients", "", "stores", "", "zone", "", "ssh", "")) < 0)
 		return -1;
+	m->is_member = false; /* also in a dry run */
+	clients_follow_site(s, m, machine_endpoint(s, m, "nbd", PORT_NBD));
 	if (!s->dry_run)
 		session_step(s, m, "done");
 	return 0;

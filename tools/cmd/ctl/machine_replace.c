@@ -68,18 +68,58 @@ static json_t *known_groups(struct session *s)
 	return groups;
 }
 
-static bool is_foreign(const struct machine *m, const json_t *store)
+static bool has_reported(const struct machine *m, const char *uuid)
 {
-	const char *uuid =
-		member_text(json_array_get(json_object_get(store, "superblock"), 0), "uuid");
-
 	EACH(reported, json_object_get(m->report, "stores"))
 	{
-		if (same_text(member_text(reported, "uuid"), uuid) ||
-		    member_text(reported, "uuid")[0] == '\0')
-			return false;
+		if (same_text(member_text(reported, "uuid"), uuid))
+			return true;
 	}
-	return json_array_size(json_object_get(m->report, "stores")) != 0;
+	return false;
+}
+
+static const json_t *superblock_of(const json_t *store)
+{
+	return json_array_get(json_object_get(store, "superblock"), 0);
+}
+
+static bool was_used(const json_t *store)
+{
+	return member_number(superblock_of(store), "incarnation") != 0;
+}
+
+static bool is_foreign(const struct machine *m, const json_t *store)
+{
+	return json_array_size(json_object_get(m->report, "stores")) != 0 && !has_reported(m, "") &&
+	       !has_reported(m, member_text(superblock_of(store), "uuid"));
+}
+
+/* Disks get mixed up, and devices get other names.  A site must not open the store of another. */
+static int identify_store(struct session *s, const struct machine *m, const char *path,
+			  const json_t *store)
+{
+	const char *uuid = member_text(superblock_of(store), "uuid");
+
+	if (!was_used(store)) {
+		session_step(s, m, "no data has survived in %s", path);
+		return 0;
+	}
+	EACH_MACHINE(s, other)
+	{
+		if (!s->force && other->is_member && has_reported(other, uuid) &&
+		    !has_reported(m, uuid))
+			return FAIL_HINT(
+				&s->error, "refused",
+				"Attach the right disk, or name it with --store. To use this one anyway, pass --force.",
+				"cannot replace %s: %s is a store of %s", m->name, path,
+				other->name);
+	}
+	if (is_foreign(m, store))
+		session_warn(s, "%s is not one of the stores that %s had last; it is used as it is",
+			     path, m->name);
+	else
+		session_step(s, m, "the store %s has survived", path);
+	return 0;
 }
 
 enum copy { COPY_MISSING, COPY_DOUBTFUL, COPY_CURRENT };
@@ -119,33 +159,18 @@ static int refuse_without_copy(struct session *s, const struct machine *m, const
 		m->name, group, finding);
 }
 
-static int find_copies(struct session *s, struct admission *a, const char *names)
+static int find_copies(struct session *s, struct machine *m, json_t *stores, const char *names)
 {
-	const char *first = words_take(s, &(const char *){names});
-	struct machine *m = a->plan.machine;
-	json_t *stores, *groups = known_groups(s);
+	json_t *groups = known_groups(s);
 
-	if (s->output != NULL)
-		return s->force
-			       ? 0
-			       : refuse_without_copy(
-					 s, m, first,
-					 "without SSH only --force can say that the successor has it");
-	if (server_call(s, a, "list_copies", "read the stores") < 0)
-		return -1;
-	if (remote_fact(s, "unread")[0] != '\0' && s->dry_run) {
-		session_step(s, m, "look for %s in its surviving stores, which needs the packages",
-			     words_shown(s, names));
-		return 0;
-	}
-	stores = session_keep(s, json_loads(TEXT(s, "[%s null]", remote_fact(s, "json")), 0, NULL));
 	EACH_WORD(s, name, names)
 	{
 		enum copy best = COPY_MISSING;
 
 		EACH(store, stores)
 		{
-			enum copy found = judge_copy(m, store, name, json_object_get(groups, name));
+			enum copy found = judge_copy(m, json_object_get(store, "content"), name,
+						     json_object_get(groups, name));
 
 			best = found > best ? found : best;
 		}
@@ -163,12 +188,73 @@ static int find_copies(struct session *s, struct admission *a, const char *names
 	return 0;
 }
 
+/* The status leaves out deleted groups.  They are no reason to refuse, because they may be purged at any time. */
+static void name_deleted_groups(struct session *s, const struct machine *m)
+{
+	const json_t *answer =
+		cluster_run(s, NULL, WORDS("site", "drain", m->name, "--dry-run"), NULL);
+
+	EACH(g, json_object_get(answer != NULL ? answer : s->refusal, "groups"))
+	{
+		if (cluster_group(s, member_text(g, "name")) == NULL)
+			session_warn(
+				s,
+				"%s had a copy of the deleted group %s; if that was the only one, 'group undelete' needs its store",
+				m->name, member_text(g, "name"));
+	}
+}
+
+/* A command that continues does this again, because its options or the disks may have changed. */
+static int examine_stores(struct session *s, struct admission *a)
+{
+	struct machine *m = a->plan.machine;
+	const char *names = "";
+	bool lacks_store = false;
+	json_t *stores;
+
+	if (m->kind != MACHINE_SITE || cluster_is_connected(s, m))
+		return 0;
+	EACH(g, json_object_get(s->status, "groups"))
+	{
+		if (has_only_copy(g, m))
+			names = TEXT(s, "%s%s ", names, member_text(g, "name"));
+	}
+	if (s->output != NULL)
+		return s->force || names[0] == '\0' || machine_is_under_way(s, m, "replace")
+			       ? 0
+			       : refuse_without_copy(
+					 s, m, words_take(s, &names),
+					 "without SSH only --force can say that the successor has it");
+	if (server_call(s, a, names[0] != '\0' ? "list_copies" : "list_stores", "read the stores") <
+	    0)
+		return -1;
+	if (remote_fact(s, "running")[0] != '\0')
+		return 0;
+	if (remote_fact(s, "unread")[0] != '\0' && s->dry_run) {
+		session_step(s, m, "look for %s in its surviving stores, which needs the packages",
+			     names[0] != '\0' ? words_shown(s, names) : "data");
+		return 0;
+	}
+	stores = session_keep(s, json_loads(TEXT(s, "[%s null]", remote_fact(s, "json")), 0, NULL));
+	EACH(store, stores)
+	{
+		const json_t *content = json_object_get(store, "content");
+
+		if (content != NULL &&
+		    identify_store(s, m, member_text(store, "path"), content) < 0)
+			return -1;
+		lacks_store |= content != NULL && !was_used(content);
+	}
+	if (lacks_store && !s->lacks_quorum)
+		name_deleted_groups(s, m);
+	return names[0] != '\0' ? find_copies(s, m, stores, names) : 0;
+}
+
 /* The last steps before the revocation.  `lost` has the addresses of the predecessor. */
 static int secure_survivors(struct session *s, struct admission *a, const struct machine *lost,
 			    const char *clients)
 {
 	struct machine *m = a->plan.machine;
-	const char *groups = "";
 
 	EACH_MACHINE(s, site)
 	{
@@ -182,16 +268,10 @@ static int secure_survivors(struct session *s, struct admission *a, const struct
 		if (holders_check(s, machine_named(s, name), lost) < 0)
 			return -1;
 	}
-	EACH(g, json_object_get(s->status, "groups"))
-	{
-		if (has_only_copy(g, m))
-			groups = TEXT(s, "%s%s ", groups, member_text(g, "name"));
-	}
 	/* Only the programs can tell whether a store is usable. */
 	if (machine_provide_packages(s, m) < 0 ||
 	    (s->release != NULL && server_call(s, a, "check_server", "set up the daemon") < 0) ||
-	    (groups[0] != '\0' && find_copies(s, a, groups) < 0) ||
-	    machine_remember(s, m, WORDS("clients", clients)) < 0)
+	    examine_stores(s, a) < 0 || machine_remember(s, m, WORDS("clients", clients)) < 0)
 		return -1;
 	EACH_WORD(s, name, clients)
 	{
@@ -263,6 +343,9 @@ static int replace_server(struct session *s, struct machine *m, const char *addr
 				  member_text(m->record, "former_host")[0] != '\0'
 					  ? member_text(m->record, "former_host")
 					  : m->host);
+	a.former_nbd = member_text(m->record, "former_nbd")[0] != '\0'
+			       ? TEXT(s, "%s", member_text(m->record, "former_nbd"))
+			       : machine_endpoint(s, m, "nbd", PORT_NBD);
 	if (address != NULL && machine_parse_address(s, m, address) < 0)
 		return -1;
 	a.plan.moved = !same_text(before, machine_address(s, m, 0)) ||
@@ -274,7 +357,9 @@ static int replace_server(struct session *s, struct machine *m, const char *addr
 		return -1;
 	clients = holders_names_at(s, &lost, &a.plan);
 	if (server_prepare(s, &a) < 0 ||
-	    (!machine_is_under_way(s, m, "replace") && secure_survivors(s, &a, &lost, clients) < 0))
+	    (machine_is_under_way(s, m, "replace")
+		     ? machine_provide_packages(s, m) < 0 || examine_stores(s, &a) < 0
+		     : secure_survivors(s, &a, &lost, clients) < 0))
 		return -1;
 	if (server_install(s, &a) < 0)
 		return -1;

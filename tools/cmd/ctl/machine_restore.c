@@ -8,6 +8,7 @@
  * store.  Otherwise it gets the model's values.
  */
 #include <stdlib.h>
+#include <strings.h>
 
 #include "engine/config/config_table.h"
 #include "engine/config/config_tree.h"
@@ -23,14 +24,29 @@ void restore_claim(struct session *s, struct server_plan *plan, bool essential, 
 	plan->needs_claims |= essential;
 }
 
+/* An IPv6 address has many spellings. */
+static bool same_host(struct session *s, const char *a, const char *b)
+{
+	return strcasecmp(a, b) == 0 || (strchr(a, ':') != NULL && strchr(b, ':') != NULL &&
+					 same_text(host_in_hex(s, a), host_in_hex(s, b)));
+}
+
+static void drop_address(struct session *s, struct machine *m, const char *host)
+{
+	EACH_WORD(s, word, m->addresses)
+	{
+		if (same_host(s, word, host))
+			m->addresses = words_minus(s, m->addresses, word);
+	}
+}
+
 int restore_addresses(struct session *s, struct server_plan *plan)
 {
 	struct machine *m = plan->machine;
 	const char *text;
 
-	m->addresses = words_plus(
-		s, m->host,
-		words_minus(s, m->addresses, plan->former_host != NULL ? plan->former_host : ""));
+	drop_address(s, m, plan->former_host != NULL ? plan->former_host : "");
+	m->addresses = words_plus(s, m->host, m->addresses);
 	for (int at = 0; (text = ctl_next(s->ctl, "--address", &at)) != NULL;) {
 		const char *host = strchr(text, '=') != NULL ? strchr(text, '=') + 1 : text;
 		char full[ADDRESS_BYTES_MAX + 1];
@@ -42,11 +58,8 @@ int restore_addresses(struct session *s, struct server_plan *plan)
 				&s->error, "usage",
 				"invalid --address '%.80s': expected [OLD=]HOST, without a port",
 				text);
-		m->addresses =
-			words_plus(s,
-				   words_minus(s, m->addresses,
-					       TEXT(s, "%.*s", (int)strcspn(text, "="), text)),
-				   host);
+		drop_address(s, m, TEXT(s, "%.*s", (int)strcspn(text, "="), text));
+		m->addresses = words_plus(s, m->addresses, host);
 	}
 	return 0;
 }
@@ -57,9 +70,10 @@ static const char *successor_host(struct session *s, const struct server_plan *p
 	const char *text;
 
 	for (int at = 0; (text = ctl_next(s->ctl, "--address", &at)) != NULL;)
-		if (starts_with(text, TEXT(s, "%s=", host)))
+		if (strchr(text, '=') != NULL &&
+		    same_host(s, TEXT(s, "%.*s", (int)strcspn(text, "="), text), host))
 			return strchr(text, '=') + 1;
-	return same_text(host, plan->former_host) ? plan->machine->host : host;
+	return same_host(s, host, plan->former_host) ? plan->machine->host : host;
 }
 
 static bool parse_listener(const char *text, uint16_t port, struct address *ret)
@@ -140,7 +154,9 @@ static void restore_key(struct session *s, struct server_plan *plan, json_t *con
 	assumed = shown(s, row, values_of(s, plan, row, present, false));
 	if (same_text(text, assumed))
 		return;
-	if (!same_text(text, shown(s, row,
+	/* The model vouches for its own value, unless that would send clients to the model. */
+	if (strstr(path, "advertise") != NULL ||
+	    !same_text(text, shown(s, row,
 				   values_of(s, plan, row,
 					     config_tree_get(plan->model->config, path), false))))
 		restore_claim(s, plan, words_have(ESSENTIAL_KEYS, path),
@@ -186,9 +202,25 @@ static const json_t *find_store(json_t *stores, const char *path)
 	return NULL;
 }
 
+/* Only the members that are checked below, and each path once. */
+static json_t *reported_stores(struct session *s, const struct machine *m)
+{
+	json_t *stores = session_keep(s, json_array());
+
+	EACH(store, json_object_get(m->report, "stores"))
+	{
+		if (find_store(stores, member_text(store, "path")) == NULL)
+			json_array_append_new(
+				stores, json_pack("{sssssI}", "path", member_text(store, "path"),
+						  "mount", member_text(store, "mount"), "size",
+						  (json_int_t)member_number(store, "size")));
+	}
+	return stores;
+}
+
 json_t *restore_stores(struct session *s, struct server_plan *plan, json_t *stores)
 {
-	json_t *reported = json_object_get(plan->machine->report, "stores"),
+	json_t *reported = reported_stores(s, plan->machine),
 	       *recorded = recorded_stores(s, plan->machine);
 
 	if (plan->former_host == NULL || ctl_next(s->ctl, "--store", &(int){0}) != NULL)

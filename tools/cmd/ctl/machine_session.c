@@ -75,8 +75,13 @@ const struct pki_pair *ca_pair(struct session *s)
 const struct issued *ca_issued(struct session *s, const char *cert)
 {
 	struct issued *facts = region_allocate(&s->memory, sizeof(*facts));
+	const char *known = json_string_value(json_object_get(s->verified, cert));
 
+	if (known != NULL)
+		return memcpy(facts, known, sizeof(*facts));
 	(void)issued_read(s->ca_cert, cert, facts);
+	json_object_set_new_nocheck(s->verified, cert,
+				    json_stringn_nocheck((char *)facts, sizeof(*facts)));
 	return facts;
 }
 
@@ -182,6 +187,8 @@ int session_open(struct session *s)
 	s->result = session_keep(s, json_pack("{sssbs[]s[]}", "result", "done", "dry_run",
 					      s->dry_run, "steps", "warnings"));
 	s->unwritten = session_keep(s, json_object());
+	s->serials = session_keep(s, json_object());
+	s->verified = session_keep(s, json_object());
 	s->in_force = s->withdrawn = "";
 	if (s->ca_dir == NULL)
 		s->ca_dir = TEXT(s, "%s/ca", s->directory);
