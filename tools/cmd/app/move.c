@@ -279,10 +279,18 @@ static struct app_group *open_source(struct recovery *r, const struct cluster_op
 	return g;
 }
 
+static int plan_relocation(struct recovery *r, struct app_group *source)
+{
+	json_t *capture = slots_read(source, source->site, "", r->keys);
+
+	if (capture == NULL)
+		return -1;
+	return recovery_plan(r, capture,
+			     group_list(source, source->site, ADM__OBJECT_KIND__VOLUME));
+}
+
 static int check_relocation(struct recovery *r, struct app_group *source)
 {
-	json_t *capture;
-
 	if (group_await(source, NULL, TAKEOVER_MS) < 0 ||
 	    (!pairing_is_standby(r->plan.group) &&
 	     promotion_check_replica(source, r->plan.group->home->name) < 0))
@@ -290,13 +298,16 @@ static int check_relocation(struct recovery *r, struct app_group *source)
 	if (!r->dry_run && group_is_ours(source) && !is_set(group_label(source, APP_PHASE)) &&
 	    capture_update(source) == NULL)
 		return -1;
-	capture = slots_read(source, source->site, "", r->keys);
-	if (capture == NULL ||
-	    recovery_plan(r, capture, group_list(source, source->site, ADM__OBJECT_KIND__VOLUME)) <
-		    0)
+	if (plan_relocation(r, source) < 0)
+		return -1;
+	/* What controllers add to a new namespace may conflict, so the plan is made again. */
+	if (!r->dry_run && plan_namespace(&r->plan) == NULL &&
+	    (preflight_create_namespace(&r->plan) < 0 || plan_relocation(r, source) < 0))
 		return -1;
 	/* The application must not stop for a cluster that refuses it.  A dry run has just asked. */
-	return r->dry_run ? preflight_space(r, r->plan.group->home, 0) : preflight_objects(r);
+	if (!r->dry_run && preflight_objects(r) < 0)
+		return -1;
+	return preflight_space(r, r->plan.group->home, 0);
 }
 
 static int hand_over(struct app_group *source, struct app_group *g)

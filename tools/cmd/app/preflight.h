@@ -5,6 +5,8 @@
 
 #include "tools/cmd/app/recovery.h"
 
+/* Create the missing namespace, empty, so that its objects can be checked.  Load the plan again afterwards. */
+MUST_CHECK int preflight_create_namespace(struct plan *p);
 /* Dry-run the changes of the loaded plan at the API server.  Fails with "rejected". */
 MUST_CHECK int preflight_objects(struct recovery *r);
 /* Fails with "full" unless the site can store `bytes` more, and then still accepts writes. */
