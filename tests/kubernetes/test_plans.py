@@ -11,7 +11,7 @@ from app_bed import Side, item, until
 from app_shop import settings, workload
 from bed_images import ROOT
 from cluster import BUILD, Failed
-from deployment import SYSTEM, claim
+from deployment import SYSTEM, claim, pod_spec
 from paired_bed import PairedBed, ctl, holds, io, new_application
 
 pytestmark = [pytest.mark.applications, pytest.mark.xdist_group("plans"), pytest.mark.timeout(1800)]
@@ -23,28 +23,42 @@ class PlanBed(PairedBed):
     size, values = "128MiB", {"recovery": {"enabled": True}}
 
 
+def forbid(side: Side, namespace: str | None, example: dict, requirement: str, message: str) -> None:
+    """Add a policy for the kind of `example`, which violates it, in one namespace or in all."""
+    def applies() -> bool:
+        try:
+            side.kubectl("create", "-n", name, "--dry-run=server", "--validate=false", "-f-", input=json.dumps(example))
+        except Failed as e:
+            return message in str(e)
+        return False
+
+    name, labels = namespace or "default", {"kubernetes.io/metadata.name": namespace} if namespace else {}
+    side.apply(
+        item(ADMISSION, "ValidatingAdmissionPolicy", name, spec={
+            "matchConstraints": {"namespaceSelector": {"matchLabels": labels}, "resourceRules": [
+                {"apiGroups": ["*"], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"],
+                 "resources": [f"{example['kind'].lower()}s"]}]},
+            "validations": [{"expression": requirement, "message": message}]}),
+        item(ADMISSION, "ValidatingAdmissionPolicyBinding", name,
+             spec={"policyName": name, "validationActions": ["Deny"]}))
+    until("the policy applies", applies)
+
+
 @pytest.fixture(scope="module", name="bed")
 def bed_whose_second_cluster_forbids_node_ports() -> Iterator[PlanBed]:
-    def applies() -> bool:
-        with contextlib.suppress(Failed):
-            return not bed.b.kubectl("create", "--dry-run=server", "--validate=false", "-f-", input=json.dumps(PUBLIC))
-        return True
-
     with PlanBed(BUILD, standbys=()) as bed:
         bed.start()
-        bed.b.apply(
-            item(ADMISSION, "ValidatingAdmissionPolicy", "ports", spec={
-                "matchConstraints": {"resourceRules": [
-                    {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["services"]}]},
-                "validations": [{"expression": "object.spec.type != 'NodePort'", "message": "no node ports"}]}),
-            item(ADMISSION, "ValidatingAdmissionPolicyBinding", "ports",
-                 spec={"policyName": "ports", "validationActions": ["Deny"]}))
-        until("the policy applies", applies)
+        forbid(bed.b, None, PUBLIC, "object.spec.type != 'NodePort'", "no node ports")
         yield bed
 
 
-def protect(bed: PlanBed, *objects: dict) -> tuple[str, str]:
-    name, group = new_application(bed.a, "paired")
+def create_namespace(side: Side, name: str) -> None:
+    side.create(name)
+    until("its account", lambda: side.read(name, "serviceaccount/default"))
+
+
+def protect(bed: PlanBed, *objects: dict, claims: tuple[str, ...] = ("data",)) -> tuple[str, str]:
+    name, group = new_application(bed.a, "paired", claims)
     bed.a.create(name, *objects)
     bed.a.app("protect", name)
     until("the standby", lambda: bed.b.app("failover", name, "--dry-run")["changes"])
@@ -68,6 +82,66 @@ def test_a_plan_is_blocked_by_an_admission_policy(bed: PlanBed) -> None:
     assert a.read(name, "deployment/web")["spec"]["replicas"] == 2
     assert "unchecked" not in b.app("failover", name, "--dry-run", "--exclude=svc/public")
     assert not b.kubectl("get", "-n", name, "deployments,pvc", "-oname")
+    ctl(a, "policy", "pause", group, "often")
+
+
+def test_the_first_relocation_checks_the_target_before_it_stops_the_source(bed: PlanBed) -> None:
+    a, b = bed.a, bed.b
+    name, group = protect(bed, PUBLIC, workload("Deployment", "web", replicas=2))
+    b.refuses("rejected", "Service/public", "relocate", name, "--from-context=a")
+    assert a.read(name, "deployment/web")["spec"]["replicas"] == 2
+    assert "unchecked" not in b.app("relocate", name, "--from-context=a", "--exclude=svc/public")
+    ctl(b, "policy", "pause", group, "often")
+
+
+def test_a_plan_checks_the_pods_of_its_workloads(bed: PlanBed) -> None:
+    a, b = bed.a, bed.b
+    database = workload("StatefulSet", "db", pod={**pod_spec("true"), "serviceAccountName": "db", "hostPID": True},
+                        volumeClaimTemplates=[claim("data", "4Mi", storageClassName="paired")])
+    name, group = protect(bed, item("v1", "ServiceAccount", "db"), database, claims=("data-db-0",))
+    plan = "failover", name, "--dry-run"
+    create_namespace(b, name)
+    assert "unchecked" not in b.app(*plan)
+    b.kubectl("label", f"namespace/{name}", "pod-security.kubernetes.io/enforce=baseline")
+    b.refuses("rejected", "violates PodSecurity", *plan)
+    b.kubectl("label", f"namespace/{name}", "pod-security.kubernetes.io/enforce-")
+    forbid(b, name, item("v1", "Pod", "trial", spec=pod_spec("true", volumeMounts=[])),
+           "object.spec.containers[0].image.startsWith('mirror/')", "use the mirror")
+    assert "use the mirror" in b.app(*plan)["unchecked"][0]
+    assert "unchecked" not in b.app(*plan, "--map-image=localhost=mirror")
+    assert not b.kubectl("get", "-n", name, "pods", "-oname")
+    ctl(a, "policy", "pause", group, "often")
+
+
+def test_a_plan_heeds_the_quotas_of_the_target(bed: PlanBed) -> None:
+    def allow_secrets(count: str) -> None:
+        a.create(name, item("v1", "ResourceQuota", "platform", spec={"hard": {"secrets": count}}))
+        until("the quota", lambda: a.read(name, "quota/platform")["status"].get("hard") == {"secrets": count})
+
+    a, b = bed.a, bed.b
+    name, group = protect(bed)
+    b.app("relocate", name, "--from-context=a")
+    b.kubectl("delete", "-n", name, "configmap/version")
+    b.create(name, item("v1", "Secret", "first"), item("v1", "Secret", "second"))
+    b.app("protect", name)
+    back = "relocate", name, "--from-context=b", "--dry-run"
+    until("a plan", lambda: a.app(*back).get("changes"))
+    allow_secrets("0")
+    a.refuses("rejected", "exceeded quota", *back)
+    allow_secrets("1")
+    assert "ResourceQuota/platform" in a.app(*back)["unchecked"][0]
+    ctl(b, "policy", "pause", group, "often")
+
+
+def test_a_move_back_keeps_what_a_new_selector_leaves_out(bed: PlanBed) -> None:
+    a, b = bed.a, bed.b
+    name, group = protect(bed, settings("deleted", "1"))
+    b.app("relocate", name, "--from-context=a")
+    b.kubectl("delete", "-n", name, "configmap/deleted")
+    b.app("protect", name, "--selector=tier=db")
+    until("a plan", lambda: a.app("relocate", name, "--from-context=b", "--dry-run").get("changes"))
+    a.app("relocate", name, "--from-context=b")
+    assert a.read(name, "configmap/version") and not a.read(name, "configmap/deleted")
     ctl(a, "policy", "pause", group, "often")
 
 

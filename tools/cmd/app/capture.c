@@ -114,6 +114,20 @@ static int scan(struct inventory *v, const json_t *namespace, const char *select
 	return 0;
 }
 
+/* Objects that exist but are left out.  A move must not delete their originals in another cluster. */
+static void note_ignored(const struct selection *s, const json_t *chosen, json_t *capture)
+{
+	FOR_KEYS(key, s->objects) {
+		const json_t *o = json_object_get(s->objects, key);
+		bool unselected = s->matching != NULL && !has_key(s->matching, key) &&
+				  !has_key(chosen, key) && equal(annotation(o, MARK), s->group);
+
+		if (!key_is(key, "Pod " VOLUME " " CLUSTER_BINDING) &&
+		    (unselected || annotation_is_true(o, ANNOTATION "exclude")))
+			json_object_set(object_at(capture, "ignored"), key, json_true());
+	}
+}
+
 static int collect(struct app_group *g, const json_t *namespace, json_t *capture)
 {
 	SCOPE;
@@ -130,10 +144,7 @@ static int collect(struct app_group *g, const json_t *namespace, json_t *capture
 	chosen = selection_choose(&s);
 	note_unreadable(&v, &s, object_at(capture, "gaps"));
 	note_refused(g, &s, capture);
-	FOR_KEYS(key, v.objects)
-		if (!key_is(key, "Pod " VOLUME " " CLUSTER_BINDING) &&
-		    annotation_is_true(inventory_get(&v, key), ANNOTATION "exclude"))
-			json_object_set(object_at(capture, "ignored"), key, json_true());
+	note_ignored(&s, chosen, capture);
 	if (json_object_size(v.forbidden) > 0)
 		json_object_set(capture, "forbidden", v.forbidden);
 	if (add_dependencies(&v, &s, chosen) < 0)
