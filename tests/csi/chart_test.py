@@ -125,6 +125,7 @@ def check_driver_monitoring():
 def check_node_failover():
     for enabled in True, False:
         found = objects({"nodeFailover.enabled": enabled, "nodeFailover.after": "1m"})
+        expect("the plugin's account outlives the features that use it", ("ServiceAccount", "t-node") in found)
         spec = found["Deployment", "t-controller"]["spec"]
         expect("the loop runs in two controllers", spec["replicas"] == 1 + enabled and (
             "--node-failover=1m" in spec["template"]["spec"]["containers"][0].get("args", [])) == enabled, spec)

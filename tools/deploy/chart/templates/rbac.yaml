@@ -68,8 +68,9 @@ kind: RoleBinding
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote .Release.Namespace }}}
-{{- if and (or $topology (include "twinshore.fastFailover" .)) (not .Values.addons.reclaimSpace) }}
+{{- if not .Values.addons.reclaimSpace }}
 ---
+# It exists even while it is unused: deleting it would void the tokens of the pods that a rollout has yet to replace.
 apiVersion: v1
 kind: ServiceAccount
 {{ include "twinshore.metadata" (list . "node") }}
