@@ -204,8 +204,8 @@ def test_a_plan_needs_space_for_its_backup(bed: PlanBed) -> None:
     site, group = a.status("large")["site"], volume.split("/")[0]
     restore = ("restore", "large", "--as=copy", f"--backup={bed.target}", f"--site={site}", "--dry-run",
                *bed.as_admin("a"))
-    ctl(a, "backup", "create", group, "--target", bed.target)
+    ctl(a, "backup", "create", group, "--target", bed.target, "--on", site)
     a.app(*restore)
     assert io(a, f"write -P 5 0 {free_mib() * 2 // 3}M", volume)
-    ctl(a, "backup", "create", group, "--target", bed.target)
+    ctl(a, "backup", "create", group, "--target", bed.target, "--on", site)
     a.refuses("full", "the backup needs", *restore)
