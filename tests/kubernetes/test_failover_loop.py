@@ -41,14 +41,15 @@ class Bed:
         wait(f"node_failover_ok is {value}", reported, PATIENCE_S)
 
     def add_node(self, node: str, pods: dict[str, list[str]]) -> None:
-        """`pods` has the claims of each. Every claim gets a group of its own."""
+        """`pods` has the claims of each. Those named async-* share a group, and every other gets its own."""
         claims = {name for names in pods.values() for name in names}
         self.plane.request("POST", "/api/v1/nodes", {"metadata": {"name": node, "annotations": {
             "volumes.kubernetes.io/controller-managed-attach-detach": "true"}}})
         self.set_ready(node, "True")
         self.plane.apply({"apiVersion": "storage.k8s.io/v1", "kind": "CSINode", "metadata": {"name": node},
                           "spec": {"drivers": [{"name": DRIVER, "nodeID": f"{node}@test"}]}},
-                         *(claim(name, "16Mi", storageClassName="apart") for name in claims))
+                         *(claim(name, "16Mi", storageClassName="async" if name.startswith("async-") else "apart")
+                           for name in claims))
         wait("bound claims", lambda: all(
             self.plane.get(claim_path("default", name))["status"]["phase"] == "Bound" for name in claims))
         self.add_pods(node, pods)
@@ -100,7 +101,8 @@ def make_bed() -> Iterator[Bed]:
     with Pool(BUILD, host="127.0.0.1", stores=1) as pool, ControlPlane() as plane, \
             Controller(BUILD, pool.entry(local=True)) as csi:
         values = {"cluster": "test", "image": IMAGE, "nodeFailover": {"enabled": True},
-                  "storageClasses": {"apart": {"parameters": {"replication": "sync", "grouping": "volume"}}},
+                  "storageClasses": {"apart": {"parameters": {"replication": "sync", "grouping": "volume"}},
+                                     "async": {"parameters": {"replication": "async", "primary": "east"}}},
                   "pools": [{"name": pool.name, "adminSecret": "csi-admin", "sites": pool.entry()["sites"]}]}
         plane.run_tool("helm", "install", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM, "--create-namespace",
                        "-f", write(f"{plane.dir}/values.json", values))
@@ -215,3 +217,30 @@ def test_the_loop_leaves_an_api_server_that_has_fallen_silent(bed: Bed) -> None:
         relay.silence()
         bed.set_ready("master", "Unknown")
         bed.wait_moved("colocated", "beside")
+
+
+def test_a_finalizer_that_keeps_a_pod_is_named(bed: Bed) -> None:
+    bed.add_node("finalizing", {"held": ["pinned"]})
+    bed.plane.patch(f"{PODS}/held", metadata={"finalizers": ["example.com/hold"]})
+    bed.plane.patch(f"{PODS}/held/status", status={"phase": "Running", "containerStatuses": [
+        {"name": "main", "image": "none", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}]})
+    bed.set_ready("finalizing", "Unknown")
+    with bed.loop():
+        bed.wait_event("held", "FailoverSkipped", "example.com/hold")
+        assert bed.token("pinned")
+        bed.plane.patch(f"{PODS}/held", metadata={"finalizers": None})
+        bed.wait_moved("held", "pinned")
+
+
+def test_volumes_without_a_primary_hold_up_only_their_own_pod(bed: Bed) -> None:
+    bed.add_node("converged", {"unserved": [f"async-{i}" for i in range(8)], "served": ["mirrored"]})
+    bed.pool.wait_in_sync(handle := bed.handle("mirrored"), bed.pool.groups()[handle.split("/")[0]]["primary"])
+    bed.set_ready("converged", "Unknown")
+    bed.pool.freeze("east")
+    try:
+        with bed.loop():
+            bed.wait_moved("served", "mirrored")
+            bed.wait_event("unserved", "FailoverSkipped", "pool main")
+    finally:
+        bed.pool.thaw("east")
+    assert "deletionTimestamp" not in bed.pod("unserved")

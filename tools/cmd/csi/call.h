@@ -38,6 +38,7 @@ struct call {
 	const struct csi_config *config;
 	struct grpc_stream *stream; /* NULL for background work */
 	struct region memory;
+	bool no_wait; /* fail at once while a group has no primary */
 	char error[CALL_ERROR_BYTES];
 };
 

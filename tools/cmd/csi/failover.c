@@ -31,6 +31,7 @@
 #define ROUND_S 2U
 #define URGENT_ROUND_MS 250U
 #define URGENT_MS 5000U /* after the expiry of a Lease, its holds are about to fall silent */
+#define FINALIZER_WAIT_S 10
 #define RESTARTS "twinshore/restarts" /* "COUNT TIME", of the latest one */
 #define RESTART_DELAY_S 30
 #define RESTART_DOUBLINGS_MAX 6
@@ -218,6 +219,18 @@ static bool fence(struct suspect *s, const json_t *entry, bool only_if_silent)
 
 /* --- the pods --- */
 
+/* Kubernetes detaches nothing while the object of a running pod exists. */
+static void tell_finalizers(struct suspect *s, const json_t *entry)
+{
+	const json_t *pod = at(entry, "pod"), *finalizers = at(pod, "metadata.finalizers");
+
+	if (is_terminating(pod) && json_array_size(finalizers) > 0 &&
+	    wall_s() > utc_parse(text_at(pod, "metadata.deletionTimestamp")) + FINALIZER_WAIT_S)
+		tell_skipped(s, entry,
+			     format("it is fenced and deleted, but still has the finalizers %s",
+				    summarize(finalizers)));
+}
+
 static int delete_pod(struct suspect *s, json_t *entry, const char *reason, const char *message)
 {
 	const json_t *pod = at(entry, "pod");
@@ -226,6 +239,7 @@ static int delete_pod(struct suspect *s, json_t *entry, const char *reason, cons
 	int rc;
 
 	tell_pod(s, entry, reason, message);
+	tell_finalizers(s, entry);
 	FOR_KEYS(volume, at(entry, "volumes"))
 	record(s, (struct kube_event){.kind = "PersistentVolumeClaim",
 				      reason,

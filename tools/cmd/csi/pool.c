@@ -271,6 +271,7 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 {
 	struct route *route = site != NULL ? site->route : pool->route;
 	struct ts_client *client = route_borrow(route);
+	unsigned flags = call->no_wait ? TS_PRIMARY : TS_PRIMARY | TS_RETRY;
 	uint64_t began_ms = monotonic_ms();
 	Adm__Response *response = NULL;
 	bool unseen = false; /* no reachable site has the group */
@@ -281,8 +282,7 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 	if (client == NULL)
 		return call_fail(call, GRPC_UNAVAILABLE, "pool %s: %s is not responding",
 				 pool->name, site != NULL ? site->name : "the primary");
-	if (exchange(call, client, request, site != NULL ? 0 : TS_PRIMARY | TS_RETRY, &response,
-		     &error) < 0) {
+	if (exchange(call, client, request, site != NULL ? 0 : flags, &response, &error) < 0) {
 		error.incomplete |= site == NULL && pool->n_sites > TS_ADDRESSES_MAX;
 		rc = engine_fail(call, pool, &error);
 		unseen = site == NULL && ts_error_is(&error, "not_found") && error.incomplete;
