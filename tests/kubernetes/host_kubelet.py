@@ -130,7 +130,7 @@ class Pod(threading.Thread):
         self.log = self.log_path.open("ab")
         self.process, self.volumes, self.reported, self.starts, self.probe_output = None, {}, None, 0, ""
         self.env = {"PATH": PATH, "KUBERNETES_SERVICE_HOST": "127.0.0.1",
-                    "KUBERNETES_SERVICE_PORT": str(self.plane.port), crash_log.VARIABLE: "/crashes"}
+                    "KUBERNETES_SERVICE_PORT": str(node.kubelets.api_port), crash_log.VARIABLE: "/crashes"}
         self.liveness_due, self.liveness_failures = 0, 0
         self.sidecars, self.backs_off = {}, False  # while it backs off, a container that has ended is not restarted
         self.programs = node.kubelets.images.get(self.container["image"], node.kubelets.programs)
@@ -453,6 +453,7 @@ class Kubelets:
 
     def __init__(self, plane, build):
         self.plane, self.nodes, self.pods = plane, {}, {}
+        self.api_port = plane.port  # at which new pods reach the API server
         self.sidecars = ()  # the names of the upstream ones that run in each controller's pod
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="ts-"))
         self.images, self.addresses, self.lock = {}, 0, threading.Lock()

@@ -8,6 +8,7 @@ import signal
 import pytest
 
 from node_changes import empty_cluster, values
+from api_relay import ApiRelay
 from deployment import SYSTEM
 from pool_test import OURS, STORAGE
 from testbed import wait
@@ -199,3 +200,16 @@ def test_the_pool_returns_at_new_addresses_and_from_its_disks_alone(s):
     s.sidecars.api = s.plane.as_account(SYSTEM, f"{SYSTEM}-controller")
     s.plane.kubectl("scale", "statefulset/db", "--replicas=1")
     s.keeps_every_row()
+
+
+def test_the_operator_leaves_an_api_server_that_has_fallen_silent(s):
+    with ApiRelay(s.plane.port) as relay:
+        s.kubelets.api_port = relay.server_address[1]
+        s.helm_install(values())
+        s.wait_sites(3)
+        operator = s.kubelets.pod("operator")
+        starts = operator.starts
+        relay.silence()
+        s.add_nodes(1)
+        s.wait_sites(4)
+        assert s.kubelets.pod("operator") is operator and operator.starts == starts
