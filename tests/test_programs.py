@@ -70,8 +70,8 @@ PROGRAMS = [
       for scene in ("packages", "install", "upgrade")),
     ("release-trixie", "package", "tests/install/acceptance_test.py BUILD --only install --suite trixie"),
     ("release-portable", "package", "tests/install/portable_test.py BUILD"),
-    *((f"machine-{scene}", "package", f"tests/install/machine_test.py BUILD --only {scene}")
-      for scene in ("tutorials", "upgrade")),
+    ("machine-tutorials", "package", "tests/install/machine_test.py BUILD"),
+    ("machine-upgrade", "package", "tests/install/package_upgrade_test.py BUILD"),
     ("machine-seeds", "install root full", "tests/install/machine_model_test.py BUILD --seeds 1..3"),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),

@@ -23,7 +23,7 @@ from releases import release_packages
 from scenes import expect
 
 MOST_COMMANDS = 8
-OLD = "681c9f8"  # machine_test.py upgrades the packages of the last release
+OLD = "681c9f8"  # package_upgrade_test.py upgrades the packages of the last release
 OPTIONAL = "twinshore-client twinshore-csi libtwinshore-dev"
 SITES = ("east", "west")
 HELPER = "twinshore-attach@db"

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The manual's `twinshore machine` commands, as printed, on blank containers with systemd and sshd.
 
-usage: machine_test.py TEST_BUILD [DIR] [--only tutorials|upgrade] [--command PROGRAM] [--verbose]
+usage: machine_test.py TEST_BUILD [DIR] [--command PROGRAM] [--verbose]
 
 DIR is by default TEST_BUILD/release, which release_test.py makes.  --command names a twinshore for the workstation to
 use in place of the packaged one.  A container has no nbd driver, so the clients attach to sockets;
@@ -12,30 +12,18 @@ import contextlib
 import os
 import shutil
 import sys
-import unittest
 from pathlib import Path
 
 from acceptance_test import blocks, manual
-from machines import (ROOT, SERVERS, UNITS, Machines, argument_parser, inside, offline_system, play_isolated,
-                      remove_cgroup)
-from boot_mount_test import SECONDS, printed, until
+from machines import ROOT, SERVERS, Machines, argument_parser, inside, offline_system, play_isolated, remove_cgroup
+from boot_mount_test import SECONDS, printed
 from cluster import wait_for
-from machine import Skipped, outcome, sh
-from releases import LOWER_VERSION, release_packages
+from machine import outcome, sh
 from scenes import expect
 
 PAIR = {"desk": "10.0.9.9", **SERVERS, "db1": "10.0.4.1"}
 MORE = {"east2": "10.0.0.2", "east3": "10.0.0.3", "west2": "10.0.1.2", "west3": "10.0.1.3"}
 VOLUME = "'nbd+unix:///pg/db?socket=/run/db.sock'"
-WRITER = f"""n=0
-until [ -e /run/stop ]; do
-    n=$((n + 1))
-    qemu-io -f raw -c "write -P $((n % 251)) $((n * 4))k 4k" {VOLUME} > /dev/null
-    echo "read -P $((n % 251)) $((n * 4))k 4k" >> /run/acknowledged
-    sleep 0.2
-done
-touch /run/stopped
-"""
 # Kills the command at each step that no earlier run has announced.
 INTERRUPT = """#!/bin/bash
 : > /run/steps
@@ -105,13 +93,7 @@ class Scenes:
         self.work, self.args = work, args
         self.release = args.directory or args.build / "release"
         expect("release_test.py has made a release", (self.release / "apt").exists(), self.release)
-        try:
-            self.old = [p for p in release_packages(LOWER_VERSION)
-                        if p.name.startswith(("twinshore_", "twinshore-cl"))]
-        except unittest.SkipTest as e:
-            raise Skipped(e) from e
-        sh(["apt-get", "download", "libraft0", "qemu-utils", "sudo"], cwd=work)
-        self.old += work.glob("libraft0_*.deb")
+        sh(["apt-get", "download", "qemu-utils", "sudo"], cwd=work)
         self.system = offline_system(args.build.resolve(), work, [*self.release.glob("apt/*.deb"), *work.glob("*.deb")])
         (self.system / "etc/apt/apt.conf.d/lean").write_text('APT::Install-Recommends "false";\n')
         (self.system / "tools").mkdir()
@@ -163,41 +145,10 @@ class Scenes:
                 m.desk(*manual("start/two-zones.md", heading))
             m.run(f"qemu-io -f raw -c 'read -P 7 0 1M' {VOLUME}", on="db1")
             said = m.desk("twinshore machine renew cluster", "twinshore doctor")
-            expect("removed sites are skipped", "east: skipped" in said and "west3: renew" in said, said)
-
-    def upgrade(self):
-        with self.machines(PAIR) as m:
-            for name in PAIR:
-                (m.work / name / "old").mkdir()
-                for package in self.old:
-                    shutil.copy(package, m.work / name / "old")
-                inside(m.work / name, "apt-get -qy install /old/*.deb")
-            (m.work / "db1/root/writer").write_text(WRITER)
-            m.start(*PAIR)
-            page = sh(["git", "-C", str(ROOT), "show", f"{LOWER_VERSION}:docs/start/metro-pair.md"])
-            init, install, _, create = blocks(page, "Set up the cluster")
-            m.desk(init, install, create, *printed("Check the setup"), "scp -r cluster/client root@db1:")
-            m.run("sh client/install.sh", "twinshore attach pg/db --socket /run/db.sock",
-                  "systemd-run --unit writer sh -e /root/writer", until("test -s /run/acknowledged"), on="db1")
-
-            self.install_new_command(m)
-            command, = manual("operate/upgrade.md", "Rolling upgrade")
-            m.desk(f"{command} --dry-run")
-            said = m.desk(f"interrupt {command} --ssh client={PAIR['db1']}")
-            expect("the old helper is listed", "the attachment of pg/db still runs the old program" in said, said)
-            for name, unit in UNITS.items():
-                m.run(f"test /proc/$(systemctl show -P MainPID {unit})/exe -ef $(command -v {unit})",
-                      f"test $(systemctl show -P NRestarts {unit}) = 0",
-                      "grep -q twinshore /etc/apt/sources.list.d/*", on=name)
-                expect(f"{name} was restarted", f"{name}: restart" in said, said)
-            m.desk(*printed("Check the setup"))
-            count = m.run("touch /run/stop", until("! systemctl -q is-active writer"), "test -e /run/stopped",
-                          f"qemu-io -f raw {VOLUME} < /run/acknowledged > /run/read",
-                          'test -z "$(grep failed /run/read)"', "grep -c 'read 4096/4096' /run/read", on="db1")
-            return f"{count.strip()} writes"
+            expect("removed sites are skipped", "east2: skipped" in said and "west3: renew" in said, said)
 
 
 if __name__ == "__main__":
-    parser = argument_parser(__doc__, ("tutorials", "upgrade"))
+    parser = argument_parser(__doc__, ("tutorials",))
     parser.add_argument("--command", type=Path)
     sys.exit(outcome(lambda args: play_isolated(Scenes, args), parser.parse_args()))

@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Backups, a distant site and the guards, declared in the chart. The control plane is real; pods are host processes."""
 import json
-import os
-import subprocess
 
 import pytest
 
 from node_changes import empty_cluster, values
-from alone import find_bin
 from bed_images import ROOT, write
-from cluster import BUILD, Failed, die_with_parent
+from cluster import BUILD, Failed
 from deployment import IMAGE, SYSTEM, claim
+from distant_site import DistantSite
 from machine import sh
 from pool_test import OURS, SECTORS
 from s3_server import Minio
@@ -69,20 +67,12 @@ class Protection:
 
     def a_distant_site_is_missed_and_then_declared(self):
         advice = self.bed.event("NoDistantSite", self.group, "PersistentVolumeClaim")["message"].split("'")[1]
-        home = f"{self.plane.dir}/distant-south"
-        config = {"store": f"{home}/store", "admin": f"{home}/admin", "memory": "64MiB"}
+        south = DistantSite(self.bed)
         for address in self.bed.kubelets.next_address(), self.bed.kubelets.next_address():  # the first is a mistake
-            self.values["sites"]["distant"] = [{"name": "south", "address": address, "config": config}]
+            self.values["sites"]["distant"] = south.values(address)
             self.bed.helm_upgrade("-f", self.values_file())
             self.bed.event("DistantSiteDown", address)
-        os.chmod(self.bed.secret("distant-south")["tls.key"], 0o600)
-        text = self.plane.get(f"{OURS}/configmaps/{SYSTEM}-distant-south")["data"]["twinshored.yaml"]
-        sh([find_bin(BUILD, "twinshore"), "store", "format", config["store"], "--size=512MiB", "--sparse"])
-        daemon = self.bed.enter_context(subprocess.Popen(
-            [find_bin(BUILD, "twinshored"), "--config", write(f"{home}/config", text.replace("/etc/twinshore", home))],
-            stderr=self.bed.enter_context(open(f"{home}.log", "wb")), preexec_fn=die_with_parent))
-        self.bed.callback(daemon.kill)
-        wait("it joins", lambda: "async" in [site["state"] for site in self.bed.cluster()["sites"]], 60)
+        south.install()
         self.ctl(*advice.replace("SITE", "south").split()[1:])
         self.wait_replicas(self.group)
 
