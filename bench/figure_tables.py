@@ -129,7 +129,8 @@ TABLES = [
         "A service, after a power cut": lambda r: spread(r["service"]["default"]["first_write_s"]),
         "The same with `--after 5s`": lambda r: spread(r["service"]["--after 5s"]["first_write_s"]),
         "PostgreSQL in a pod, after a power cut": lambda r: spread([x["commit_s"] for x in r["pod"]]),
-        "Of that, until Kubernetes marks the node": lambda r: spread([x["not_ready_s"] for x in r["pod"]])}),
+        "Of that, until Kubernetes marks the node": lambda r: spread([x["not_ready_s"] for x in r["pod"]]),
+        "The pod with `nodeFailover.fast`": lambda r: spread([x["commit_s"] for x in r["fast"]])}),
     Table(["Per second", *PATHS.values()], {
         **{label: partial(path_rates, case) for case, label in LOADS.items()},
         "Relative to the socket, as a geometric mean": path_ratios}),
