@@ -154,6 +154,9 @@ def test_export_never_overwrites_a_store_or_its_state():
         os.symlink(c.path("south", "store"), c.path("east", "link.part"))
         for path in glob.glob(c.path("east", "store*")) + [c.path("south", "store"), c.path("east", "link")]:
             c.refuses("east", "Twinshore", "snapshot", "export", "pg@one", path)
+        os.link(c.path("east", "store.authority"), c.path("east", "device.authority"))
+        for name in "store.settings", "store.sites", "store.crl", "device.settings":
+            c.refuses("east", "Twinshore", "snapshot", "export", "pg@one", c.path("east", name))
         for _ in range(2):
             c.ctl("east", "snapshot", "export", "pg@one", c.path("east", "archive"))
         c.stop("east")

@@ -66,19 +66,30 @@ static const char *content_obstacle(const char *path)
 	return obstacle;
 }
 
-/* The event file has no header and can be empty, so it is recognized by the store beside it. */
-static bool is_event_file(const char *path)
+/*
+ * These files can lack a header, so they are recognized by the store beside them, or by the quorum state
+ * if the store is a device.
+ */
+static bool is_site_file(const char *path)
 {
+	static const char *const kinds[] = {".events", ".settings", ".sites", ".crl"};
+	static const char *const neighbors[] = {"", ".taken", ".authority"};
 	const char *suffix = strrchr(path, '.');
-	char store[PATH_MAX];
+	char neighbor[PATH_MAX];
+	bool known = false;
 
-	if (suffix == NULL || strcmp(suffix, ".events") != 0)
-		return false;
-	snprintf(store, sizeof(store), "%.*s", (int)(suffix - path), path);
-	return content_obstacle(store) != NULL;
+	for (size_t i = 0; suffix != NULL && i < ARRAY_COUNT(kinds); i++)
+		known |= strcmp(suffix, kinds[i]) == 0;
+	for (size_t i = 0; known && i < ARRAY_COUNT(neighbors); i++) {
+		snprintf(neighbor, sizeof(neighbor), "%.*s%s", (int)(suffix - path), path,
+			 neighbors[i]);
+		if (content_obstacle(neighbor) != NULL)
+			return true;
+	}
+	return false;
 }
 
 const char *overwrite_obstacle(const char *path)
 {
-	return is_event_file(path) ? "it is a Twinshore event file" : content_obstacle(path);
+	return is_site_file(path) ? "it is a file of a Twinshore site" : content_obstacle(path);
 }
