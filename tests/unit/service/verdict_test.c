@@ -184,6 +184,22 @@ START_TEST(a_backoff_lasts_while_the_fault_is_shared)
 }
 END_TEST
 
+START_TEST(a_runner_releases_what_it_took_just_before_its_exit)
+{
+	struct service_facts f = {.view = {.asked_ns = SEC_NS, .member = true, .available = true},
+				  .now_ns = SEC_NS};
+
+	ck_assert_int_eq(service_decide(&f).action, SERVICE_TAKE);
+	f.exit_ns = f.changed_ns = ++f.now_ns;
+	ck_assert_int_eq(service_decide(&f).action, SERVICE_WAIT);
+	f.view.asked_ns = ++f.now_ns;
+	f.view.owner = true;
+	ck_assert_int_eq(service_decide(&f).action, SERVICE_RELEASE);
+	f.view.owner = false;
+	ck_assert_int_eq(service_decide(&f).action, SERVICE_EXIT);
+}
+END_TEST
+
 Suite *make_suite(SRunner *r)
 {
 	Suite *suite = suite_create("tools/lib/service");
@@ -201,6 +217,7 @@ Suite *make_suite(SRunner *r)
 	tcase_add_loop_test(c, a_flapping_link_counts_if_it_is_mostly_down, 0, 2);
 	tcase_add_test(c, without_systemd_the_check_says_whether_it_works);
 	tcase_add_test(c, a_backoff_lasts_while_the_fault_is_shared);
+	tcase_add_test(c, a_runner_releases_what_it_took_just_before_its_exit);
 	suite_add_tcase(suite, c);
 	return suite;
 }

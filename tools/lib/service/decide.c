@@ -95,9 +95,10 @@ static enum service_action decide_idle(const struct service_facts *f)
 	const struct service_view *v = &f->view;
 	bool is_fit = f->verdict.health != SERVICE_UNFIT;
 	bool fresh = v->asked_ns > f->changed_ns && f->now_ns - v->asked_ns < FRESH_NS;
+	/* A view from before its last request does not show whether it has taken the service. */
+	bool may_own = v->owner || (!fresh && (f->must_release || v->asked_ns < f->changed_ns));
 
-	if (f->exit_ns != 0 &&
-	    (f->now_ns - f->exit_ns >= EXIT_WAIT_NS || (!v->owner && (fresh || !f->must_release))))
+	if (f->exit_ns != 0 && (f->now_ns - f->exit_ns >= EXIT_WAIT_NS || !may_own))
 		return SERVICE_EXIT;
 	if (!fresh)
 		return SERVICE_WAIT;
