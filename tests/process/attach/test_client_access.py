@@ -71,7 +71,12 @@ def test_certificates_and_allow_lists_decide_access():
         edit_config(c, "tls: optional", "tls: required")
         c.restart("east")
         c.wait_serving("east")
-        expect("no warning", not check_config(c).stderr and not c.status("east")["warnings"])
+        assert check_config(c).stderr == ""
+        wait_for("the only warning is about the other site", 60,
+                 lambda: c.status("east")["warnings"] == ["the default allow list differs from that of south"])
+        edit_config(c, "tls: required", "tls: required\n  client_certs: required\n  allow: [alice, bob:ro]", "south")
+        c.restart("south")
+        wait_for("no warning is left", 60, lambda: not c.status("east")["warnings"])
         granted(None, "rw", "ro", None)
         c.ctl("east", "group", "create", "own", "--allow", "127.0.0.0/8,alice:ro")
         c.ctl("east", "volume", "create", "own/db", "--size", "1MiB")
