@@ -45,7 +45,7 @@ class Scenes:
             self.times[step], self.revisions[step] = time.monotonic(), int(found["metadata"]["resourceVersion"])
 
         stream = self.plane.opener.open(urllib.request.Request(
-            f"{self.plane.url}{path}{'&' if '?' in path else '?'}watch=true",
+            f"{self.plane.url}{path}{'&' if '?' in path else '?'}watch=true&resourceVersion=0",
             headers={"Authorization": f"Bearer {self.plane.token}"}), timeout=600)
         (thread := threading.Thread(target=follow, daemon=True)).start()
         return thread
@@ -75,6 +75,7 @@ class Scenes:
         dead.qemu.kill()
         dead.qemu.wait()
         wait("every step", lambda: not any(thread.is_alive() for thread in threads), 400)
+        expect("no watch has failed", len(self.revisions) == len(threads), self.revisions)
         expect("the steps come in order", sorted(steps, key=self.revisions.get) == list(steps), self.revisions)
         expect("Kubernetes has not noticed", is_ready(self.plane.get(f"{NODES}/{dead.name}")))
         expect("no record is lost",
