@@ -139,6 +139,10 @@ def check_node_failover():
         expect("the controller and the node plugin use Leases", chart.count("--fast-failover=default") == 2)
         expect("the plugin has one account", chart.count("ServiceAccount\nmetadata:\n  name: t-node\n") == 1 and
                chart.count("serviceAccountName: t-node") == 1)
+    pod = objects({"nodeFailover.fast": True})["Deployment", "t-controller"]["spec"]["template"]["spec"]
+    env = {e["name"]: e["value"] for c in pod["containers"] if c["name"] == "attacher" for e in c["env"]}
+    expect("the attacher leaves a silent API server by the time that a node is fenced",
+           int(env["HTTP2_READ_IDLE_TIMEOUT_SECONDS"]) + int(env["HTTP2_PING_TIMEOUT_SECONDS"]) <= 5)
 
 
 def check_replication_classes():

@@ -216,18 +216,19 @@ class Pod(threading.Thread):
             self.node.register()
 
     def run_sidecar(self, name):
-        """An upstream program, with the arguments of the manifest and the pod's host name and account."""
+        """An upstream program, with the manifest's arguments and variables and the pod's host name and account."""
         if name in self.sidecars and self.sidecars[name].poll() is None:
             return
-        args = next(c["args"] for c in self.item["spec"]["containers"] if c["name"] == name)
-        config = self.plane.config(self.plane.url)
+        container = next(c for c in self.item["spec"]["containers"] if c["name"] == name)
+        env = {"PATH": PATH, **{e["name"]: e["value"] for e in container.get("env", [])}}
+        config = self.plane.config(f"https://127.0.0.1:{self.env['KUBERNETES_SERVICE_PORT']}")
         config["users"][0]["user"]["token"] = next(self.dir.glob("*/token")).read_text()
         (kubeconfig := self.log_path.with_suffix(".kubeconfig")).write_text(json.dumps(config))
         self.sidecars[name] = subprocess.Popen(
             ["unshare", "-u", "sh", "-ec", 'hostname "$0"; exec "$@"', self.pod_name, program_of(name), "-v=2",
              f"--kubeconfig={kubeconfig}", f"--leader-election-namespace={self.namespace}",
-             *(arg.replace("/dev/shm", f"{self.dir}/shm") for arg in args)],
-            env={"PATH": PATH}, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log, preexec_fn=die_with_parent)
+             *(arg.replace("/dev/shm", f"{self.dir}/shm") for arg in container["args"])],
+            env=env, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log, preexec_fn=die_with_parent)
 
     def lead(self):
         """The sidecars of this controller take over."""

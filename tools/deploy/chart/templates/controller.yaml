@@ -93,6 +93,10 @@ spec:
           env:
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+          {{- else if and $fast (eq $name "attacher") }}
+          env: # by default, client-go keeps its connection to a dead API server for 45 s
+            - {name: HTTP2_READ_IDLE_TIMEOUT_SECONDS, value: "2"}
+            - {name: HTTP2_PING_TIMEOUT_SECONDS, value: "3"}
           {{- end }}
           resources: {{ toJson $.Values.controller.resources }}
           {{- include "twinshore.unprivileged" . | nindent 10 }}
