@@ -12,11 +12,14 @@ import sys
 import time
 from collections.abc import Iterator
 
-from node_failover_test import LEASES, NodeFailover, run
-from deployment import SYSTEM
+from node_failover_test import LEASES, NodeFailover, run, site_of
+from api_relay import ApiRelay
+from deployment import SYSTEM, claim
 from host_kubelet import Node
 from machine import outcome
+from pool_test import SECTORS
 from scenes import expect
+from stand_in import DRIVER
 from testbed import is_ready, wait
 
 OUTAGE_SECONDS = 10  # twice the silence that moves a pod
@@ -77,6 +80,45 @@ class FastFailover(NodeFailover):
         expect("its attacher has lost the Lease", self.leader() != leader)
         node.boot()
         wait("its return ends the taint", lambda: not self.tainted(), 120)
+        return rows
+
+    def the_node_also_ran_the_api_server(self) -> str:
+        relay = self.enter_context(ApiRelay(self.plane.port))
+        self.kubelets.api_port = relay.server_address[1]
+        self.plane.kubectl("rollout", "restart", "-n", SYSTEM, "deployment/twinshore-controller")
+        node = self.gather_on_the_database_node()
+        self.kubelets.api_port = self.plane.port
+        relay.silence()
+        node.cut_power()
+        rows = self.wait_moved(node)
+        node.boot()
+        return rows
+
+    def an_unreplicated_volume_keeps_only_its_own_pod(self) -> str:
+        _, node, _ = self.begin()
+        labels, site = {"app": "scratch"}, site_of(self.kubelets.pod("site-", node))
+        spec = {"nodeName": node.name, "terminationGracePeriodSeconds": 1,
+                "containers": [{"name": "main", "image": "none", "command": ["sleep", "infinity"],
+                                "volumeMounts": [{"name": "data", "mountPath": "/data"}]}],
+                "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "scratch"}}]}
+        self.plane.apply({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "single"},
+                          "provisioner": DRIVER, "parameters": {**SECTORS, "replication": "none", "primary": site}},
+                         claim("scratch", "16Mi", storageClassName="single"))
+        self.plane.kubectl("wait", "pvc/scratch", "--for=jsonpath={.status.phase}=Bound", "--timeout=180s")
+        self.plane.apply({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "scratch"}, "spec": {
+            "selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}}})
+        self.plane.kubectl("rollout", "status", "deployment/scratch")
+        path = self.kubelets.pod("scratch").path
+        node.cut_power()
+        wait("the database runs elsewhere", lambda: self.kubelets.pod("db-0").node is not node, 180)
+        rows = self.keeps_every_row()
+        self.event("FailoverSkipped", f"cannot reach {site}", "Pod")
+        expect("the other pod stays", "deletionTimestamp" not in self.plane.get(path)["metadata"])
+        skipped = [e["message"] for e in self.plane.items("/api/v1/events?fieldSelector=reason%3DFailoverSkipped")]
+        expect("no event calls the node not Ready", not any("is not Ready" in text for text in skipped), skipped)
+        node.boot()
+        self.plane.kubectl("delete", "deployment/scratch", "pvc/scratch")
+        wait("its group is gone", lambda: len(self.cluster()["groups"]) == 1, 180)
         return rows
 
     def one_signal_moves_nothing(self) -> str:
@@ -180,7 +222,8 @@ class FastFailover(NodeFailover):
 
     def scenes(self) -> tuple:
         return (self.hold,) if "hold" in sys.argv else (
-            self.the_node_with_the_pod_primary_and_attacher_dies, self.one_signal_moves_nothing,
+            self.the_node_with_the_pod_primary_and_attacher_dies, self.the_node_also_ran_the_api_server,
+            self.an_unreplicated_volume_keeps_only_its_own_pod, self.one_signal_moves_nothing,
             self.a_crash_of_the_plugin_and_the_supervisor_moves_nothing,
             self.outages_of_the_api_server_and_the_storage_move_nothing, self.an_upgrade_of_the_chart_moves_nothing,
             self.the_loop_is_killed_after_each_step, self.switching_off_removes_the_taint,

@@ -38,7 +38,8 @@ struct call {
 	const struct csi_config *config;
 	struct grpc_stream *stream; /* NULL for background work */
 	struct region memory;
-	bool no_wait; /* fail at once while a group has no primary */
+	bool no_wait;	     /* fail at once while a group has no primary */
+	uint32_t timeout_ms; /* of each request to a pool, or 0 for the default */
 	char error[CALL_ERROR_BYTES];
 };
 

@@ -30,7 +30,8 @@
 #define CACHED "?resourceVersion=0"
 #define ROUND_S 2U
 #define URGENT_ROUND_MS 250U
-#define URGENT_MS 5000U /* after the expiry of a Lease, its holds are about to fall silent */
+#define URGENT_MS 5000U	      /* after the expiry of a Lease, its holds are about to fall silent */
+#define FAST_EXAMINE_MS 3000U /* a dead site costs half of this, which outlasts one lost SYN */
 #define FINALIZER_WAIT_S 10
 #define RESTARTS "twinshore/restarts" /* "COUNT TIME", of the latest one */
 #define RESTART_DELAY_S 30
@@ -320,7 +321,8 @@ static int handle_pod(struct suspect *s, json_t *entry)
 		set_at(entry, "deleted", json_true());
 		return 0;
 	}
-	if (action == POD_EXPLAIN)
+	/* On a node that is only tainted, a pod without an obstacle is about to move. */
+	if (action == POD_EXPLAIN && (is_set(reason) || s->is_ready == is_ready(s->node)))
 		tell_skipped(s, entry, or_else(reason, failover_reason(s->is_ready, holds)));
 	if (action == POD_RESTART)
 		return restart_pod(s, entry, holds);
@@ -673,7 +675,8 @@ bool failover_start(const struct csi_config *config, const char *driver, uint32_
 	static struct loop loop, fast;
 
 	loop = (struct loop){{config, driver, after_ms}};
-	fast = (struct loop){{config, driver, FAST_SILENCE_MS}, .seen = json_object()};
+	fast = (struct loop){{config, driver, FAST_SILENCE_MS, FAST_EXAMINE_MS},
+			     .seen = json_object()};
 	return start(&loop, namespace, run) &&
 	       (namespace == NULL || start(&fast, namespace, run_fast));
 }

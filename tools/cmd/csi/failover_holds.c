@@ -102,7 +102,9 @@ static void finish(struct holds *h, struct call *call)
 /* A volume without a primary must not hold up the node's others.  The next round asks again. */
 enum hold_state holds_examine(struct holds *h, const char *handle, const char *node)
 {
-	struct call call = {.config = discovery_config(h->config), .no_wait = true};
+	struct call call = {.config = discovery_config(h->config),
+			    .no_wait = true,
+			    .timeout_ms = h->examine_ms};
 	enum hold_state state = examine(&call, handle, node, h->after_ms);
 
 	finish(h, &call);

@@ -18,6 +18,7 @@ struct holds {
 	const struct csi_config *config;
 	const char *driver;
 	uint32_t after_ms;
+	uint32_t examine_ms; /* the timeout of holds_examine's requests, or 0 for the default */
 	char detail[HOLD_DETAIL_BYTES]; /* why the last call had no result */
 };
 

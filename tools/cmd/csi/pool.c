@@ -282,6 +282,8 @@ static int converse(struct call *call, const struct pool *pool, const struct sit
 	if (client == NULL)
 		return call_fail(call, GRPC_UNAVAILABLE, "pool %s: %s is not responding",
 				 pool->name, site != NULL ? site->name : "the primary");
+	if (request->timeout_ms == 0)
+		request->timeout_ms = call->timeout_ms;
 	if (exchange(call, client, request, site != NULL ? 0 : flags, &response, &error) < 0) {
 		error.incomplete |= site == NULL && pool->n_sites > TS_ADDRESSES_MAX;
 		rc = engine_fail(call, pool, &error);
