@@ -204,7 +204,7 @@ class FastFailover(NodeFailover):
     def switching_off_removes_the_taint(self) -> None:
         for off in "nodeFailover.fast=false", "nodeFailover.fast=false,nodeFailover.enabled=false":
             node = self.lose_the_database_node()
-            self.helm_upgrade("--reuse-values", f"--set={off}")
+            self.helm_upgrade("--reuse-values", "--force-conflicts", f"--set={off}")  # with limit_the_loop's patch
             wait("the taint is gone", lambda: not self.tainted(), 120)
             node.boot()
             self.helm_upgrade("--reuse-values", "--set=nodeFailover.fast=true,nodeFailover.enabled=true")
