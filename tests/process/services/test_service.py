@@ -6,6 +6,7 @@ import shutil
 import signal
 import socket
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -13,7 +14,7 @@ from alerting import alerts_for
 from cluster import wait_for
 from marks import needs_root
 from releases import release_build
-from service_bed import ADDRESS, ADDRESS6, OPTIONS, RUNNER, SOCKET, UNIT, Bed
+from service_bed import ADDRESS, ADDRESS6, OPTIONS, RUNNER, SOCKET, UNIT, Bed, address_of
 
 pytestmark = needs_root("/usr/bin/systemd-nspawn")
 QUICK = ("--after", "5s")
@@ -102,6 +103,28 @@ def test_the_address_stays_unique_when_the_hold_is_revoked_by_hand():
         assert bed["witness"].is_active(), "it cannot know yet"
         bed["witness"].cut(False)
         assert bed.await_settled(2) == "west" and bed.service()["failures"] == 0
+        bed.check_safety()
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not shutil.which("nft"), reason="needs nft")
+def test_a_command_outlasts_the_loss_of_the_primary_that_it_has_found():
+    """A command finds the primary with one connection, and sends its request over a second one."""
+    with Bed() as bed:
+        bed.add("witness")
+        assert bed.await_settled(1) == "witness"
+        machine = bed["witness"]
+        for verb, state in ("stop", "stopped"), ("start", "running"):
+            primary = bed.group()["primary"]
+            machine.block(None)
+            machine.sh(f"nft add rule inet t c ip daddr {address_of(primary)} tcp dport 7782 tcp flags == syn "
+                       "numgen inc mod 1000 != 0 counter reject with tcp reset")
+            with ThreadPoolExecutor() as pool:
+                command = pool.submit(machine.ok, "service", verb, "pg/db", "--timeout", "2m")
+                wait_for("it is refused", 60, lambda: "packets 0 " not in machine.sh("nft list chain inet t c"))
+                bed.await_copies()
+                bed.ok("switchover", "pg", "--to", "west" if primary == "east" else "east")
+                assert command.result()["service"]["state"] == state
         bed.check_safety()
 
 

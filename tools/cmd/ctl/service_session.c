@@ -7,12 +7,14 @@
  */
 #include "tools/cmd/ctl/service_session.h"
 
+#include "engine/base/saturate.h"
 #include "tools/lib/cli/service_show.h"
 #include "tools/lib/common/util.h"
 
 #define AWAIT_MS_DEFAULT 300000U
 #define AWAIT_POLL_NS (200 * MS_NS)
 #define AWAIT_CALL_MS 3000U
+#define REPEAT_MS 500U
 
 int service_parse_name(const struct ctl *ctl, const char *text, struct service_definition *ret)
 {
@@ -74,14 +76,39 @@ static int call_as_admin(struct service_session *s, Adm__ServiceRequest *m, uint
 	return -1;
 }
 
+/* A request with an unknown outcome can be repeated, except that a second removal would fail. */
+static bool may_repeat(const Adm__ServiceRequest *m, const struct ts_error *error)
+{
+	if (ts_error_is(error, "not_primary") || ts_error_is(error, "unreachable") ||
+	    ts_error_is(error, "busy"))
+		return true;
+	return m->action != SERVICE_ACTION(REMOVE) &&
+	       (ts_error_is(error, "closed") || ts_error_is(error, "canceled") ||
+		ts_error_is(error, "timeout"));
+}
+
+/* The site that has just answered as the primary may have lost that role when the request arrives. */
+static int call_as_runner(struct service_session *s, Adm__ServiceRequest *m, uint32_t timeout_ms,
+			  Adm__Response **ret)
+{
+	uint64_t deadline_ms = ctl_now_ms() + timeout_ms;
+
+	while (primary_watch_await(s->watch, timeout_ms, &s->error) == 0) {
+		if (primary_watch_call(s->watch, m, timeout_ms, ret, &s->error) == 0)
+			return 0;
+		timeout_ms = (uint32_t)sub_or_zero(deadline_ms, ctl_now_ms() + REPEAT_MS);
+		if (timeout_ms == 0 || !may_repeat(m, &s->error))
+			break;
+		sleep_ns(REPEAT_MS * MS_NS);
+	}
+	return -1;
+}
+
 int service_session_call(struct service_session *s, Adm__ServiceRequest *m, uint32_t timeout_ms)
 {
 	Adm__Response *response;
 
-	if (s->watch == NULL
-		    ? call_as_admin(s, m, timeout_ms, &response) < 0
-		    : primary_watch_await(s->watch, timeout_ms, &s->error) < 0 ||
-			      primary_watch_call(s->watch, m, timeout_ms, &response, &s->error) < 0)
+	if ((s->watch == NULL ? call_as_admin : call_as_runner)(s, m, timeout_ms, &response) < 0)
 		return -1;
 	ts_response_free(s->response);
 	s->response = s->watch != NULL ? response : NULL; /* client_ask keeps its own */
