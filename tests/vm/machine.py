@@ -164,7 +164,7 @@ class Machine:
     """
 
     def __init__(self, packages, initrd, verbose, options=(), forward=""):
-        self.text, self.verbose = "", verbose
+        self.text, self.before_answer, self.verbose = "", "", verbose
         self.p = subprocess.Popen(
             ["qemu-system-x86_64", "-accel", "tcg,thread=single", "-cpu", "max", "-m", "768", "-smp", "1", "-nographic", "-no-reboot",
              "-nodefaults", "-serial", "stdio", "-kernel", os.path.join(packages, "boot/vmlinux"), "-initrd", initrd,
@@ -179,7 +179,7 @@ class Machine:
         while True:
             found = re.search(rf"@ {word}([^\r\n]*)\r?\n", self.text)
             if found:
-                self.text = self.text[found.end():]
+                self.before_answer, self.text = self.text[:found.start()], self.text[found.end():]
                 return found.group(1).strip()
             if "@ error" in self.text:
                 raise Failed(f"in the machine: {self.text[-400:]}")
@@ -204,7 +204,7 @@ class Machine:
         """It must end well."""
         said = self.tell(*words, seconds=seconds)
         if said != "0":
-            raise Failed(f"{' '.join(words)} in the machine: exit {said}: {self.text[-400:]}")
+            raise Failed(f"{' '.join(words)} in the machine: exit {said}:\n{self.before_answer[-1000:]}")
 
     def output(self, script, seconds=60):
         """Runs a script that must succeed, in a system with tests/distro/boot, and returns what it prints."""

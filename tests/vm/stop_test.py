@@ -48,7 +48,8 @@ class Volume:
         self.run(f"rm -f $M.ready; setsid {wrapper} sh -ec '{script}' > /dev/null 2>&1 &", until("test -e $M.ready"))
 
     def stop(self, *files, forced=False):
-        self.run("basename $(realpath $D) > /run/device; twinshore service stop $V 2> /run/said; cat /run/said")
+        self.run("basename $(realpath $D) > /run/device",
+                 "trap 'cat /run/said' EXIT; twinshore service stop $V 2> /run/said")
         self.expect_files(*files, clean=not forced)
         self.run("grep 'the stop was forced: flushed' /run/said" if forced else
                  "test ! -s /run/said; test ! -e /sys/block/$(cat /run/device)/pid",
