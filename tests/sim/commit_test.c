@@ -58,7 +58,7 @@ static void set_ack(enum vg_ack ack)
 {
 	struct conductor_request *q = pool_request(pool, REQUEST_GROUP_SET, "g");
 
-	SET_GROUP_OPTION(q, ACK)->ack = ack;
+	SET_GROUP_OPTION(q, ACK)->ack = (uint8_t)ack;
 	ck_assert_int_eq(pool_submit(await_primary()), 0);
 	(void)pool_run(pool, SEC_NS);
 }
