@@ -332,6 +332,12 @@ static bool snapshot_is_coming(const struct verifies *x)
 	       !rounds_are_active(g, x->ids[x->site]) && group_source(g, x->ids[x->site]) != NULL;
 }
 
+/* The snapshot of the last round is deleted when the site returns to the stream. */
+static bool has_left_rounds(const struct verifies *x)
+{
+	return snapshot_is_coming(x) && !uuid_equal(&x->snapshots[x->site], &x->snapshots[0]);
+}
+
 static const char *root_verdict(struct verifies *x)
 {
 	const struct group *g = conductor_group(x->c, &x->group);
@@ -367,6 +373,10 @@ static bool root_step(struct verifies *x)
 
 		if (use_shipped(x))
 			return true; /* it may keep the newest only */
+		if (has_left_rounds(x)) {
+			use_snapshot(x, &x->snapshots[0], x->result.snapshot, x->result.lsn);
+			return true;
+		}
 		if (waited < (snapshot_is_coming(x) ? LAG_NS : FOUND_NS)) {
 			x->open = x->lags = true;
 			x->told_yet = false;
@@ -466,8 +476,10 @@ static bool follow_shipment(struct verifies *x)
 	struct snapshot_info info;
 
 	for (uint32_t i = 0; x->result.current && replica_snapshot_at(group_replica(g), i, &info); i++) {
-		if (!ships_has(g, x->ids[x->site], &info) ||
-		    uuid_equal(&info.uuid, &x->snapshots[x->site]))
+		bool is_newest = snapshot_is_coming(x) ? uuid_equal(&info.uuid, &x->snapshots[0])
+						       : ships_has(g, x->ids[x->site], &info);
+
+		if (!is_newest || uuid_equal(&info.uuid, &x->snapshots[x->site]))
 			continue;
 		x->snapshots[x->site] = info.uuid;
 		if (x->volume_count == 0)
@@ -629,7 +641,7 @@ static bool walk_step(struct verifies *x)
 	if (rc == -ERR_AGAIN)
 		return false;
 	if (rc == 0 && x->deep && x->query.row.rc == 0 && snapshot_is_coming(x) &&
-	    (x->told.rc == -ERR_NOT_FOUND || x->told.rc == -ERR_AGAIN) &&
+	    !has_left_rounds(x) && (x->told.rc == -ERR_NOT_FOUND || x->told.rc == -ERR_AGAIN) &&
 	    now_ns(x) - x->since.v < LAG_NS) {
 		x->open = true; /* a renewed snapshot has yet to arrive */
 		x->told_yet = false;
