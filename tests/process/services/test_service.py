@@ -129,6 +129,17 @@ def test_a_command_outlasts_the_loss_of_the_primary_that_it_has_found():
 
 
 @pytest.mark.full
+@pytest.mark.skipif(not shutil.which("strace"), reason="needs strace")
+def test_a_machine_whose_handshakes_take_seconds_finds_the_primary():
+    with Bed() as bed:
+        bed.add("witness")
+        assert bed.await_settled(1) == "witness"
+        bed["witness"].sh("strace -f -o /dev/null -e trace=getsockopt -e inject=getsockopt:delay_exit=3s "
+                          f"{bed['witness'].twinshore} service stop pg/db --timeout 1m")
+        assert bed.service()["state"] == "stopped"
+
+
+@pytest.mark.full
 @pytest.mark.skipif(not shutil.which("nft"), reason="needs nft")
 def test_it_leaves_a_machine_that_reaches_only_one_of_the_ports():
     with Bed() as bed:

@@ -21,6 +21,7 @@
 #define POLL_NS (500 * MS_NS)
 #define POLL_SLOW_NS (30 * SEC_NS)
 #define POLL_TIMEOUT_MS 1000U
+#define CONNECT_DOUBLINGS_MAX 3U
 #define GAP_NS (3 * SEC_NS)	   /* without an answer, after which the primary counts as lost */
 #define RIVAL_NS (1500 * MS_NS)	   /* how long the first answer waits for one with a newer epoch */
 #define RECONNECT_NS (60 * SEC_NS) /* to learn of new sites */
@@ -49,6 +50,7 @@ struct poller {
 	bool in_use; /* whoever has set this may use the rest without the lock */
 	struct ts_client *client;
 	uint64_t connected_ns;
+	uint32_t connect_doublings; /* of POLL_TIMEOUT_MS */
 };
 
 struct primary_watch {
@@ -214,7 +216,7 @@ static int connect_site(const struct service_definition *d, const char *address,
 }
 
 static int send_request(struct primary_watch *w, struct ts_client *client, Adm__ServiceRequest *m,
-			Adm__Response **ret, struct ts_error *error)
+			uint32_t timeout_ms, Adm__Response **ret, struct ts_error *error)
 {
 	const struct service_definition *d = w->definition;
 	Adm__Request *request = m->action <= ADM__SERVICE_REQUEST__ACTION__REPORT
@@ -242,6 +244,7 @@ static int send_request(struct primary_watch *w, struct ts_client *client, Adm__
 	m->near = near;
 	m->after_ms = d->after_ms;
 	request->primary_only = true;
+	request->timeout_ms = timeout_ms;
 	rc = ts_call(client, request, 0, ret, error);
 	m->near = m->reason = NULL;
 	if (rc < 0 || (*ret)->body_case == ADM__RESPONSE__BODY_SERVICE)
@@ -326,6 +329,22 @@ static void disconnect(struct poller *p)
 	p->client = NULL;
 }
 
+/* A slow link or machine needs more time for the handshake.  Only a possible primary is worth that wait. */
+static int connect_poller(struct poller *p, const char *address, bool searching,
+			  struct ts_error *error)
+{
+	uint32_t doublings = searching || p->rank == RANK_NONE ? p->connect_doublings : 0;
+	uint64_t began_ns = monotonic_ns();
+	int rc = connect_site(p->watch->definition, address, POLL_TIMEOUT_MS << doublings,
+			      &p->client, error);
+
+	if (rc < 0 && ts_error_is(error, "timeout"))
+		p->connect_doublings = doublings + (doublings < CONNECT_DOUBLINGS_MAX);
+	else if (rc < 0 || monotonic_ns() - began_ns < POLL_TIMEOUT_MS * MS_NS)
+		p->connect_doublings = 0;
+	return rc;
+}
+
 static void ask(struct poller *p, const char *address, bool searching)
 {
 	struct primary_watch *w = p->watch;
@@ -341,11 +360,10 @@ static void ask(struct poller *p, const char *address, bool searching)
 	is_new = p->client == NULL;
 	m.action = w->reports ? ADM__SERVICE_REQUEST__ACTION__REPORT
 			      : ADM__SERVICE_REQUEST__ACTION__QUERY;
-	if (!is_new ||
-	    connect_site(w->definition, address, POLL_TIMEOUT_MS, &p->client, &error) == 0) {
+	if (!is_new || connect_poller(p, address, searching, &error) == 0) {
 		asked_ns = monotonic_ns();
 		p->connected_ns = is_new ? asked_ns : p->connected_ns;
-		(void)send_request(w, p->client, &m, &response, &error);
+		(void)send_request(w, p->client, &m, POLL_TIMEOUT_MS, &response, &error);
 	}
 	/* Before the answer counts, so that a runner knows its place when it first competes. */
 	if ((is_new || p->rank != RANK_NONE) &&
@@ -582,7 +600,7 @@ static int call_on_poller(struct primary_watch *w, Adm__ServiceRequest *m, Adm__
 	if (p == NULL)
 		return -1; /* the runner tries again */
 	if (p->client != NULL)
-		rc = send_request(w, p->client, m, ret, error);
+		rc = send_request(w, p->client, m, POLL_TIMEOUT_MS, ret, error);
 	pthread_mutex_lock(&w->lock);
 	p->in_use = false;
 	pthread_mutex_unlock(&w->lock);
@@ -603,7 +621,7 @@ int primary_watch_call(struct primary_watch *w, Adm__ServiceRequest *m, uint32_t
 	rc = address[0] != '\0' ? connect_site(w->definition, address, timeout_ms, &client, error)
 				: FAIL(error, "unreachable", "no primary has answered");
 	if (rc == 0)
-		rc = send_request(w, client, m, ret, error);
+		rc = send_request(w, client, m, timeout_ms, ret, error);
 	else if (ts_error_is(error, "busy"))
 		rc = call_on_poller(w, m, ret, error);
 	if (rc < 0)
