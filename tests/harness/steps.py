@@ -106,8 +106,8 @@ def plan(steps, full):
         yield Run("c-asan", suites, build="asan")
     if among("fuzz"):
         yield Run("fuzz", markers="fuzz", build="asan", jobs=CORES)
-    if full and among("process"):
-        yield Run("alone", markers="alone", on_disk=True)
+    if markers := " or ".join(among("install", "process") if full else among("install")):
+        yield Run("alone", markers=f"({markers}) and alone", on_disk=True)
     if among("timing"):
         yield Run("timing", markers="timing or timed", env={"TS_TIMING": "1"}, on_disk=True)
     for name in among(*SERIAL):
