@@ -276,3 +276,13 @@ def test_a_default_pairs_each_group_and_its_policy_moves_with_it():
             wait_for("the write arrives", 90, lambda: read(new, "pg/db") == data)
             desks[old].ok("standby", "release", "pg")
             desks[new].ok("standby", "promote", "pg")
+
+
+@pytest.mark.full
+def test_a_request_is_accepted_while_others_begin_and_end():
+    with paired() as (a, b), ThreadPoolExecutor(8) as pool:
+        follows(a, b)
+        site = b.head()
+        answers = list(pool.map(lambda _: b.run(site, "standby", "sync", "pg"), range(40)))
+        errors = [document["error"]["message"] for status, document in answers if status != 0]
+        assert len(errors) < len(answers) and all("has replaced the request" in text for text in errors), set(errors)

@@ -244,8 +244,10 @@ int standby_ask(struct standby *s, struct standby_request request, uint32_t time
 			 "fenced", request.fenced, "no_sync", request.no_sync),
 	       text);
 	s->token[0] = '\0';
-	if (reload(s, error) < 0 || change_labels(s, &c, error) < 0)
-		return -1;
+	/* An earlier request can end between the two calls. */
+	while (reload(s, error) < 0 || change_labels(s, &c, error) < 0)
+		if (!ts_error_is(error, "stale") || monotonic_ns() > deadline_ns)
+			return -1;
 	while (strcmp(member_text(s->labels, STANDBY_REQUEST), text) == 0) {
 		sleep_ns(POLL_NS);
 		if (monotonic_ns() > deadline_ns)
