@@ -687,10 +687,12 @@ static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint
 	if (rc == 0 && c->peer == 0 && !roster_was_removed(l->identity.roster, h.site))
 		fault = qconn_duplicate_fault(c, &h, fault, text, sizeof(text));
 	if (fault != NULL) {
+		uint32_t seat = rc == 0 ? qlinks_seat_of(l, &h, &f->cluster) : 0;
+
 		if (rc == 0)
 			qconn_note_stranger(c, &h);
-		if (rc == 0 && h.id != l->opts.self)
-			note_refusal(l, h.id, "was rejected", fault);
+		if (seat != l->opts.self)
+			note_refusal(l, seat, "was rejected", fault);
 		c->end_after_send = true;
 		op_wake(l->opts.owner);
 		return conn_queue(c, QUORUM_REFUSE, fault, (uint32_t)strlen(fault) + 1);

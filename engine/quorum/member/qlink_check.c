@@ -7,6 +7,21 @@
 #include "engine/quorum/fsm/roster.h"
 #include "engine/quorum/member/qlink_state.h"
 
+#define STATE_UNKNOWN "its state is unknown to the quorum; run 'twinshore quorum replace'"
+#define MEMBERS_CHANGED \
+	"the configured members differ; after a reinstallation, run 'twinshore quorum replace'"
+
+uint32_t qlinks_seat_of(const struct qlinks *l, const struct quorum_hello *h,
+			const struct uuid *cluster)
+{
+	for (uint32_t id = 1; uuid_is_nil(cluster) && id <= QUORUM_PEERS_MAX; id++)
+		if (id != l->opts.self && l->identity.peer[id].known &&
+		    strcmp(h->name, l->name[id]) == 0 &&
+		    !uuid_equal(&l->identity.peer[id].disk, &h->disk))
+			return id;
+	return h->id;
+}
+
 /* qlink.c N2: why this hello is refused, or NULL. */
 const char *qlinks_hello_fault(const struct qlinks *l, const struct quorum_hello *h,
 			       const struct uuid *cluster)
@@ -17,20 +32,21 @@ const char *qlinks_hello_fault(const struct qlinks *l, const struct quorum_hello
 	if (roster_was_removed(me->roster, h->site) &&
 	    (!it_formed || uuid_equal(&me->cluster, cluster)))
 		return QUORUM_REFUSAL_REMOVED;
+	if (qlinks_seat_of(l, h, cluster) != h->id)
+		return STATE_UNKNOWN;
 	if (h->id == 0 || h->id > QUORUM_PEERS_MAX || h->id == l->opts.self ||
 	    l->name[h->id][0] == '\0')
-		return "it is not a quorum member";
+		return it_formed && !we_formed ? MEMBERS_CHANGED : "it is not a quorum member";
 	if (strcmp(h->name, l->name[h->id]) != 0 ||
 	    (h->members_hash != me->members_hash && !we_formed && !it_formed))
 		return "the configured members differ";
 	/* Once the members have changed, the first day's file no longer matches them. */
 	if (h->members_hash != me->members_hash && we_formed != it_formed)
-		return "the configured members differ; after a reinstallation, run 'twinshore quorum "
-		       "replace'";
+		return MEMBERS_CHANGED;
 	if (we_formed && it_formed && !uuid_equal(&me->cluster, cluster))
 		return "it belongs to another cluster";
 	if (me->peer[h->id].known && !uuid_equal(&me->peer[h->id].disk, &h->disk))
-		return "its state is unknown to the quorum; run 'twinshore quorum replace'";
+		return STATE_UNKNOWN;
 	if (h->lsn < l->peer[h->id].position.lsn || h->seq < l->peer[h->id].position.seq)
 		return "the rejected member is stale; restart it with empty state, run 'twinshore "
 		       "quorum replace'";

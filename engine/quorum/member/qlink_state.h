@@ -86,6 +86,9 @@ struct qlinks {
 struct qconn *qconn_dial(struct qlinks *l, const char *address); /* NULL: too many connections */
 
 /* qlink_check.c */
+/* A member that has lost its state states the id in its file, but a recovery may have given it another. */
+uint32_t qlinks_seat_of(const struct qlinks *l, const struct quorum_hello *h,
+			const struct uuid *cluster);
 const char *qlinks_hello_fault(const struct qlinks *l, const struct quorum_hello *h,
 			       const struct uuid *cluster);
 const char *qconn_duplicate_fault(struct qconn *c, const struct quorum_hello *h, const char *fault,

@@ -214,6 +214,19 @@ def test_the_advised_command_helps(cluster, cause, where, word, steps, options):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("member, site", [("east", "west"), ("west", "east"), ("witness", "east")])
+def test_a_member_of_a_recovered_quorum_is_known_to_have_lost_its_state(cluster, member, site):
+    """A recovery gives the members other ids than those of their configuration files."""
+    c = cluster(admin_tcp=True)
+    c.create("8MiB")
+    c.ctl("east", "quorum", "recover", "--force")
+    c.in_sync()
+    Story(c).play(f"forget {member}; start {member}")
+    assert member in follow(c, site, "member-state-lost", "quorum replace").split()
+    c.in_sync()
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("cause, seconds", [("certificate-expiring", 200000), ("certificate-expired", 20)])
 def test_a_renewal_helps(cluster, cause, seconds):
     c = cluster()
