@@ -55,17 +55,23 @@ int listen_check(struct reload_step *step)
 	return 0;
 }
 
-const char *listen_warning(const struct config *c, char text[LISTEN_WARNING_BYTES])
+static bool describe_missing(const char *key, const char *listener, char text[LISTEN_WARNING_BYTES])
 {
-	const char *const listeners[] = {c->replication_listen, c->quorum_listen};
 	struct address a;
 
-	for (uint32_t i = 0; i < ARRAY_COUNT(listeners); i++) {
-		if (address_parse(listeners[i], &a) < 0 || !address_is_missing(&a))
-			continue;
-		snprintf(text, LISTEN_WARNING_BYTES, "no interface has the address %s of %s.listen",
-			 a.host, i == 0 ? "replication" : "quorum");
-		return text;
-	}
-	return NULL;
+	if (address_parse(listener, &a) < 0 || !address_is_missing(&a))
+		return false;
+	snprintf(text, LISTEN_WARNING_BYTES, "no interface has the address %s of %s", a.host, key);
+	return true;
+}
+
+const char *listen_warning(const struct config *c, char text[LISTEN_WARNING_BYTES])
+{
+	bool missing = describe_missing("replication.listen", c->replication_listen, text) ||
+		       describe_missing("quorum.listen", c->quorum_listen, text) ||
+		       describe_missing("admin_listen", c->admin_listen, text);
+
+	for (uint32_t i = 0; !missing && i < c->nbd_listen_count; i++)
+		missing = describe_missing("nbd.listen", c->nbd_listen[i], text);
+	return missing ? text : NULL;
 }

@@ -10,7 +10,7 @@ MUST_CHECK int listen_check(struct reload_step *step);
 
 #define LISTEN_WARNING_BYTES 256U
 
-/* NULL unless this machine lacks the address on which it listens for other sites or members. */
+/* NULL unless this machine lacks an address on which it listens for sites, clients or administrators. */
 const char *listen_warning(const struct config *c, char text[LISTEN_WARNING_BYTES]);
 
 #endif

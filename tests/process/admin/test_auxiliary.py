@@ -134,6 +134,18 @@ def test_every_listener_waits_for_its_address():
 
 
 @needs_root()
+def test_a_reload_to_an_address_that_clients_cannot_reach_is_reported():
+    with Sites(netns=True, nbd_tcp=True) as c:
+        c.wait_admin("east")
+        edit_config(c, "east", f"10.99.0.1:{c.nbd_port('east')}", f"10.99.0.9:{c.nbd_port('east')}")
+        c.sh([c.bin("twinshored"), "--reload", str(c.procs["east"].pid)])
+        find(c, "east", "network-address-missing")
+        assert "10.99.0.9 of nbd.listen" in str(c.ctl("east", "status"))
+        c.sh(["ip", "-n", c.ns("east"), "addr", "add", "10.99.0.9/24", "dev", "eth0"])
+        assert "network-address-missing" not in str(c.ctl("east", "status"))
+
+
+@needs_root()
 def test_a_reload_is_answered_across_network_namespaces(cluster):
     c = cluster(netns=True)
     c.wait_admin("east")
