@@ -317,6 +317,8 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
                 ("no group named typo", "typo/db"), ("is held by somebody", "pg/held"),
                 ("cannot start broken.service", "pg/db", "--start", "broken")):
             refused(m.ctl("service", "add", name, "--socket", SOCKET, *options), cause)
+        error = refused(m.ctl("service", "add", "pg/db", *OPTIONS, "--site", "10.79.0.3"), "10.79.0.3:7782")
+        assert "--admin" in error["hint"]
         bed.ok("group", "set", "pg", "--allow", "client:ro")
         refused(m.ctl("service", "add", "pg/db", *OPTIONS), "the certificate 'client' may not write to group pg")
         assert m.sh(listing) == before and bed.ok("service", "list")["services"] == []

@@ -271,13 +271,23 @@ static int check_local(struct service_definition *d, struct ts_error *error)
 	return service_check_machine(d, error);
 }
 
+/* The default admin addresses are a guess, which is wrong where the clients have a network of their own. */
+static int await_primary(struct service_session *s)
+{
+	if (primary_watch_await(s->watch, s->ctl->timeout_ms, &s->error) >= 0)
+		return 0;
+	if (ts_error_is(&s->error, "unreachable"))
+		COPY(s->error.hint,
+		     "Check that twinshored is running with 'admin_listen' set. If the sites have "
+		     "other addresses for administration, pass them with --admin.");
+	return -1;
+}
+
 static int check_near(struct service_session *s)
 {
 	struct site_cache sites;
 	bool found = false;
 
-	if (primary_watch_await(s->watch, s->ctl->timeout_ms, &s->error) < 0)
-		return -1;
 	primary_watch_sites(s->watch, &sites);
 	for (size_t i = 0; i < sites.count; i++)
 		found |= strcmp(sites.sites[i].name, s->definition.near) == 0;
@@ -479,9 +489,9 @@ int cmd_service_add(struct ctl *ctl, int argc, char **argv)
 	if (take_options(ctl, &o, d, &s.error) < 0 || take_access(ctl, &o, d, &known, &s.error) < 0)
 		return report(&s, "add");
 	rc = check_local(d, &s.error);
-	if (rc < 0 || service_session_open_local(&s, &known) < 0 || check_near(&s) < 0 ||
-	    check_nbd_ports(&s) < 0 || check_addresses(&s) < 0 || register_machine(&s) < 0 ||
-	    install(&s, rc == 0) < 0)
+	if (rc < 0 || service_session_open_local(&s, &known) < 0 || await_primary(&s) < 0 ||
+	    check_near(&s) < 0 || check_nbd_ports(&s) < 0 || check_addresses(&s) < 0 ||
+	    register_machine(&s) < 0 || install(&s, rc == 0) < 0)
 		return report(&s, "add");
 	warn_of_machines(&s);
 	if (s.service->standbys == 0)
