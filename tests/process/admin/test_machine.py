@@ -467,3 +467,21 @@ def test_a_distant_founder_is_replaced_and_keeps_its_store(bed):
     bed.run("twinshore machine replace cluster south; twinshore snapshot create pg@t")
     bed.on(OTHER, "twinshore wait pg --for snapshot=t --timeout 1m")
     expect("it has its store", bed.ask("status --on south")["store"]["uuid"] == store)
+
+
+@pytest.mark.full
+def test_an_upgrade_records_the_version_of_a_client_on_a_site():
+    old = release_build(RELEASES[-1])
+    with machines(old) as bed:
+        def versions():
+            listed = {m["name"]: m["version"] for m in bed.ask("machine list cluster")["machines"]}
+            return listed["east"], listed["sql"]
+
+        bed.start(program=find_bin(old, "twinshore"))
+        bed.run(f"twinshore machine add cluster --client sql={EAST}")
+        upgrade, before = "twinshore machine upgrade cluster --release release --ssh client=nowhere", versions()
+        bed.run(f"{upgrade} --dry-run")
+        assert versions() == before
+        bed.run(upgrade)
+        site, client = versions()
+        assert site == client != before[0]

@@ -374,6 +374,8 @@ static int select_machines(struct session *s)
 /* Until the upgrade is complete, the record names the release that the machine has received. */
 static int install(struct session *s, struct machine *m)
 {
+	if (m->shares_machine) /* an earlier name of that machine has received the release */
+		return machine_remember(s, m, WORDS("version", s->release_version));
 	if (same_text(member_text(m->record, "release"), s->release_mark) &&
 	    same_text(m->version, s->release_version))
 		return 0;
@@ -401,7 +403,7 @@ static int upgrade(struct session *s)
 	if (select_machines(s) < 0)
 		return -1;
 	for (struct machine *m = s->machines; m != NULL && s->release != NULL; m = m->next)
-		if (m->is_upgraded && !m->shares_machine && install(s, m) < 0)
+		if (m->is_upgraded && install(s, m) < 0)
 			return -1;
 	for (struct machine *m = s->machines; m != NULL; m = m->next)
 		if (m->is_member &&
