@@ -263,3 +263,15 @@ def test_the_page_shows_the_cluster():
         page.shows("#groups", r"to another store: blocked[\s\S]*3896 more groups")
         expect("a note stays text", page.text("img, #markup") is None)
         expect("the console has no errors", not page.get_log("browser"))
+
+
+@pytest.mark.full
+def test_the_total_has_the_data_of_each_store_while_the_other_sites_are_down():
+    with Pool(3, stores={"east": ["a", "b"]}) as c, Page(c) as page:
+        for group, store in zip(("one", "two"), c.store_paths("east")):
+            c.add(group, "--store", store)
+            c.do_io("east", "write -P 1 0 2M", volume=f"{group}/db")
+        for site in "west", "north":
+            c.stop(site)
+        page.visit("east")
+        page.shows("#totals", r"served[\s\S]*\b4 MiB of data")

@@ -114,6 +114,12 @@ function zones(rows) {
   }).join(" · ");
 }
 
+// The cluster has no size for a group whose primary cannot be asked, so this site's copy stands in, as in the table.
+function dataBytes(cluster, local) {
+  const unmeasured = new Set(cluster?.groups.filter((row) => !row.bytes).map((row) => row.name));
+  return (cluster?.bytes ?? 0) + sum(local.filter(({name}) => !cluster || unmeasured.has(name)), (entry) => entry.usage.live);
+}
+
 export function totals(data) {
   const {quorum, groups: local} = data;
   const cluster = data.overview?.cluster;
@@ -124,7 +130,7 @@ export function totals(data) {
       : tile("Groups", local.length, "at this site", `${local.filter((entry) => entry.problems.length).length} with problems`),
     tile("Sites", `${rows.filter((site) => site.state !== "down").length} of ${rows.length}`, "connected", zones(rows)),
     tile("Capacity", bytes(sum(measured, (site) => site.writable)), `writable at ${count(measured.length, "site")}`,
-         `${bytes(cluster?.bytes ?? sum(local, (entry) => entry.usage.live))} of data, before replication`),
+         `${bytes(dataBytes(cluster, local))} of data, before replication`),
     ["alone", "none"].includes(quorum.state) ? ""
       : tile("Quorum", quorum.state, "", `${quorum.members.filter((member) => member.reachable).length} of ${count(quorum.members.length, "member")} reachable`),
   ];
