@@ -8,6 +8,7 @@ import pytest
 
 from admin.test_admin_values import encode
 from cluster import wait_for
+from releases import RELEASES, release_build
 from volume_data import BLOCK, read_blocks, self_checksummed, write_blocks
 
 SCATTERED = [f"write -P 2 {block * BLOCK} {BLOCK}" for block in range(1, 1024, 8)]
@@ -46,6 +47,24 @@ def test_only_the_written_block_is_listed_exported_and_shipped(cluster, tmp_path
     c.wait_serving("south")
     assert read_blocks(c, "south", 2) == data
     assert c.metric("east", "twinshore_ship_data_bytes_total") - shipped <= 2 * BLOCK
+
+
+@pytest.mark.full
+def test_the_previous_release_reads_and_frees_moved_blocks(cluster):
+    c = aged(cluster(sites=("east",)))
+    image = read_blocks(c, "east", 0, 1024)
+    defragment(c)
+    c.snapshot("east", "c")
+    for build, snapshot in (release_build(RELEASES[-1]), "b"), (c.build, "c"):
+        c.stop("east")
+        c.builds["east"] = build
+        c.start("east")
+        c.wait_serving("east")
+        assert read_blocks(c, "east", 0, 1024, volume=f"pg/db@{snapshot}") == image
+        c.ctl("east", "snapshot", "delete", f"pg@{snapshot}")
+        assert read_blocks(c, "east", 0, 1024) == image
+    c.stop("east")
+    assert c.checks_clean("east")
 
 
 def test_an_imported_group_still_takes_the_next_archive(cluster, tmp_path):
