@@ -5,7 +5,7 @@ import re
 import pytest
 
 from cluster import wait_for
-from manual import follow, read
+from manual import commands, follow, read
 from marks import needs_root
 from scenes import expect
 from test_machine import CONFIG, EAST, OTHER, SPARE, VOLUME, WEST, WITNESS, bed_fixture  # noqa: F401
@@ -174,6 +174,10 @@ def test_a_lost_data_center_is_rebuilt_from_the_distant_site(bed, founder):
             expect("the quorum is recovered, although groups may wait", said.returncode in (0, 3), said)
         bed.confirms(REPLACE.format(name))
     bed.run(f"twinshore switchover pg --to east --on south --timeout 1m; {IN_SYNC}")
+    if not founder:
+        bed.run(commands(read("docs/recover/dead-machine.md", "Rebuild a lost pair"), indented=True))
+        wait_for("the votes are as on the first day", 60, lambda: {"east", "west", "witness"} == set(
+            re.findall(r"(?m)^(\w+) .* yes ", bed.run("twinshore quorum status"))))
     bed.on(SPARE, f"qemu-io -f raw -c 'read -P 7 0 1M' {VOLUME}")
 
 

@@ -209,17 +209,44 @@ def test_the_tutorials_work_in_any_order(order):
 
 @pytest.mark.full
 def test_clients_get_a_network_of_their_own():
-    with pair(CLIENT) as shell:
+    with pair(CLIENT, SOUTH) as shell:
+        follow(read("docs/start/async-dr.md", "Add a distant site"), shell)
         shell("twinshore detach pg/db; ip address add 192.168.0.9/24 dev lan")
         for number, machine in enumerate(("10.0.0.1", "10.0.1.1", CLIENT), 1):
             shell(f"ssh {machine} ip address add 192.168.0.{number}/24 dev eth0")
         follow(read("docs/operate/networks.md") + read("docs/start/add-client.md", "Add a client"), shell)
         shell(f"""
+            grep '192.168.0.1.*192.168.0.2.*{SOUTH}' /etc/twinshore/client.yaml
             nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=cluster/client && exit 1
             twinshore attach pg/db --socket /run/db.sock
             ssh {CLIENT} 'ip address delete {CLIENT}/8 dev eth0 && twinshore attach pg/db --socket /run/db.sock'
             twinshore switchover pg --to west
             ssh {CLIENT} "{READ}"
+        """)
+
+
+@pytest.mark.full
+def test_a_new_cluster_serves_the_only_store_that_is_left():
+    runbooks = "docs/recover/runbooks.md"
+    risk, adopt = blocks(read(runbooks, "Only a store is left"))
+    with pair() as shell:
+        shell("""
+            twinshore detach pg/db
+            ssh 10.0.2.1 systemctl stop twinshore-witness
+            for site in 10.0.0.1 10.0.1.1; do ssh $site systemctl stop twinshored; done
+            ssh 10.0.0.1 'mkdir disk && mv /var/lib/twinshore/store disk && mount --bind disk /mnt'
+            for machine in 10.0.{0,1,2}.1; do ssh $machine 'rm -r /etc/twinshore/* /var/lib/twinshore*'; done
+            rm -f /dev/shm/twinshore-*
+        """)
+        follow(read(runbooks, "Start a site on a surviving store"), shell)
+        shell("until twinshore status --on east | grep 'the quorum does not know this group'; do sleep 0.2; done")
+        run_block(risk, lambda command: shell(command.replace("# exit status", "|| test $? =")))
+        run_block(adopt, shell)
+        shell("""
+            twinshore group set pg --sync west
+            twinshore wait pg --for in-sync --timeout 1m
+            twinshore switchover pg --to west
+            twinshore attach pg/db --socket /run/db.sock
         """)
 
 
