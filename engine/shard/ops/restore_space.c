@@ -70,6 +70,14 @@ static uint64_t source_digest(const struct restore_source *source)
 
 /* --- the sources of a store --- */
 
+/* The group's summary does not yet show a restore that has just been admitted. */
+static bool may_have_restored(const struct group *g)
+{
+	return g->ops->reclaim.has_restored ||
+	       (group_replica(g) != NULL &&
+		g->ops->reclaim.labels_version != replica_labels_version(group_replica(g)));
+}
+
 /* Iterate from *cursor = 0 over the restored objects of a group. */
 static bool next_restored(const struct group *g, uint32_t *cursor, struct restored *ret)
 {
@@ -151,7 +159,7 @@ bool restore_space_collect(struct conductor *c)
 		const struct group *g = container_of(link, struct group, link);
 
 		for (uint32_t cursor = 0;
-		     g->ops->reclaim.has_restored && next_restored(g, &cursor, &restored);)
+		     may_have_restored(g) && next_restored(g, &cursor, &restored);)
 			if (!add_source(x, &restored))
 				return false;
 	}
@@ -255,7 +263,7 @@ static uint64_t promised_bytes(const struct conductor *c, uint64_t except_digest
 		const struct group *g = container_of(link, struct group, link);
 
 		for (uint32_t cursor = 0;
-		     g->ops->reclaim.has_restored && next_restored(g, &cursor, &restored);)
+		     may_have_restored(g) && next_restored(g, &cursor, &restored);)
 			if (source_digest(&restored.source) != except_digest)
 				bytes = add_or_max(bytes, restored.unwritten_bytes);
 	}
