@@ -324,6 +324,8 @@ def test_a_downgrade_in_the_middle_of_a_round_loses_nothing(order):
             wait_for("the sites replicate", 120,
                      lambda: c.group(site) and south(c)["state"] not in ("down", "connecting"))
         finish_quickly(c)
+        wait_for("south has deleted the snapshot of the comparison", 60,
+                 lambda: not any(name.startswith("verify-") for name in c.snapshots("south")))
         for site in "east", "south":
             for name in c.snapshots(site):
                 assert name.startswith("ship-round-")
