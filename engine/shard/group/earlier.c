@@ -12,7 +12,7 @@
  *              EA5 The primary knows what each site lacks from its questions, in this reign only.
  *              EA6 A follower lists its snapshots only when the list is durable: the primary lets it join on that answer.
  * Ownership.   follower and sources are the group's.
- * Failure.     A copy that fails is tried again, later each time.
+ * Failure.     A copy that fails is tried again, later each time; one that lacked space, also when there is more.
  * Limits.      One copy per group and site at a time; EARLIER_NAMED_MAX are named to the primary.
  */
 #include "engine/shard/group/earlier.h"
@@ -152,18 +152,6 @@ static struct uuid choose_like(const struct group *g, struct lsn lsn)
 	return like;
 }
 
-static bool copy_is_due(struct group *g)
-{
-	struct group_earlier *e = &g->features->earlier;
-	struct store_status store;
-
-	store_status_brief(g->c->store, &store);
-	if (store.bytes != e->store_bytes)
-		e->copy_at.v = e->retry_ms = 0;
-	e->store_bytes = store.bytes;
-	return now_of(g) >= e->copy_at.v;
-}
-
 /* An asynchronous replica claims kept data only for a snapshot whose size it knows. */
 static bool can_measure(const struct group *g)
 {
@@ -181,6 +169,30 @@ static bool must_measure(const struct group *g)
 
 	return can_measure(g) && room != STORE_ROOM_LITTLE &&
 	       (room == STORE_ROOM_LOW || uuid_equal(&e->too_large, &e->want.s.uuid));
+}
+
+/* The last attempt ran out of space, and a deletion or purge has since made another one worthwhile. */
+static bool may_fit_now(const struct group *g)
+{
+	const struct group_earlier *e = &g->features->earlier;
+
+	if (!uuid_equal(&e->too_large, &e->want.s.uuid) || now_of(g) < e->attempt.settled.v)
+		return false;
+	return (e->attempt.filled_store && can_measure(g)) ||
+	       sub_or_zero(store_writable_bytes(g->c->store), e->attempt.writable_bytes) >=
+		       store_room_threshold(g->c->store, STORE_ROOM_LITTLE);
+}
+
+static bool copy_is_due(struct group *g)
+{
+	struct group_earlier *e = &g->features->earlier;
+	struct store_status store;
+
+	store_status_brief(g->c->store, &store);
+	if (store.bytes != e->store_bytes)
+		e->copy_at.v = e->retry_ms = 0;
+	e->store_bytes = store.bytes;
+	return now_of(g) >= e->copy_at.v || may_fit_now(g);
 }
 
 static void copy_begin(struct group *g)
@@ -202,6 +214,10 @@ static void copy_begin(struct group *g)
 	memcpy(spec.name, g->name, sizeof(spec.name));
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
 	e->epoch = g->view.epoch;
+	e->copy_at.v = 0;
+	if (!spec.measure)
+		e->attempt.writable_bytes = store_writable_bytes(g->c->store);
+	e->attempt.filled_store = false;
 	if (repl_follow(g->c->repl, &spec, g->c->store, &e->follower) < 0) {
 		e->follower = NULL;
 		e->copy_at.v = now_of(g) + RETRY_MIN_MS * MS_NS;
@@ -231,6 +247,7 @@ static void copy_watch(struct group *g)
 		return; /* wait: the copy */
 	}
 	e->copy_at.v = now_of(g) + e->retry_ms * MS_NS;
+	e->attempt.settled.v = now_of(g) + PURGE_MS * MS_NS;
 	if (fs.state == REPL_DONE)
 		snapshot_sync_copied(g);
 	else
@@ -286,6 +303,23 @@ static void staged_drop(struct group *g)
 		(void)replica_stage_drop(g->c->store, &g->uuid);
 }
 
+/* Any measurement is outdated now.  The pause ends early with the session, or with may_fit_now(). */
+static void copy_filled_store(struct group *g)
+{
+	struct group_earlier *e = &g->features->earlier;
+
+	log_warn(g->c->env->log, "volume",
+		 "cannot copy snapshot %s@%s to this site: the store is almost full", g->name,
+		 e->want.s.name);
+	if (uuid_equal(&e->measured, &e->want.s.uuid))
+		e->retry_ms = RETRY_MAX_MS; /* the next measurement must not restart the copy */
+	e->too_large = e->want.s.uuid;
+	e->measured = (struct uuid){0};
+	e->attempt.filled_store = true;
+	e->attempt.settled.v = now_of(g) + PURGE_MS * MS_NS;
+	e->copy_at.v = now_of(g) + RETRY_MAX_MS * MS_NS;
+}
+
 void earlier_progress(struct group *g)
 {
 	struct group_earlier *e = &g->features->earlier;
@@ -305,16 +339,8 @@ void earlier_progress(struct group *g)
 		return;
 	}
 	if (e->follower != NULL) {
-		if (store_room(g->c->store) == STORE_ROOM_LITTLE) {
-			e->too_large = e->want.s.uuid;
-			log_warn(
-				g->c->env->log, "volume",
-				"cannot copy snapshot %s@%s to this site: the store is almost full",
-				g->name, e->want.s.name);
-		}
-		e->copy_at.v = now_of(g) + RETRY_MAX_MS * MS_NS; /* or until the next session */
-		if (can_measure(g) && uuid_equal(&e->too_large, &e->want.s.uuid))
-			e->copy_at.v = now_of(g) + PURGE_MS * MS_NS;
+		if (store_room(g->c->store) == STORE_ROOM_LITTLE)
+			copy_filled_store(g);
 		snapshot_sync_rescan(g);
 	}
 	if (!earlier_stop(g))

@@ -60,6 +60,11 @@ struct group_earlier {
 	struct uuid too_large; /* the last attempt to copy this snapshot ran out of space */
 	struct uuid measured;  /* copying this snapshot takes measured_bytes */
 	uint64_t measured_bytes;
+	struct {
+		uint64_t writable_bytes; /* of the store, when the last real copy began */
+		struct mono_ns settled;	 /* by then, the last attempt has freed its space */
+		bool filled_store;
+	} attempt;
 	bool dense;	       /* the local trees were unreadable: share nothing with them */
 	bool answer_due;       /* `asked` is answered when the list is durable */
 	uint32_t asked;

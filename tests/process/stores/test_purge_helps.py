@@ -159,6 +159,24 @@ def test_the_copy_of_a_snapshot_to_a_distant_site_purges_only_if_it_will_fit(liv
             assert bed.entries("west") == [name]
 
 
+@pytest.mark.parametrize("options", [(), ("--purge",)], ids=["kept", "freed"])
+def test_the_copy_of_a_snapshot_resumes_when_a_later_deletion_makes_room(options):
+    """Otherwise the next attempt is due after two minutes, which is longer than the bed waits."""
+    with distant(sizes={"east": "256MiB"}) as bed:
+        bed.capacity = bed.ctl("south", "df")["writable"] // MIB
+        other, group = bed.new_group("west", "--async", "south"), bed.new_group("east")
+        bed.fill("west", f"{other}/v", bed.share(35), tag=2)  # a copy would share equal blocks
+        bed.settle("west", other)
+        bed.fill("east", f"{group}/db", bed.share(40))
+        bed.snapshot("east", "monday", group)
+        bed.overwrite("east", f"{group}/db", bed.share(40), 1)
+        bed.ctl("east", "group", "set", group, "--async", "south")
+        bed.until("a failed copy", lambda: f"cannot copy snapshot {group}@monday" in bed.log("south"))
+        bed.ctl("west", "volume", "delete", f"{other}/v", *options)
+        bed.until("the copy", lambda: "monday" in bed.snapshots("south", group))
+        bed.verify("south", f"{group}/db@monday", bed.share(40))
+
+
 @pytest.mark.parametrize("sizes", [{}, {"east": "256MiB"}], ids=["primary", "secondary"])
 def test_a_restore_that_needs_the_space_of_its_later_state_is_refused(sizes):
     with pair(sizes=sizes) as bed:
