@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+import search
 import steps
 from cluster import ROOT
 from marks import needs_root
@@ -189,6 +190,11 @@ def test_a_search_records_its_find(project):
     project.write("build/gcc/tests/sim/sim_authority", '#!/bin/sh\n[ "$2" != 12 ]')
     assert project.run("--search 5 --step authority", TS_SEED="10")[0] == 1
     assert (project.root / "tests/found_seeds.txt").read_text() == "sim_authority --seeds 12\n"
+
+
+def test_a_search_covers_every_simulator():
+    built = set(re.findall(r"executable\('(sim_\w+)'", (ROOT / "tests/sim/meson.build").read_text()))
+    assert built == {*search.TARGETS["seeds"], *search.TARGETS["authority"]}
 
 
 def test_a_search_goes_on_after_a_missed_bound_on_speed(project):
