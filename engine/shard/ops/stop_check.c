@@ -193,6 +193,21 @@ static bool are_connected(struct conductor *c, const struct stop_check *check, u
 	       (!site_links_of(c, b, check->asked, &of_b) || site_links_include(&of_b, a));
 }
 
+/* Two secondaries need their link only when one of them must succeed the primary. */
+static bool needs_link(const struct vg_view *v, uint32_t stopping, uint32_t a, uint32_t b)
+{
+	return v->primary == stopping || v->primary == a || v->primary == b;
+}
+
+/* A secondary cannot ask a peer that it does not reach, so no site counts on that peer for its stop. */
+static bool is_cut_from_stopping_secondary(struct conductor *c, const struct stop_check *check,
+					   const struct vg_view *v, uint32_t site)
+{
+	return site != check->site && site != v->primary && check->site != v->primary &&
+	       vg_in_isr(v, check->site) && has_answered(c, check, check->site) &&
+	       !are_connected(c, check, site, check->site);
+}
+
 static struct site_set available_members(struct conductor *c, const struct stop_check *check,
 					 const struct vg_view *v)
 {
@@ -201,7 +216,8 @@ static struct site_set available_members(struct conductor *c, const struct stop_
 
 	for (const uint16_t *id = members.ids; id < members.ids + members.count; id++)
 		if (has_answered(c, check, *id)
-			    ? site_set_has(&working, *id)
+			    ? site_set_has(&working, *id) &&
+				      !is_cut_from_stopping_secondary(c, check, v, *id)
 			    : !vg_in_isr(v, check->site) && is_hidden(c, check, *id))
 			site_set_add(&available, *id);
 	return available;
@@ -224,7 +240,8 @@ enum plan_stop stop_check_group(struct conductor *c, const struct stop_check *ch
 		f.member_loses_quorum |= *a != check->site && has_answered(c, check, *a) &&
 					 !keeps_quorum(c, check, *a);
 		for (const uint16_t *b = f.available.ids; b < a; b++)
-			f.members_disconnected |= !are_connected(c, check, *a, *b);
+			f.members_disconnected |= needs_link(v, check->site, *a, *b) &&
+						  !are_connected(c, check, *a, *b);
 	}
 	stop = plan_stop(v, &f);
 	if (stop < PLAN_STOP_ONLY_COPY && vg_in_isr(v, check->site) &&
