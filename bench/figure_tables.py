@@ -115,6 +115,16 @@ def three_copies(measure: str, unit: str, results: Results) -> list[str]:
     return [f"{rounded(measured['three'])} {unit}, against {rounded(measured['two'])} {unit} for a pair"]
 
 
+def distant(measure: str, results: Results) -> Any:
+    return {row["case"]: row for row in results["distant"]["rows"]}[f"postgres-build-{measure}"]
+
+
+def first_copy(results: Results) -> list[str]:
+    copy = distant("first-copy", results)
+    return [f"{rounded(copy['value'])} MiB for {rounded(copy['data_mib'])} MiB of data, "
+            f"in {rounded(copy['seconds'])} s"]
+
+
 def against_restic(run: str, results: Results) -> list[str]:
     """A restore is durable when it ends, so restic's includes the flush of its file."""
     runs = results["backup"]["runs"]
@@ -165,6 +175,11 @@ TABLES = [
             partial(three_copies, "ms per write at depth 1, 2 ms round trip", "ms"),
         "Three copies: CPU time of a write, at all sites":
             partial(three_copies, "us of CPU per write, all sites", "µs")}),
+    Table(["PostgreSQL over 10 Mbit/s", "Result"], {
+        "The first copy": first_copy,
+        "Bytes on the link for each byte written": lambda r: [rounded(distant("bytes", r)["value"])],
+        "Median age of the recovery point": lambda r: [f"{rounded(distant('recovery-point', r)['median'])} s"],
+        "Its greatest age": lambda r: [f"{rounded(distant('recovery-point', r)['value'])} s"]}),
     Table(["An image of 1 GiB", "Twinshore", "restic"], {
         "Full backup": partial(against_restic, "full"),
         "Backup after 1% of the blocks have changed": partial(against_restic, "incremental"),

@@ -10,7 +10,7 @@ import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from typing import Callable, Iterator
+from typing import Callable, Iterable, Iterator
 
 import database
 from cluster import Failed, die_with_parent, wait_for
@@ -19,6 +19,7 @@ from wan import PING, Wan
 MIB = 1 << 20
 LINK = "--delay-us 50000 --rate 1250000"
 RELEASE = "72bba41"  # 0.7.0
+CONTENDERS = ("build", "0.7.0", "rsync")
 WRITTEN = r'twinshore_io_bytes_total\{op="write"\}'
 
 Position = Callable[[], int]
@@ -105,10 +106,10 @@ def measure(c: Wan, host: str, name: str, seconds: int, report: Report) -> None:
         ages.append(history[-1][0] - max(began, *(at for at, lsn in history if lsn <= held)))
         time.sleep(0.2)
     c.far.say("stats")
-    began = time.monotonic()
+    data_mib, began = c.ctl("east", "df")["live"] / MIB, time.monotonic()
     with (rsync if name == "rsync" else replication)(c) as position:
         report(f"postgres-{name}-first-copy", bytes_until_current(c, position) / MIB, None, "MiB",
-               seconds=time.monotonic() - began)
+               seconds=time.monotonic() - began, data_mib=data_mib)
         began, before = time.monotonic(), c.metric("east", WRITTEN)
         with repeating(sample):
             pgbench(host, seconds)
@@ -150,10 +151,10 @@ def check_promoted_copy(c: Wan, report: Report) -> None:
                "transactions; pg_amcheck passed")
 
 
-def run(build: str, directory: str, seconds: int, report: Report) -> None:
+def run(build: str, directory: str, seconds: int, contenders: Iterable[str], report: Report) -> None:
     if why := database.unavailable():
         raise Failed(f"cannot run PostgreSQL: {why}")
-    for name in ("build", "0.7.0", "rsync"):
+    for name in contenders:
         versions = dict.fromkeys(("east", "south"), RELEASE) if name == "0.7.0" else None
         with Wan(build, size="2GiB", south="pair", far=LINK, stores=1, base=directory, versions=versions) as c:
             c.ctl("east", "group", "create", "pg")

@@ -61,5 +61,5 @@ def test_a_missing_restic_is_reported_before_anything_is_measured(tmp_path):
 
 def test_the_readme_repeats_figures_of_the_manual():
     lead = re.sub(r"(?s)```.*?```", "", (ROOT / "README.md").read_text().split("\n## ")[0])
-    repeated = set(re.findall(r"\b(\d+,\d{3}|[\d.]+ s\b|[\d.]+(?= ms))", lead))
+    repeated = set(re.findall(r"\b(\d+,\d{3}|[\d.]+ s\b|[\d.]+(?= ms| bytes))", lead))
     assert repeated and repeated <= {cell for cells in rows(MEASURED).values() for cell in cells}
