@@ -105,6 +105,8 @@ def test_a_failback_through_one_site_of_the_pair_sends_each_change_once():
         c.create("32MiB")
         c.ctl("east", "group", "set", "pg", "--async", "south")
         write_blocks(c, "east", 0, random.randbytes(32 * MIB))
+        # This record tells east's recovery that the others are committed. A resync would fetch those again.
+        write_blocks(c, "east", 0, random.randbytes(4096))
         catch_up(c)
         for member in c.members:
             c.kill(member)
