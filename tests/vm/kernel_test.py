@@ -100,13 +100,17 @@ def failover(b):
 
 
 def growth(b):
-    """The helpers learn the new sizes from another primary, while requests wait for a connection."""
+    """The helpers learn the new sizes from another primary, while requests wait for a connection.
+
+    The writer may be waiting for a flush, which `inflight` does not count, so an unused block is read as well.
+    """
     primary = b.c.in_sync()
     b.sh("killall -STOP twinshore")
     for i, (kind, _) in enumerate(DEVICES):
         b.c.ctl(primary, "volume", "resize", f"pg/v{i}", "--size", f"{MIB[kind] + GROWTH_MIB}MiB")
     b.c.restart(primary)
-    b.sh(until("grep -q '[1-9]' /sys/block/nbd4/inflight"), "killall -CONT twinshore")
+    b.sh("dd if=/dev/nbd4 of=/dev/null bs=4k skip=4000 count=1 iflag=direct & reader=$!",
+         until("grep -q '[1-9]' /sys/block/nbd4/inflight"), "killall -CONT twinshore; wait $reader")
     for i, (kind, _) in enumerate(DEVICES):
         grow = f"resize2fs /dev/nbd{i}" if kind == "ext4" else f"xfs_growfs /mnt/{i}"
         b.sh(until(f"grep -qx {(MIB[kind] + GROWTH_MIB) << 11} /sys/block/nbd{i}/size"),

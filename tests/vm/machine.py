@@ -198,7 +198,10 @@ class Machine:
 
     def tell(self, *words, seconds=60):
         self.send(*words)
-        return self.wait(words[0], seconds)
+        try:
+            return self.wait(words[0], seconds)
+        except Failed as e:
+            raise Failed(f"{e}\nits command was: {' '.join(words)}") from e
 
     def do(self, *words, seconds=60):
         """It must end well."""
