@@ -8,6 +8,7 @@ east and west are guests with systemd, udev, sshd and PostgreSQL, and each runs 
 workstation and the witness, in private network and mount namespaces.
 """
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -22,6 +23,7 @@ from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, ker
 from cluster import die_with_parent, find_bin, wait_for
 from manual import blocks, commands, follow, run_block
 from scenes import expect, play
+from starvation import PATIENT_TIMERS
 
 GUESTS = {"east": "10.0.0.1", "west": "10.0.1.1"}
 PROGRAMS = {"twinshore": "bin", "twinshored": "sbin"}
@@ -100,12 +102,21 @@ class Lab(contextlib.ExitStack):
     def boot(self, *names):
         for name in names:
             self.guests[name] = Machine(self.linux, self.initrd, "--verbose" in sys.argv, [
-                "-drive", f"file={self.work}/{name}.disk,if=virtio,format=raw,cache=unsafe",
+                "-cpu", "qemu64", "-drive", f"file={self.work}/{name}.disk,if=virtio,format=raw,cache=unsafe",
                 "-netdev", f"tap,id=lan,ifname={name},script=no,downscript=no",
                 "-device", f"virtio-net-pci,netdev=lan,romfile=,mac={self.mac(name)}"], forward=",restrict=on")
         for name in names:
             self.guests[name].wait("up", SECONDS)
             self.run(until(f"ssh -o ConnectTimeout=20 {GUESTS[name]} true"))
+
+    def allow_for_emulation(self):
+        """A site shares one emulated CPU with PostgreSQL, and pauses for longer than the default timers allow."""
+        for name in GUESTS:
+            with open(self.work / "cluster" / name / "twinshored.yaml", "a", encoding="ascii") as config:
+                config.write(f"busy_poll: false\ntimers: {json.dumps(PATIENT_TIMERS)}\n")
+        quorum_timers = {key: PATIENT_TIMERS[key] for key in ("heartbeat", "election")}
+        with open(self.work / "cluster/witness/witness.yaml", "a", encoding="ascii") as config:
+            config.write(f"timers: {json.dumps(quorum_timers)}\n")
 
     def start_witness(self):
         witness = subprocess.Popen([self.work / "bin/twinshore-witness"], stderr=subprocess.DEVNULL,
@@ -179,7 +190,9 @@ class Lab(contextlib.ExitStack):
 def the_first_tutorial_sets_up_the_pair(lab):
     init, _, *create = setup_from_directories()
     lab.boot(*GUESTS)
-    lab.run(init, "sh cluster/install.sh witness admin client")
+    lab.run(init)
+    lab.allow_for_emulation()
+    lab.run("sh cluster/install.sh witness admin client")
     lab.start_witness()
     lab.run(until("twinshore wait --for sites-up --timeout 5s"), *create)
     lab.await_sync()
