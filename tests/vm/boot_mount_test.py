@@ -230,10 +230,10 @@ def a_shutdown_without_sites_has_a_deadline(lab):
     lab.run("systemctl restart twinshore-attach-shutdown",
             f"if journalctl -b -u {UNIT} | grep 'shutting down'; then exit 1; fi",
             "echo synced > /srv/db/last; sync /srv/db/last",
-            "echo DefaultTimeoutStopSec=1h >> /etc/systemd/system.conf; systemctl daemon-reload")
+            "echo DefaultTimeoutStopSec=1h >> /etc/systemd/system.conf; systemctl daemon-reload",
+            "echo unsynced > /srv/db/lost")  # without sites, it could wait for the journal
     for name in SERVERS:
         lab.stop(name)
-    lab.run("echo unsynced > /srv/db/lost")
     lab.reboot()
     for name in SERVERS:
         lab.start(name)
