@@ -12,6 +12,8 @@ import secrets
 import subprocess
 import sys
 import threading
+import time
+from pathlib import Path
 
 import app_addons
 from app_bed import Bed, item, until
@@ -20,7 +22,7 @@ from bed_images import tool, write
 from deployment import claim
 from fake_kubelet import NODE, fake_kubelet
 from machine import outcome
-from s3_server import Minio
+from s3_server import FaultProxy, Minio
 from scenes import expect, play
 from stand_in import VOLUMES, claim_path
 
@@ -296,6 +298,35 @@ def an_s3_backup_restores_in_another_pool(bed):
     expect("a site outside the quorum cannot add replicas", "not in the quorum" in report["replicas_error"], report)
 
 
+class SlowRestore(FaultProxy):
+    """Delays one request after the command has announced the transfer, for longer than it waits for a new group."""
+
+    def __init__(self, minio, progress):
+        self.progress, self.has_delayed = progress, False
+        super().__init__(minio)
+
+    def choose(self, method, url):
+        with self.lock:
+            if not self.has_delayed and "creating group" in self.progress.read_text():
+                self.has_delayed = True
+                time.sleep(16)
+
+
+def a_slow_restore_succeeds_at_the_first_attempt(bed):
+    a, shop, progress = bed.a, Shop(bed), Path(bed.a.dir, "progress")
+    with Minio() as s3, open(progress, "w") as log, SlowRestore(s3, progress) as proxy:
+        s3.create_bucket("slow")
+        key = "--backup-key-file", write(f"{a.dir}/slow.key", "0123456789abcdef")
+        a.app("protect", shop.name)
+        a.app("snapshot", shop.name, "--backup", *s3.target("slow/a"), *key)
+        command = a.command("restore", shop.name, "--backup", *s3.target("slow/a", proxy.endpoint), *key, "--progress",
+                            f"--as=copy-{shop.name}", *bed.as_admin("main"))
+        p = subprocess.run(command, stdout=subprocess.PIPE, stderr=log, text=True, timeout=900, check=False)
+    expect("the transfer was slow", proxy.has_delayed, progress.read_text())
+    expect("the restore succeeds", p.returncode == 0, p.stdout)
+    shop.expect_running(a, 1, f"copy-{shop.name}")
+
+
 def a_restored_group_gets_the_replicas_of_its_class(bed):
     a, shop = bed.a, Shop(bed)
     location = [f"--backup={a.dir}/classes", "--backup-key-file=" + write(f"{a.dir}/classes.key", "0123456789abcdef")]
@@ -484,7 +515,8 @@ SCENES = [hooks_surround_the_snapshot, a_wrong_setting_does_not_stop_the_capture
           claims_bound_after_the_capture_keep_their_data, a_streaming_application_relocates,
           a_stuck_relocation_can_be_reverted, snapshots_and_backups_restore, a_drill_leaves_nothing_behind,
           an_s3_backup_restores_in_another_pool, a_distant_failover_states_its_loss, interrupted_moves_continue,
-          interrupted_restores_continue, a_restored_group_gets_the_replicas_of_its_class, *app_addons.SCENES]
+          interrupted_restores_continue, a_restored_group_gets_the_replicas_of_its_class,
+          a_slow_restore_succeeds_at_the_first_attempt, *app_addons.SCENES]
 
 
 def run(arguments):

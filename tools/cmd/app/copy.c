@@ -219,11 +219,12 @@ static int label_volumes(const struct plan *p)
 static struct app_group *provide_group(struct recovery *r, const struct origin *o, const char *name)
 {
 	struct cluster *c = r->plan.cluster;
-	struct backoff backoff = {deadline_after(TAKEOVER_MS)};
 	struct app_group *g = group_open(c, name);
+	struct backoff backoff;
 
 	if ((g == NULL || (!g->served && o->repo != NULL)) && create_group(r, o, name) < 0)
 		return NULL;
+	backoff = (struct backoff){deadline_after(TAKEOVER_MS)}; /* a restore can take hours */
 	while (g == NULL && backoff_wait(&backoff))
 		g = group_open(c, name);
 	return g != NULL && group_await(g, NULL, c->wait_ms) == 0 ? g : NULL;

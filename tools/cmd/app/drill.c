@@ -142,6 +142,7 @@ static int choose_origin(struct rehearsal *steps, struct ts_error *error)
 	while (group_snapshot(g, name, NULL, NULL) < 0)
 		if (!is_among(failure.code, "exists busy") || !backoff_wait(&backoff))
 			return -1;
+	backoff = (struct backoff){deadline_after(ARRIVAL_MS)}; /* the hooks can take longer */
 	while (origin_of_snapshot(g, g->site, name, &taken) < 0 ||
 	       origin_of_snapshot(g, g->home, name, ret) < 0 || ret->time_s != taken.time_s)
 		if (!backoff_wait(&backoff))
