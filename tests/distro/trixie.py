@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Debian 13 in two directories below BUILD/trixie: `base`, a small system that can boot, and `builder`, a copy with
+"""Debian 13 in two directories below BUILD/distro: `base`, a small system that can boot, and `builder`, a copy with
 the build dependencies for amd64 and arm64.  They are made once with debootstrap, from this machine's mirror.
 """
 import fcntl
@@ -50,7 +50,7 @@ def prepare(build):
     """Returns the folder.  Its builder has the current sources in /src/twinshore, and their dependencies."""
     if os.geteuid() != 0 or shutil.which("debootstrap") is None:
         raise Skipped("needs root and debootstrap")
-    folder = Path(build).resolve() / "trixie"
+    folder = Path(build).resolve() / "distro"  # BUILD/trixie is a blank system of the package tests
     folder.mkdir(exist_ok=True)
     with open(folder / "lock", "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
