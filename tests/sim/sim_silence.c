@@ -28,6 +28,7 @@ struct holding {
 	struct cluster_run *r;
 	struct run_group *g;
 	uint64_t epoch, began_at; /* of the grant or the promotion, whichever was later */
+	uint64_t epoch_seen_at;
 	char export[64];
 	bool held;
 };
@@ -93,18 +94,17 @@ static void random_event(struct holding *h)
 		run_mend(r);
 }
 
-/* A promotion is noticed at the next step, so it counts from the step before. */
+/* A promotion can also happen while a request waits, so it counts from the last look at the epoch. */
 static void step(struct holding *h)
 {
-	uint64_t before = h->r->pool.w->now;
-
 	random_event(h);
 	pool_run(&h->r->pool, (100 + run_draw(h->r, 400)) * MS_NS);
 	if (h->g->view.epoch != h->epoch) {
 		h->epoch = h->g->view.epoch;
-		h->began_at = before;
+		h->began_at = max_u64(h->began_at, h->epoch_seen_at);
 		kinds[PROMOTIONS].count++;
 	}
+	h->epoch_seen_at = h->r->pool.w->now;
 	if (!run_is_served(h->r, h->g))
 		return;
 	if (h->held)
