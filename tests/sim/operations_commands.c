@@ -254,13 +254,16 @@ static void rename_object(struct ops *o)
 static bool ask_until_named(struct ops *o, const struct conductor_request *q, const char *after)
 {
 	uint64_t end = o->sim.w->now + OPS_PATIENCE_NS;
+	bool may_be_done = false; /* else a site with the name `after` is only behind */
 	int rc = -ERR_AGAIN;
 
 	for (uint32_t site = 0; o->sim.w->now < end; site = 1 - site) {
 		rc = ops_try(o, site, q);
 		o->repeated = true;
-		if (rc == -ERR_NOT_FOUND && ops_replica(&o->sim.sites[site], after) != NULL)
+		if (rc == -ERR_NOT_FOUND && may_be_done &&
+		    ops_replica(&o->sim.sites[site], after) != NULL)
 			rc = 0;
+		may_be_done |= rc < 0 && err_is_retryable(rc);
 		if (rc == 0 || (rc != -ERR_NOT_FOUND && !err_is_retryable(rc)) ||
 		    !sim_run(&o->sim, 100 * MS_NS, NULL))
 			break;
