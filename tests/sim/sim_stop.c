@@ -6,12 +6,14 @@
  * member may be lost.  Every site is then asked about one of them.  All that answer must agree, and a
  * cluster without a fault must say yes.  After a yes, that site is stopped: each group that was served
  * must accept writes without it, and must have as many copies as before when it has returned.
+ * A site cannot rejoin without the quorum, so one that had lost it returns with its links repaired.
  * The last rounds divide the sites into two sides.  Every fourth seed uses etcd.
  */
 #include <stdio.h>
 
 #include "engine/base/err.h"
 #include "engine/shard/ops/handler.h"
+#include "engine/shard/state/shard.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/site_etcd.h"
@@ -135,6 +137,7 @@ static bool accepts_writes(struct cluster_run *r, const struct run_group *g, uin
 
 static void restart(struct cluster_run *r, struct pool_node *n, const bool served[GROUPS])
 {
+	bool had_quorum = authority_has_quorum(pool_conductor(n)->site.authority);
 	uint32_t copies[GROUPS];
 
 	for (uint32_t i = 0; i < GROUPS; i++)
@@ -146,6 +149,8 @@ static void restart(struct cluster_run *r, struct pool_node *n, const bool serve
 				  r->groups[i].name, n->name);
 	if (r->pool.etcd != NULL) /* no site relays to etcd, and a starting site needs it */
 		run_cut(n, &r->pool.nodes[r->pool.site_count], false);
+	for (uint32_t i = 0; !had_quorum && i < r->pool.node_count; i++)
+		run_cut(n, &r->pool.nodes[i], false);
 	pool_boot(n);
 	for (uint32_t i = 0, ms = 0; i < GROUPS && pool_run(&r->pool, 100 * MS_NS); ms += 100) {
 		if (!served[i] || vg_isr_count(&r->groups[i].view) >= copies[i])
