@@ -503,11 +503,39 @@ static int find_site(struct sim *s, bool voter)
 	return -1;
 }
 
+static bool knows_a_member(const struct member *m, const struct member *leader)
+{
+	for (uint32_t seat = 1; seat <= m->count; seat++)
+		if (seat != m->self && m->name[seat][0] != '\0' &&
+		    member_seat_named(leader, m->name[seat]) != 0)
+			return true;
+	return false;
+}
+
+/* Nobody can turn away a removed site whose known members have all left too, so the operator stops it. */
+static void stop_orphans(struct sim *s)
+{
+	for (uint32_t node = 0; node < NODES && leader_of(s) != NULL; node++) {
+		const struct member *leader = leader_of(s);
+
+		if (!is_running(s, node) ||
+		    !roster_was_removed(fsm_roster(leader->fsm), s->m[node].id) ||
+		    knows_a_member(s->c.n[node].member, leader))
+			continue;
+		cluster_crash(&s->c, node, WORLD_CRASH_KILL);
+		s->m[node].exists = false;
+	}
+}
+
 static void await_recovery(struct sim *s)
 {
-	for (uint64_t begin = s->now_ms; straggler(s) != NULL && s->c.fault[0] == '\0'; tick(s))
-		if (s->now_ms > begin + RECOVERY_MS)
+	for (uint64_t begin = s->now_ms; straggler(s) != NULL && s->c.fault[0] == '\0'; tick(s)) {
+		if (s->now_ms <= begin + RECOVERY_MS)
+			continue;
+		stop_orphans(s);
+		if (straggler(s) != NULL)
 			give_up(s, straggler(s));
+	}
 }
 
 static void run_for(struct sim *s, uint64_t ms)
