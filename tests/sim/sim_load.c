@@ -20,6 +20,7 @@
 
 #define LOAD_VOLUME_BYTES (4u << 20)
 #define COPIERS_MAX 64u
+#define STALL_NS (4 * SEC_NS) /* longer than a round of destaging over all copiers */
 #define STORE_BYTES (1ull << 30)
 #define MEASURED_BYTES (300 * MB) /* equal copiers end their requests together, in steps of 12 MB */
 
@@ -313,12 +314,13 @@ static void play_scattered(struct run *r)
 
 		run_for(r, 2 * SEC_NS);
 		for (uint32_t i = 0; i < r->copier_count; i++) {
+			if (r->sim.w->now - r->copiers[i].done_at >= STALL_NS)
+				sim_fail(&r->sim, "%s makes no progress", r->copiers[i].export);
 			starved += r->copiers[i].done_bytes == 0;
 			total += r->copiers[i].done_bytes;
 			r->copiers[i].done_bytes = 0;
 		}
-		if (starved > 0)
-			sim_fail(&r->sim, "%u writers have made no progress", starved);
+		load_expect_at_most(&r->report, "the writers that paused for 2 s", starved, 0);
 	}
 }
 
