@@ -61,6 +61,9 @@ static void take_view(struct cluster_run *r, struct run_group *g, const struct v
 
 	for (uint32_t i = 0; i < v->site_count && g->view.cfg != 0; i++)
 		grew |= vg_site_index(&g->view, v->site[i].id) < 0;
+	FOR_EACH_SITE(n, r)
+		g->departed[n - r->pool.nodes] |=
+			vg_site_index(&g->view, n->id) >= 0 && vg_site_index(v, n->id) < 0;
 	g->view = *v;
 	g->copies_started += grew;
 	r->rebuilds += grew && v->config.relocation.kind == VG_RELOCATION_REBUILD;

@@ -25,6 +25,8 @@ struct run_group {
 	uint32_t copies_started;
 	uint32_t fewest_members; /* of the in-sync set, since the caller last set this */
 	struct client *client;	 /* may be NULL */
+	/* By node: the site has left the group since the caller last cleared this. */
+	bool departed[POOL_NODES_MAX];
 };
 
 struct cluster_run {

@@ -77,11 +77,12 @@ static bool submit_change(struct cluster_run *r, const struct run_group *g)
 	return rc == 0;
 }
 
-static bool move_from(struct cluster_run *r, const struct run_group *g, const struct pool_node *n)
+static bool move_from(struct cluster_run *r, struct run_group *g, const struct pool_node *n)
 {
 	struct move_args *a = move_args(pool_request(&r->pool, REQUEST_GROUP_MOVE, g->name));
 
 	snprintf(a->from, sizeof(a->from), "%s", n->name);
+	g->departed[n - r->pool.nodes] = false;
 	return submit_change(r, g);
 }
 
@@ -93,9 +94,10 @@ static bool set_copies(struct cluster_run *r, const struct run_group *g, uint8_t
 	return submit_change(r, g);
 }
 
+/* The next change may choose the site again, so it need not stay away. */
 static void expect_gone(struct cluster_run *r, const struct run_group *g, const struct pool_node *n)
 {
-	for (uint32_t ms = 0; vg_site_index(&g->view, n->id) >= 0; ms += 100) {
+	for (uint32_t ms = 0; !g->departed[n - r->pool.nodes]; ms += 100) {
 		if (ms > MOVE_MS)
 			run_report_stuck(r, g, "an accepted move is carried out");
 		if (!pool_run(&r->pool, 100 * MS_NS))
