@@ -161,10 +161,24 @@ static void replace_clone(struct ops *o, uint32_t i)
 	clone->exists = ask(o, &q, 0);
 }
 
+static struct uuid uuid_of_volume(struct ops *o, const char *name)
+{
+	struct sim_site *x = ops_primary(o, OPS_OBJECTS);
+	struct replica_volume volumes[VOLUMES_MAX];
+	uint32_t count =
+		x != NULL ? replica_volumes(ops_replica(x, OPS_OBJECTS), volumes, VOLUMES_MAX) : 0;
+
+	for (uint32_t i = 0; i < count; i++)
+		if (!volumes[i].deleted && strcmp(volumes[i].name, name) == 0)
+			return volumes[i].uuid;
+	return (struct uuid){0};
+}
+
 /* The audit compares the volume's data, and expects that no snapshot is left of any attempt. */
 static void delete_and_undelete(struct ops *o, uint32_t i)
 {
 	struct conductor_request q = request_of(REQUEST_VOLUME_DELETE, i);
+	struct uuid uuid;
 	uint64_t end;
 	int rc;
 
@@ -172,6 +186,7 @@ static void delete_and_undelete(struct ops *o, uint32_t i)
 		return;
 	if (o->clones[i].token[0] != '\0')
 		change_holder(o, i, true);
+	uuid = uuid_of_volume(o, q.name);
 	q.cluster_keep_deleted_s = 3600;
 	if (!ask(o, &q, -ERR_NOT_FOUND))
 		return;
@@ -181,6 +196,11 @@ static void delete_and_undelete(struct ops *o, uint32_t i)
 	do /* a primary that was copied in full may have yet to hear of the snapshot */
 		rc = ops_ask(o, OPS_PRIMARY, &q, 0);
 	while (rc == -ERR_NOT_FOUND && o->sim.w->now < end && sim_run(&o->sim, SEC_NS, NULL));
+	/* A repetition by name may mean an older entry, so the commands give the UUID. */
+	if (rc == -ERR_EXISTS && o->attempts > 1) {
+		volume_args(&q)->deleted_uuid = uuid;
+		rc = ops_ask(o, OPS_PRIMARY, &q, 0);
+	}
 	ops_expect(o, rc, "volume undelete");
 }
 
