@@ -69,8 +69,15 @@ static void expect_writes(struct cluster_run *r, const struct run_group *g, cons
 /* Returns false if the request was refused because of another one. */
 static bool submit_change(struct cluster_run *r, const struct run_group *g)
 {
+	const struct conductor_request request = r->pool.request;
 	int rc = pool_submit(run_primary(r, g));
 
+	/* An earlier move may have taken the role away.  The client library follows it too. */
+	for (uint32_t ms = 0; rc == -ERR_NOT_PRIMARY && ms < FAILOVER_MS; ms += 100) {
+		pool_run(&r->pool, 100 * MS_NS);
+		r->pool.request = request;
+		rc = pool_submit(run_primary(r, g));
+	}
 	if (rc < 0 && rc != -ERR_BUSY)
 		pool_fail(&r->pool, "%s: %s", r->pool.request.kind->name, r->pool.request.text);
 	kinds[REFUSED].count += rc == -ERR_BUSY;
