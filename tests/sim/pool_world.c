@@ -15,6 +15,7 @@
 #include "engine/config/config.h"
 #include "engine/store/watermark.h"
 #include "proto/quorum.h"
+#include "tests/sim/quorum_log.h"
 #include "tests/sim/site_etcd.h"
 
 #define STORE_BYTES (192ull << 20)
@@ -125,7 +126,7 @@ static int boot_site(struct pool_node *n)
 		.inbox = n->inbox,
 		.outbox = n->outbox,
 		.own_disk = &n->own_disk->disk,
-		.own_format = !n->opened,
+		.own_format = quorum_log_is_blank(n->own_disk),
 		.rules_mutant = n->pool->mutant};
 
 	o.store.mutant = n->pool->store_mutant;
@@ -139,7 +140,6 @@ static int boot_site(struct pool_node *n)
 		return -ERR_NOMEM;
 	shard_set_add(n->shards, "store", &n->host);
 	o.shards = n->shards;
-	n->opened = true;
 	n->applied = n->seed.saved.version;
 	op_init(&n->op, env->ready, ignore_step);
 	return site_open(env, &o, &n->op, &n->site);
@@ -153,7 +153,7 @@ static int boot_member(struct pool_node *n)
 				      .members = n->joins ? &self : p->members,
 				      .member_count = n->joins ? 1 : p->member_count,
 				      .listen = n->quorum_address,
-				      .format = !n->booted,
+				      .format = quorum_log_is_blank(n->quorum_disk),
 				      .snapshot_entries = p->snapshot_entries,
 				      .engine = n->inbox,
 				      .inbox = n->outbox,
@@ -200,7 +200,7 @@ void pool_boot(struct pool_node *n)
 		rc = boot_site(n);
 	if (rc != 0)
 		pool_fail(p, "cannot boot %s: %s", n->name, err_name(rc));
-	n->booted = n->running = true;
+	n->running = true;
 	world_settle(p->w);
 }
 

@@ -49,7 +49,6 @@ struct pool_node {
 	struct shard_set *shards;
 	struct shard_host host;
 	struct op op;
-	bool booted, opened; /* its member, and its site, have run before */
 	bool running, joins, distant;
 	uint64_t boot_at; /* while it is down; 0: not planned */
 };

@@ -157,7 +157,6 @@ static void erase_quorum_state(struct pool_node *n)
 
 	pool_crash(n, WORLD_CRASH_POWER, 0);
 	sim_disk_load_take(n->quorum_disk, &empty);
-	n->booted = false;
 }
 
 static void restore_image(struct run *r, uint32_t site)

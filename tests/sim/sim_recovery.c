@@ -261,7 +261,6 @@ static void wipe(struct pool_node *n)
 	uint8_t **empty = NULL;
 
 	sim_disk_load_take(n->quorum_disk, &empty);
-	n->booted = false;
 }
 
 static void choose_victims(struct run *r)

@@ -9,6 +9,7 @@
 #include "engine/store/watermark.h"
 #include "proto/quorum.h"
 #include "tests/sim/site_etcd.h"
+#include "tests/sim/quorum_log.h"
 #include "tests/sim/site_sim.h"
 
 /*
@@ -63,20 +64,6 @@ static void nothing_step(struct op *op)
 static const struct member_peer members[SIM_MEMBERS] = {
 	{"a", "tcp:a:7100"}, {"b", "tcp:b:7100"}, {"w", "tcp:w:7100"}};
 
-/* As engine/daemon/node looks at the file: a power failure in the midst of a format leaves it blank, or whole. */
-static bool quorum_is_blank(struct sim_site *x)
-{
-	static const uint8_t zero[BLOCK_BYTES];
-	uint8_t meta[BLOCK_BYTES];
-
-	for (uint32_t i = 0; i < 2; i++) {
-		sim_disk_peek(x->qdisk, QUORUM_META_OFF(i), meta, sizeof(meta));
-		if (memcmp(meta, zero, sizeof(meta)) != 0)
-			return false;
-	}
-	return true;
-}
-
 static void boot_member(struct sim_site *x, struct mailbox *inbox, struct mailbox *engine)
 {
 	const struct member_opts mo = {.name = x->name,
@@ -84,7 +71,7 @@ static void boot_member(struct sim_site *x, struct mailbox *inbox, struct mailbo
 				       .member_count = SIM_MEMBERS,
 				       .listen = x->seat,
 				       .preferred = "w",
-				       .format = quorum_is_blank(x),
+				       .format = quorum_log_is_blank(x->qdisk),
 				       .inbox = inbox,
 				       .engine = engine,
 				       .mutant = x->sim->member_mutant};
