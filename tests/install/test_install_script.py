@@ -115,6 +115,13 @@ def test_an_unrelated_source_may_fail(client):
 
 
 @both_systems
+def test_an_upgrade_after_the_clock_was_set_back(client):
+    client.run("find /var -exec touch --no-dereference --date='+1 hour' {} +")
+    client.run(client.release(2))
+    assert client.installed() == [f"{CLIENT}=2"]
+
+
+@both_systems
 def test_a_damaged_release_is_not_skipped(client):
     install = client.release(2)
     client.write(f"release2/{client.INDEX}", "damaged\n")

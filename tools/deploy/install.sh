@@ -158,6 +158,8 @@ install_with_dnf() {
 	mkdir -p /etc/yum.repos.d
 	printf '[twinshore]\nname=Twinshore\nbaseurl=file://%s\nmetadata_expire=0\nskip_if_unavailable=0\n%s\n' \
 		"$copy" "$trust" >/etc/yum.repos.d/twinshore.repo
+	# In spite of metadata_expire=0, dnf trusts a cache whose date is not in the past, as after a step of the clock.
+	run_dnf --refresh --repo=twinshore makecache
 
 	find_installed $(rpm --query --package --nosignature --queryformat '%{NAME}\n' "$copy"/*.rpm)
 	[ $# != 0 ] || set -- $default
