@@ -78,6 +78,27 @@ def test_retention_follows_a_forced_failover_and_the_failback():
         c.expect_restore("pg", c.content("east"), "east")
 
 
+def test_a_discarded_backup_precedes_those_of_the_new_primary_whatever_its_date():
+    with SteppedClock() as clock, Protected() as c:
+        c.create("8MiB")
+        for site in c.sites:
+            c.add_target(site)
+        c.kill("west")
+        c.wait_state("east", "degraded")
+        c.write("east", volume_data(4 * MIB))
+        clock.set(120)
+        c.back_up("discarded")
+        clock.set(0)
+        c.force_failover("east", "west")
+        for name in "first", "second":
+            c.write("west", volume_data(8192))
+            c.back_up(name, "west")
+        assert c.backups("west") == ["discarded", "first", "second"]
+        c.ctl("west", "backup", "prune", "pg", "--keep", "2")
+        assert c.backups("west") == ["first", "second"]
+        c.expect_restore("pg", c.content("west"))
+
+
 @pytest.mark.full
 def test_retention_follows_the_promotion_of_an_asynchronous_replica():
     with Protected(south="pair") as c:

@@ -175,9 +175,8 @@ static int publish(struct creation *c, struct backup_result *result, struct ts_e
 	point_describe(&p, &c->content.begin, &c->content.labels);
 	COPY(p.restored_from, find_origin(c, p.info.group_id));
 	if (c->existing == NULL)
-		p.order_ns = history_place_point(&c->catalog, &c->snapshots, c->snapshot,
-						 p.info.group_id, (int64_t)c->content.begin.time.v,
-						 wall_s());
+		p.order_ns = history_place_point(&c->catalog, &c->snapshots, c->snapshot, &p,
+						 (int64_t)c->content.begin.time.v, wall_s());
 	p.info.layers = c->base != NULL ? c->base->info.layers + 1 : 1;
 	p.info.stored_bytes = c->layer.stored_bytes;
 	p.info.locked_until_s = lock_deadline(c->catalog.repo);

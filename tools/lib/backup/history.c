@@ -150,8 +150,8 @@ static bool is_later(const struct point *p, const struct site_snapshot *local,
 }
 
 int64_t history_place_point(const struct catalog *c, const struct site_snapshots *list,
-			    const struct site_snapshot *s, const char *group_id, int64_t time_ns,
-			    int64_t now_s)
+			    const struct site_snapshot *s, const struct point *added,
+			    int64_t time_ns, int64_t now_s)
 {
 	int64_t order_ns = time_ns, limit_ns = INT64_MAX;
 
@@ -159,11 +159,14 @@ int64_t history_place_point(const struct catalog *c, const struct site_snapshots
 		const struct point *p = &c->points[i];
 		const struct site_snapshot *local = snapshot_of(list, p);
 
-		if (local != NULL ? local == s : strcmp(p->info.group_id, group_id) != 0)
+		if (local != NULL ? local == s
+				  : strcmp(p->info.group_id, added->info.group_id) != 0)
 			continue;
 		if (p->of_branch)
 			continue;
-		if (is_later(p, local, s, now_s))
+		/* A deposed primary's backup can have both a higher LSN and a later date. */
+		if (is_later(p, local, s, now_s) &&
+		    (local != NULL || !ancestry_discards(&added->ancestry, &p->ancestry)))
 			limit_ns = MIN(limit_ns, p->order_ns - 1);
 		else
 			order_ns = MAX(order_ns, p->order_ns + 1);

@@ -6,6 +6,7 @@
 #include "tools/lib/backup/site.h"
 
 struct catalog;
+struct point;
 
 /* The epoch in a snapshot's labels; 0 if it has none. */
 uint64_t history_epoch_of(const Adm__Object *snapshot);
@@ -19,10 +20,10 @@ MUST_CHECK int history_sort_at_site(struct ts_client *client, const char *group,
 MUST_CHECK int history_load(struct ts_client *client, const char *group,
 			    struct site_snapshots *list, struct ts_error *error);
 
-/* The `order_ns` of a new backup of `s`, which is in `list` and belongs to the group `group_id`. */
+/* The `order_ns` of `added`, a new backup of `s`, which is in `list`. */
 int64_t history_place_point(const struct catalog *c, const struct site_snapshots *list,
-			    const struct site_snapshot *s, const char *group_id, int64_t time_ns,
-			    int64_t now_s);
+			    const struct site_snapshot *s, const struct point *added,
+			    int64_t time_ns, int64_t now_s);
 /* Sort the catalog's points, oldest first. */
 void history_sort_points(struct catalog *c, int64_t now_s);
 
