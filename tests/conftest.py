@@ -25,8 +25,7 @@ DEFAULT = frozenset(default_tests())
 def pytest_configure(config):
     crash_log.create()
     os.environ.update(TS_BUILD=BUILD, PYTHONPATH=f"{ROOT}/tests/process:{ROOT}/tests/process/lib",
-                      no_proxy="127.0.0.1,localhost",
-                      GRPC_ENABLE_FORK_SUPPORT="0", TWINSHORE_CLIENT_CONFIG="")
+                      no_proxy="127.0.0.1,localhost", TWINSHORE_CLIENT_CONFIG="")
     with contextlib.suppress(ValueError):  # xdist does not always use the main thread
         signal.signal(signal.SIGTERM, signal.default_int_handler)
     for step in MARKERS:

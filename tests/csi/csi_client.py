@@ -9,15 +9,14 @@ import subprocess
 import sys
 import tempfile
 
-import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+
+from grpc_channel import Channel
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path += [f"{ROOT}/tests/process/lib", f"{ROOT}/tests/vm"]
 from cluster import Failed, wait_for  # noqa: E402
 from scenes import expect  # noqa: E402
-
-os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"  # its fork handler can hang, and our children only exec
 
 MIB = 1 << 20
 NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
@@ -60,9 +59,9 @@ def methods(*names):
 
 
 class Refused(Failed):
-    def __init__(self, method, error):
-        self.code = error.code().name
-        super().__init__(f"{method}: {self.code}: {error.details()}")
+    def __init__(self, method, answer):
+        self.code = answer.code
+        super().__init__(f"{method}: {self.code}: {answer.details}")
 
 
 class Client:
@@ -73,9 +72,7 @@ class Client:
     def reconnect(self):
         if self.channel:
             self.channel.close()
-        self.channel = grpc.insecure_channel(self.target, [
-            ("grpc.enable_http_proxy", 0), ("grpc.enable_retries", 0), ("grpc.use_local_subchannel_pool", 1),
-            ("grpc.max_reconnect_backoff_ms", 1000)])
+        self.channel = Channel(self.target)
 
     def wait_ready(self):
         wait_for("the driver answers", 120, lambda: self.reconnect() or self.code("Probe") == "OK")
@@ -83,15 +80,14 @@ class Client:
     def begin(self, method, **fields):
         """Start a call. The result is a function that waits for the response, or for a stream's list of them."""
         path, request, response, streams = self.methods[method]
-        codec = (path, request.SerializeToString, response.FromString)
-        start = self.channel.unary_stream(*codec) if streams else self.channel.unary_unary(*codec).future
-        pending = start(request(**fields), timeout=300)
+        pending = self.channel.begin(path, request(**fields).SerializeToString(), streams)
 
         def finish():
-            try:
-                return list(pending) if streams else pending.result()
-            except grpc.RpcError as e:
-                raise Refused(method, e) from None
+            answer = pending()
+            if answer.code != "OK":
+                raise Refused(method, answer)
+            responses = [response.FromString(message) for message in answer.messages]
+            return responses if streams else responses[0]
         return finish
 
     def call(self, method, **fields):

@@ -5,8 +5,7 @@ import multiprocessing
 import os
 import socket
 import subprocess
-
-import grpc
+import sys
 
 from csi_client import MIB, Client
 from csi_driver import Controller, process_status, program, write_config
@@ -23,6 +22,15 @@ def run_program(*arguments):
     return p.returncode, p.stdout + p.stderr
 
 
+def test_the_client_starts_no_threads_in_forked_children():
+    def print_threads():
+        os.write(1, b"%d" % process_status(os.getpid(), "Threads"))
+    with Controller(BUILD, POOL):
+        threads = subprocess.check_output(["true"], preexec_fn=print_threads, timeout=60)
+        expect("a child has one thread before exec", threads == b"1", threads)
+        expect("no test has loaded grpcio", "grpc" not in sys.modules)
+
+
 def test_bad_messages_get_their_status():
     with Controller(BUILD, POOL) as csi:
         for code, path, messages in (
@@ -35,10 +43,10 @@ def test_bad_messages_get_their_status():
                 ("INVALID_ARGUMENT", DELETE, [b"\x0a\x01\xff"]),
                 ("INVALID_ARGUMENT", DELETE, [b"\x0a\x01x" + b"\x12\x00" * MIB]),
                 ("RESOURCE_EXHAUSTED", DELETE, [bytes(5 * MIB)])):
-            answer = csi.channel.stream_unary(path).future(iter(messages), timeout=60)
-            expect(f"{path} gives {code}", answer.code().name == code, (answer.code(), answer.details()))
-        answer = csi.channel.unary_unary(DELETE).future(bytes(1000), compression=grpc.Compression.Gzip)
-        expect("compression is refused", answer.code().name == "UNIMPLEMENTED", answer.details())
+            answer = csi.channel.call(path, messages, timeout=60)
+            expect(f"{path} gives {code}", answer.code == code, answer)
+        answer = csi.channel.call(DELETE, bytes(1000), gzip=True)
+        expect("compression is refused", answer.code == "UNIMPLEMENTED", answer)
         csi.refuses("NOT_FOUND", "ControllerGetVolume", "'100%41 ü\\n'", volume_id="100%41 ü\n")
         for _ in range(5):
             csi.DeleteVolume(volume_id="x", secrets={"large": "x" * 3 * MIB})
@@ -49,6 +57,7 @@ def cancel_calls(target):
 
     Run it in its own process: a channel that is closed while it reconnects can keep the new socket open.
     """
+    import grpc
     with grpc.insecure_channel(target) as channel:
         channel.unary_unary(DELETE)(b"\x0a\x01x", timeout=60)
         for _ in range(100):
@@ -76,7 +85,7 @@ def test_broken_connections_leak_nothing():
 def test_a_slow_call_blocks_only_its_volume():
     with Controller(BUILD, POOL) as csi:
         def blocked():
-            csi.channel.unary_unary(DELETE).future(b"\x0a\x05pg/db", timeout=0.2).exception()
+            csi.channel.call(DELETE, b"\x0a\x05pg/db", timeout=0.2)
             return "in progress for volume pg/db" in csi.log()
         wait_for("a call outlives its deadline, and the next is aborted", 60, blocked)
         csi.DeleteVolume(volume_id="another")
