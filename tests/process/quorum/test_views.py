@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A restarted site takes no decision from the old views that it replays, and access checks fail closed."""
 import os
+import re
 import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -54,6 +55,23 @@ class Views(Checks):
         self.create("later")
         wait_for("no site has the deleted group", 60, lambda: not any(c.group(site) for site in c.sites))
         self.create("pg")
+
+    def returned_without_a_member(self):
+        """West cannot know the version of east, which has been down since before west started."""
+        c = self.c
+        self.ctl("east", "group", "set", "pg", "--async", "south")
+        wait_for("south follows", 60, lambda: [p["state"] for p in c.group("east")["peers"]] == ["streaming"] * 2)
+        self.ctl("east", "switchover", "pg", "--to", "south")
+        wait_for("west follows south", 60, lambda: c.group("west")["primary"] == "south")
+        c.stop("east")
+        self.restart("west")
+        wait_for("west streams", 60, lambda: any(
+            (p["site"], p["state"]) == ("west", "streaming") for p in c.group("south")["peers"]))
+        self.ctl("south", "switchover", "pg", "--to", "west")
+        line = wait_for("west reports the delay", 60, lambda: re.search("cannot return group pg.*\n", c.log("west")))[0]
+        self.check("it names the cause", "east has not been seen" in line, line)
+        c.start("east")
+        wait_for("the quorum has the group again", 60, lambda: "quorum controls" in str(c.ctl("west", "events")))
 
     def log_entries(self, group):
         self.c.ctl("east", "group", "create", group)
@@ -151,7 +169,7 @@ class Views(Checks):
 
 def run(case):
     with Cluster(BUILD, sizes={"east": "512MiB"}, segment="4MiB", timers=BACK_SOON, nbd_tcp=True,
-                 south="distant" if case.startswith(("imported_", "deleted_after_")) else None) as c:
+                 south="distant" if case.startswith(("imported_", "deleted_after_", "returned_")) else None) as c:
         c.create(size="4MiB")
         test = Views(c)
         getattr(test, case)()
@@ -159,6 +177,7 @@ def run(case):
 
 
 @pytest.mark.parametrize("case", ["deleted_groups", "unconfirmed_view", "imported_group", "added_back_during_delete",
-                                  "imported_group_without_its_primary", "deleted_after_a_missed_move"])
+                                  "imported_group_without_its_primary", "deleted_after_a_missed_move",
+                                  "returned_without_a_member"])
 def test_views_agree(case):
     run(case)
