@@ -153,7 +153,8 @@ static int check_silence(struct conductor_request *r, const struct volume *v)
 		return request_fail(
 			r, -ERR_IN_USE,
 			"cannot release %s/%s: its holder %s has been silent for %.1f s, which is less than %s",
-			r->group, r->name, holder.node, (double)silent_ms / 1000,
+			r->group, r->name, holder.node,
+			(double)(silent_ms - silent_ms % 100) / 1000,
 			DURATION_TEXT(a->silent_ms * MS_NS));
 	}
 	return 0;

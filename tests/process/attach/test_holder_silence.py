@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A holder is released for its silence only if it is really silent, and never because of the storage."""
 import contextlib
+import re
 import signal
 import subprocess
 import time
@@ -71,6 +72,17 @@ def test_a_plain_client_is_heard_while_it_is_connected(cluster):
     expect_heard_throughout(c)
     client.close()
     wait_for("it is released", 60, lambda: release(c)[0] == 0)
+
+
+def test_a_refusal_never_shows_the_required_silence(cluster):
+    c = cluster(sites=("east",))
+    c.create_local()
+    hold(c)
+    deadline = time.monotonic() + 120
+    while (result := release(c))[0] != 0:  # without a pause, so that one falls in the last tenth of a second
+        message = result[1]["error"]["message"]
+        assert float(re.search(r"silent for (\S+) s", message)[1]) < REQUIRED_S, message
+        assert time.monotonic() < deadline
 
 
 def test_neither_a_stall_nor_a_failover_counts_as_silence(cluster):
