@@ -99,8 +99,7 @@ static bool is_removal(const struct conductor *c, uint32_t sender, const struct 
 /* This site was, or may have been, accepting writes when another one was promoted. */
 static bool was_rival(const struct group *g, const struct vg_view *mine, const struct vg_view *v)
 {
-	if (g == NULL || mine == NULL || mine->primary != g->c->o.site ||
-	    v->primary == mine->primary)
+	if (g == NULL || mine == NULL || mine->primary != g->c->o.site || v->primary == mine->primary)
 		return false;
 	if (mine->content_generation == v->content_generation)
 		return !vg_is_demoted(mine) && g->floor.cfg <= mine->cfg;
@@ -138,7 +137,7 @@ static void taken_follow(struct conductor *c, struct vg_view v)
 	if (mine != NULL && !uuid_equal(&mine->vg, &v.vg)) {
 		split_brain_namesake(conductor_group(c, &mine->vg), &v);
 		(void)namesake_contest(c, &v); /* if v wins, it is followed when it is told again */
-		return;			       /* another group has its name here */
+		return; /* another group has its name here */
 	}
 	mine = authority_view(c->site.authority, &v.vg);
 	g = conductor_group(c, &v.vg);
