@@ -38,13 +38,17 @@ class Views(Checks):
         self.ctl("east", "snapshot", "create", group, "--name", "s")
         wait_for("west has the snapshot", 60, lambda: "s" in self.c.snapshots("west", group))
 
-    def deleted_after_a_missed_move(self):
-        """West last knew the distant site as the primary, which decides without the quorum."""
+    def move_to_south(self):
         c = self.c
         self.ctl("east", "group", "set", "pg", "--async", "south")
         wait_for("south follows", 60, lambda: [p["state"] for p in c.group("east")["peers"]] == ["streaming"] * 2)
         self.ctl("east", "switchover", "pg", "--to", "south")
         wait_for("west follows south", 60, lambda: c.group("west")["primary"] == "south")
+
+    def deleted_after_a_missed_move(self):
+        """West last knew the distant site as the primary, which decides without the quorum."""
+        c = self.c
+        self.move_to_south()
         c.stop("west")
         self.ctl("south", "switchover", "pg", "--to", "east")
         wait_for("the quorum has the group again", 60, lambda: "quorum controls" in str(c.ctl("east", "events")))
@@ -59,10 +63,7 @@ class Views(Checks):
     def returned_without_a_member(self):
         """West cannot know the version of east, which has been down since before west started."""
         c = self.c
-        self.ctl("east", "group", "set", "pg", "--async", "south")
-        wait_for("south follows", 60, lambda: [p["state"] for p in c.group("east")["peers"]] == ["streaming"] * 2)
-        self.ctl("east", "switchover", "pg", "--to", "south")
-        wait_for("west follows south", 60, lambda: c.group("west")["primary"] == "south")
+        self.move_to_south()
         c.stop("east")
         self.restart("west")
         wait_for("west streams", 60, lambda: any(
