@@ -650,4 +650,9 @@ class Cluster:
         self.do_io(site, *["write -P 99 4M 4M"] * 7)
 
     def checks_clean(self, site):
-        return all(self.run(site, "store", "check", path)[0] == 0 for path in self.store_paths(site))
+        for path in self.store_paths(site):
+            status, report = self.run(site, "store", "check", path)
+            if status != 0:
+                print(f"store check of {path} exited with {status}: {report}")
+                return False
+        return True
