@@ -108,6 +108,7 @@ enum store_mutant {
 	STORE_MUTANT_UNREADABLE_ZEROES, /* a copy gets zeroes for an unreadable block */
 	STORE_MUTANT_PLACEHOLDER_WINS, /* a placeholder replaces a good copy of its block */
 	STORE_MUTANT_AHEAD_SHARED,     /* a deletion reads ahead into pages that other maps share */
+	STORE_MUTANT_STEAL_UNGATED,    /* inner pages are written out while imports change their leaves */
 };
 
 /*

@@ -21,6 +21,8 @@
  *              K9  Each page has a second copy half a segment away, where that place is free (space_pages.c).  These
  *                  are written when all pages of the checkpoint, or of the stealing, have their places: no page
  *                  is taken where one is on its way.  The flush covers them.
+ *              K10 An inner page is written only while imports stand still, and after every page below it.  A clean
+ *                  page therefore describes its whole subtree, and map_share.c may share it.
  * States.      IDLE -> GATE -> PAGES -> ASSIGN -> TWINS -> TABLES -> INDEX -> ROOT -> DRAIN -> FLUSH -> SUPER -> SETTLE -> IDLE;
  *              stealing: IDLE -> STEAL -> IDLE.
  * Ownership.   Roots are malloced and kept between runs (background work, not the data path).
@@ -446,17 +448,21 @@ static int writers_rc(struct checkpoint *cp)
 /* One level, then perhaps the next.  K7 */
 static int step_steal(struct checkpoint *cp)
 {
-	const struct map_cache *c = cp->s->cache;
-	int rc = step_pages(cp);
+	struct store *s = cp->s;
+	int rc = s->capturing && s->imports > 0 ? 1 : step_pages(cp);
 
 	if (rc != 0)
-		return rc;
-	if (cp->level < MAP_DEPTH_MAX && cache_dirty_slots(c) > cache_dirty_limit(c) / 2) {
-		cp->level++;
-		return 0;
+		return rc; /* wait: imports end, or pages */
+	if (cp->level == MAP_DEPTH_MAX ||
+	    cache_dirty_slots(s->cache) <= cache_dirty_limit(s->cache) / 2) {
+		finish(cp, 0);
+		return 1;
 	}
-	finish(cp, 0);
-	return 1;
+	if (s->capturing || SEEDED_BUG(s->opts.mutant, STORE_MUTANT_STEAL_UNGATED))
+		cp->level++;
+	else
+		s->capturing = true; /* K10: first the leaves that imports have changed meanwhile */
+	return 0;
 }
 
 /* Dirty pages of cp->level: 0 when they are on their way or written (stealing: on the disk). */

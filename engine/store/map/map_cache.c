@@ -623,7 +623,13 @@ int cache_write_page(struct map_cache *c, struct cpage *p, struct page_writer *w
 	int rc;
 
 	assert(p->dirty && !p->loading && page_writer_room(w));
-	assert_slow(at == DISK_NONE || space_refs(c->opts.space, at) == 1); /* M6 */
+	if (at != DISK_NONE && space_refs(c->opts.space, at) > 1) { /* M6 */
+		log_error(c->opts.env->log, "store",
+			  "map page at %llu of %s was changed although it is shared",
+			  (unsigned long long)at, c->opts.disk->name);
+		return -ERR_CORRUPT;
+	}
+	assert_slow(at == DISK_NONE || space_refs(c->opts.space, at) == 1);
 	rc = p->level == 0 ? addresses_write(p, w) : 0;
 	if (rc != 0)
 		return rc < 0 ? rc : 0;

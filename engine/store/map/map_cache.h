@@ -195,7 +195,8 @@ void leaf_lock_forget(struct map_cache *c, struct op *op);
 
 /* --- write-out, by checkpoint.c --- */
 struct cpage *cache_dirty_first(struct map_cache *c, uint32_t level);
-/* Give p its place under c->seq and put it into w; an empty page is dropped instead.  0; -ERR_FULL.
+/* Give p its place under c->seq and put it into w; an empty page is dropped instead.  0; -ERR_FULL;
+ * -ERR_CORRUPT if another map has the page too, which the write would damage.
  * A leaf stays dirty if its address page had to be written first.
  * Only with room in w; p is pinned until cache_written. */
 MUST_CHECK int cache_write_page(struct map_cache *c, struct cpage *p, struct page_writer *w);

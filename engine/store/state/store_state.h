@@ -148,7 +148,7 @@ struct store {
 	struct index_loans index_loans;
 	uint64_t recovery_read_bytes;
 
-	/* Imports change maps only while no checkpoint is being captured. */
+	/* Imports change maps only while no checkpoint is being captured, and no inner page stolen. */
 	bool capturing;
 	uint32_t imports;	  /* between their first and last change */
 	struct list import_queue; /* import_job.link: waiting for the capture to end */

@@ -26,6 +26,10 @@ class Pair(Sites):
             file.write(volume_data(size, self.random))
         self.do_io("east", f"write -s {source} {offset} {size}", volume=volume)
 
+    def scatter(self, volume, blocks):
+        self.do_io("east", *(f"write -P {self.random.randrange(1, 256)} {block * 4096} 4k" for block in blocks),
+                   volume=volume)
+
     def create_image(self):
         self.create_local(f"{IMAGE_MIB}MiB")
         self.write("pg/db", 0, IMAGE_MIB * MIB)
@@ -145,21 +149,32 @@ def test_hundreds_of_clones_share_their_maps():
 
 
 def test_clones_of_a_sparse_terabyte_share_their_inner_pages():
-    def scatter(volume, blocks):
-        c.do_io("east", *(f"write -P {c.random.randrange(1, 256)} {block * 4096} 4k" for block in blocks),
-                volume=volume)
     with Pair() as c:
         c.create_local("1TiB")
         image = c.random.sample(range(1 << 28), 200)
-        scatter("pg/db", image)
+        c.scatter("pg/db", image)
         c.write("pg/db", 0, 2 * MIB)
         c.snapshot("east", "image")
         for i in range(20):
             c.ctl("east", "volume", "clone", "pg/db@image", f"pg/c{i}")
-            scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 5) + c.random.sample(image, 3))
+            c.scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 5) + c.random.sample(image, 3))
         for i in range(4):
             c.snapshot("east", f"s{i}")
-            scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 5) + c.random.sample(image, 3))
+            c.scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 5) + c.random.sample(image, 3))
+        c.outrun()
+        c.replicate()
+        c.expect_equal_space()
+
+
+def test_sparse_clones_with_many_blocks_of_their_own_keep_their_maps():
+    """Their new pages exceed the cache's dirty limit again and again, while the others are being shared."""
+    with Pair() as c:
+        c.create_local("1TiB")
+        c.scatter("pg/db", c.random.sample(range(1 << 28), 200))
+        c.snapshot("east", "image")
+        for i in range(16):
+            c.ctl("east", "volume", "clone", "pg/db@image", f"pg/c{i}")
+            c.scatter(f"pg/c{i}", c.random.sample(range(1 << 28), 128))
         c.outrun()
         c.replicate()
         c.expect_equal_space()

@@ -351,6 +351,27 @@ START_TEST(rebuilt_tree_shares_the_inner_pages_below_which_nothing_differs)
 }
 END_TEST
 
+START_TEST(shared_page_is_never_written)
+{
+	struct cpage *root;
+	uint64_t crc;
+
+	trees_open(8);
+	ck_assert_int_eq(tree_put(&trees[0], 12, 1, 0), 1);
+	tree_share(&trees[0], &trees[1]);
+	root = trees[0].m->root_page;
+	crc = trees[0].m->root.crc;
+	cpage_set_dirty(root);
+	ck_assert_int_eq(cache_write_page(b.c, root, &b.w), -ERR_CORRUPT);
+	ck_assert(page_writer_idle(&b.w) && trees[0].m->root.crc == crc);
+	cache_forget_map(b.c, trees[0].m);
+	check_counts();
+	check_content(&trees[0]);
+	check_content(&trees[1]);
+	trees_close();
+}
+END_TEST
+
 /* Everything that can happen to trees, in random order; counts are compared at every write-out. */
 static void random_trees(uint64_t seed, uint32_t steps)
 {
@@ -448,6 +469,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(
 		c, chunk_whose_other_reference_went_is_not_written_in_place_before_that_is_durable);
 	tcase_add_loop_test(c, rebuilt_tree_shares_the_inner_pages_below_which_nothing_differs, 0, 3);
+	tcase_add_test(c, shared_page_is_never_written);
 	tcase_add_test(c, random_trees_equal_their_models_and_counts_are_exact);
 	tcase_add_test(c, full_store_refuses_and_leaves_everything_as_it_was);
 	suite_add_tcase(suite, c);
