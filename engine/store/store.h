@@ -109,6 +109,7 @@ enum store_mutant {
 	STORE_MUTANT_PLACEHOLDER_WINS, /* a placeholder replaces a good copy of its block */
 	STORE_MUTANT_AHEAD_SHARED,     /* a deletion reads ahead into pages that other maps share */
 	STORE_MUTANT_STEAL_UNGATED,    /* inner pages are written out while imports change their leaves */
+	STORE_MUTANT_GROWTH_UNGATED,   /* an import adds a level to a map that is being captured */
 };
 
 /*

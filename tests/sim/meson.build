@@ -14,8 +14,8 @@ sim_store = executable('sim_store', 'store_sim.c', 'store_sim_ops.c', 'store_sim
                        dependencies: [store_dep, testlib_dep], include_directories: root_inc)
 sim_sparse = executable('sim_sparse', 'sim_sparse.c', 'runner.c', dependencies: [store_dep, testlib_dep],
                         include_directories: root_inc)
-test('sim-sparse', sim_sparse, args: ['--seeds', '1..12', '--twice', '1'], suite: 'sim', timeout: 240)
-test('sim-sparse-2', sim_sparse, args: ['--seeds', '13..200'], suite: ['sim', 'full'], timeout: 600)
+test('sim-sparse', sim_sparse, args: ['--seeds', '1..20', '--twice', '1'], suite: 'sim', timeout: 240)
+test('sim-sparse-2', sim_sparse, args: ['--seeds', '21..200'], suite: ['sim', 'full'], timeout: 600)
 simsite = static_library('ts_simsite', 'site_world.c', 'site_faults.c', 'site_check.c', 'site_mutants.c', 'site_past.c',
                          'site_disk.c', 'site_etcd.c', 'site_force.c', 'site_members.c', 'site_rot.c', 'site_third.c', 'site_verify.c', 'pool_world.c',
                          '../unit/etcd/fake_etcd.c', link_with: simlib,

@@ -4,8 +4,9 @@
  *
  * The volumes are clones of one image, each with changes of its own.  Nearly every block has a leaf
  * and an inner page to itself, so the imports share pages at every level of the maps, while the store
- * keeps writing dirty pages out.  A resync is a full copy or a comparison, and ends in a switch, a
- * discard or a power failure.  Then the offline check must pass, and each block must read back.
+ * keeps writing dirty pages out and saving the progress.  A resync is a full copy or a comparison,
+ * and ends in a switch, a discard or a power failure.  Then the offline check must pass, and each
+ * block must read back.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@
 #include "engine/base/vformat.h"
 #include "engine/store/check.h"
 #include "engine/store/replica.h"
+#include "engine/store/stage_progress.h"
 #include "engine/store/store.h"
 #include "tests/sim/runner.h"
 #include "tests/sim/sim_disk.h"
@@ -23,21 +25,28 @@
 #define DISK_BYTES (256ull << 20)
 #define GROUPS 2u
 #define VOLUMES 5u
-#define SPOTS 400u /* the offsets at which a volume can have data */
+#define SPOTS 400u    /* the offsets at which a volume can have data */
+#define LOW_SPOTS 20u /* at powers of two, so that a map grows level by level */
 #define IN_FLIGHT_MAX 24u
+#define BIT_SAVE (1u << IN_FLIGHT_MAX)
+#define VERSION_UNKNOWN 0xff
+#define SAVE_STEPS 16u
 #define RESYNCS 5u
 #define PATIENCE_NS (300 * SEC_NS)
 
-enum kind { COPIES, COMPARISONS, DISCARDS, POWER_FAILURES, KINDS };
+enum kind { COPIES, COMPARISONS, DISCARDS, SAVES, POWER_FAILURES, KINDS };
 
 static struct runner_kind kinds[KINDS] = {
 	[COPIES] = {"full copies", 0, true},
 	[COMPARISONS] = {"comparisons", 0, true},
 	[DISCARDS] = {"discarded resyncs", 0, true},
+	[SAVES] = {"saves of the progress", 0, true},
 	[POWER_FAILURES] = {"power failures", 0, true},
 };
 
-static const char *const mutants[] = {"none", "steal-ungated", NULL};
+static const char *const mutants[] = {"none", "steal-ungated", "growth-ungated", NULL};
+static const uint32_t mutant_values[] = {STORE_MUTANT_NONE, STORE_MUTANT_STEAL_UNGATED,
+					 STORE_MUTANT_GROWTH_UNGATED};
 
 /* Equal versions at a spot are equal data, and 0 is a hole. */
 struct content {
@@ -49,7 +58,7 @@ struct run {
 	uint32_t crcs[IN_FLIGHT_MAX];
 	struct replica_import imports[IN_FLIGHT_MAX];
 	struct op op;
-	struct completion done;
+	struct completion done; /* of anything but an import */
 	struct world *w;
 	struct world_node *node;
 	struct env *env;
@@ -166,18 +175,34 @@ static void import(struct run *r, struct replica *staging, uint32_t volume, uint
 	replica_stage_import(staging, &r->imports[i]);
 }
 
+/* The next imports arrive after so many steps of this checkpoint. */
+static void progress_save(struct run *r, struct replica *staging, uint32_t steps)
+{
+	if ((r->op.waits & BIT_SAVE) != 0)
+		return;
+	completion_arm(&r->done, &r->op, BIT_SAVE);
+	replica_stage_progress_save(staging, &r->done);
+	kinds[SAVES].count++;
+	for (; steps > 0 && r->op.waits != 0; steps--) {
+		world_settle(r->w);
+		world_step(r->w);
+	}
+}
+
 /* The volumes come one after another, or side by side, so that a donor is still being written. */
 static void imports_run(struct run *r, struct replica *staging, const struct content *from,
 			const struct content *to, bool over)
 {
 	uint32_t in_flight = 2 + draw(r, IN_FLIGHT_MAX - 1);
-	bool side_by_side = draw(r, 2) == 0;
+	bool side_by_side = draw(r, 2) == 0, saves = draw(r, 2) == 0;
 
 	memset(r->imports, 0, sizeof(r->imports));
 	for (uint32_t n = 0; n < VOLUMES * SPOTS && drain(r, in_flight - 1, "an import"); n++) {
 		uint32_t v = side_by_side ? n % VOLUMES : n / SPOTS;
 		uint32_t spot = side_by_side ? n / VOLUMES : n % SPOTS;
 
+		if (saves && draw(r, spot < LOW_SPOTS ? 6 : 150) == 0)
+			progress_save(r, staging, draw(r, SAVE_STEPS));
 		if (from->versions[v][spot] != to->versions[v][spot])
 			import(r, staging, v, spot, to->versions[v][spot], over);
 	}
@@ -185,23 +210,53 @@ static void imports_run(struct run *r, struct replica *staging, const struct con
 		imports_check(r);
 }
 
-static void resync(struct run *r, uint32_t group)
+/* Returns NULL after a violation. */
+static struct replica *stage_begin(struct run *r, uint32_t group, bool from_own)
 {
-	static const struct content empty;
 	struct uuid uuid = group_uuid(group);
-	bool compares = replica_find(r->store, &uuid) != NULL && draw(r, 2) == 0;
 	struct replica_stage_spec spec = {
-		.from_own = compares, .volumes = r->volumes[group], .volume_count = VOLUMES};
+		.from_own = from_own, .volumes = r->volumes[group], .volume_count = VOLUMES};
 	struct replica *staging;
-	struct content next;
 
 	replica_stage_begin(r->store, &uuid, group == 0 ? "g0" : "g1", &spec, &staging,
 			    arm(r, &r->done));
-	if (!succeeds(r, &r->done, "replica_stage_begin"))
+	return succeeds(r, &r->done, "replica_stage_begin") ? staging : NULL;
+}
+
+/* Random resyncs seldom hit the moment: a map of one leaf grows during a checkpoint. */
+static void grow_at_step(struct run *r, uint32_t step)
+{
+	struct replica *staging = stage_begin(r, 0, false);
+
+	if (staging == NULL)
+		return;
+	import(r, staging, 0, SPOTS - 1, 1, false); /* the last import may share it */
+	for (uint32_t n = 20 + draw(r, 40); n > 0 && drain(r, 0, "an import"); n--)
+		import(r, staging, 0, draw(r, SPOTS), 1, false);
+	if (drain(r, 0, "an import"))
+		import(r, staging, 1, 0, 2, false);
+	if (!drain(r, 0, "an import"))
+		return;
+	progress_save(r, staging, step);
+	import(r, staging, 1, SPOTS - 1, (uint8_t)(1 + draw(r, 2)), false);
+	(void)succeeds(r, &r->done, "replica_stage_progress_save");
+}
+
+static void resync(struct run *r, uint32_t group)
+{
+	struct uuid uuid = group_uuid(group);
+	bool compares = replica_find(r->store, &uuid) != NULL && draw(r, 2) == 0;
+	struct content from = compares ? r->stored[group] : (struct content){0}, next;
+	struct replica *staging;
+
+	if (compares && replica_staging(r->store, &uuid) != NULL)
+		memset(&from, VERSION_UNKNOWN, sizeof(from)); /* it resumes an interrupted one */
+	staging = stage_begin(r, group, compares);
+	if (staging == NULL)
 		return;
 	content_choose(r, &next);
 	r->disk->faults.stop_nth = draw(r, 5) == 0 ? 1 + draw(r, 3000) : 0;
-	imports_run(r, staging, compares ? &r->stored[group] : &empty, &next, compares);
+	imports_run(r, staging, &from, &next, compares);
 	r->disk->faults.stop_nth = 0;
 	if (!is_running(r))
 		return;
@@ -287,10 +342,12 @@ static void restart_and_check(struct run *r)
 
 static void volumes_choose(struct run *r)
 {
-	uint64_t bytes = 1ull << (32 + draw(r, 11)), stride = bytes / BLOCK_BYTES / SPOTS;
+	uint64_t bytes = 1ull << (32 + draw(r, 15)), stride = bytes / BLOCK_BYTES / (SPOTS + 1);
 
 	for (uint32_t i = 0; i < SPOTS; i++) {
-		r->spots[i] = i * stride + prng_below(&r->prng, stride);
+		r->spots[i] = (i + 1) * stride + prng_below(&r->prng, stride);
+		if (i < LOW_SPOTS && 256ull << i < stride)
+			r->spots[i] = 256ull << i;
 		r->in_image[i] = draw(r, 2) == 0;
 	}
 	for (uint32_t group = 0; group < GROUPS; group++)
@@ -312,6 +369,8 @@ static void play(struct run *r)
 	if (!succeeds(r, &r->done, "store_format") || !store_start(r))
 		return;
 	volumes_choose(r);
+	for (uint32_t step = 0; step < SAVE_STEPS && is_running(r); step++)
+		grow_at_step(r, step);
 	for (uint32_t left = RESYNCS; left > 0 && !r->result->failed; left--) {
 		resync(r, draw(r, GROUPS));
 		if (!r->result->failed && (r->disk->faults.stopped || left == 1 || draw(r, 2) == 0))
@@ -336,8 +395,9 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	prng_init(&r->prng, seed, 50);
 	r->disk->slow = draw(r, 4) == 0 ? 20 : 1;
 	r->opts = (struct store_opts){.memory_bytes = 4ull << (20 + draw(r, 5)),
+				      .keep_staging = draw(r, 2) == 0,
 				      .short_steps = seed % 2 == 1,
-				      .mutant = opts->mutant != 0 ? STORE_MUTANT_STEAL_UNGATED : 0};
+				      .mutant = mutant_values[opts->mutant]};
 	play(r);
 	ret->hash = r->w->hash;
 	ret->sim_ns = r->w->now;

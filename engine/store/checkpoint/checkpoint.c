@@ -279,8 +279,7 @@ static int step_levels(struct checkpoint *cp)
 	if (page_writer_idle(&cp->writer))
 		return 0;
 	page_writer_push(&cp->writer);
-	cp->level = 0;
-	return 1; /* wait: pages; a resize may make more */
+	return 1; /* wait: pages */
 }
 
 static int breathe(struct checkpoint *cp)
@@ -502,6 +501,7 @@ static int step_pages(struct checkpoint *cp)
 
 static int capture_roots(struct checkpoint *cp)
 {
+	assert(cp->s->cache->dirty_count == 0); /* K3 */
 	snapshots_run_marks(cp->s);
 	replica_stages_share(cp->s);
 	return root_cache_capture(&cp->cache, cp->s);

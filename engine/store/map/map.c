@@ -26,7 +26,6 @@
 #include "engine/store/store.h"
 
 static struct disk_inner *inner_of(const struct cpage *p);
-static bool map_covers(const struct map *m, uint64_t leaf_no);
 static int map_grow(struct map *m);
 
 int map_create(struct map_cache *c, const struct volume_root *root, struct map **ret_map)
@@ -564,7 +563,7 @@ static struct disk_inner *inner_of(const struct cpage *p)
 	return (struct disk_inner *)(void *)p->image;
 }
 
-static bool map_covers(const struct map *m, uint64_t leaf_no)
+bool map_covers(const struct map *m, uint64_t leaf_no)
 {
 	return leaf_no >> (m->depth * MAP_FAN_SHIFT) == 0;
 }

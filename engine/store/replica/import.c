@@ -6,7 +6,7 @@
  *                  by valid and zero mask, under the leaf's lock (QUORUM J8).  What is streamed and not
  *                  yet folded is in the index, which readers ask first and which fold lays on top.
  *              I2  Nothing is written that does not have the checksum the source told, except a placeholder.
- *              I3  A change of space and leaf starts only while no checkpoint is being captured, and a
+ *              I3  A change of space, leaf or depth starts only while no checkpoint is being captured, and a
  *                  capture waits for those that have started (store.imports).  One that changes counts
  *                  of references waits until the captured checkpoint is durable, too.
  *              I4  The tree may have been pinned by a snapshot meanwhile, so the leaf is made private after
@@ -305,6 +305,8 @@ static int leaf_step(struct replica_import *im)
 		if (m == NULL || replica_is_deleted(im->r) ||
 		    replica_slot_was_reused(im->r, im->volume))
 			return -ERR_NOT_FOUND;
+		if (store_growth_is_gated(s, m, im->block / LEAF_BLOCKS))
+			return gate_wait(private_of(im)); /* I3 */
 		if (rc == 0)
 			rc = store_leaf_edit(s, m, im->block / LEAF_BLOCKS, &j->leaf);
 		if (rc == -ERR_AGAIN) {

@@ -132,8 +132,11 @@ static int leaf_pin(struct import_share *sh, struct map *m, bool edit, struct le
 
 static int leaves_lock(struct import_share *sh)
 {
-	int rc = sh->own == NULL ? leaf_pin(sh, own_map(sh), true, &sh->own) : 0;
+	int rc;
 
+	if (store_growth_is_gated(sh->im->r->s, own_map(sh), sh->im->block / LEAF_BLOCKS))
+		return SHARE_GATED;
+	rc = sh->own == NULL ? leaf_pin(sh, own_map(sh), true, &sh->own) : 0;
 	if (rc != 0)
 		return rc;
 	if (sh->own->page.locked || sh->theirs->page.locked) {

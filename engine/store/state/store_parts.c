@@ -82,6 +82,12 @@ bool store_pages_are_due(const struct store *s)
 	       space_wants_checkpoint(s->space);
 }
 
+bool store_growth_is_gated(const struct store *s, const struct map *m, uint64_t leaf_no)
+{
+	return s->capturing && !map_covers(m, leaf_no) &&
+	       !SEEDED_BUG(s->opts.mutant, STORE_MUTANT_GROWTH_UNGATED);
+}
+
 int store_leaf_edit(struct store *s, struct map *m, uint64_t leaf_no, struct leaf **ret)
 {
 	int rc = cache_dirty_slots(s->cache) > cache_dirty_limit(s->cache) / 2 * 3

@@ -162,6 +162,8 @@ struct store {
 bool store_gives_back(const struct store *s);
 /* The background worker should write dirty pages out, or make a checkpoint. */
 bool store_pages_are_due(const struct store *s);
+/* Whether an edit of this leaf must wait: a capture that missed the new root would record an empty tree. */
+bool store_growth_is_gated(const struct store *s, const struct map *m, uint64_t leaf_no);
 /* map_leaf_edit outside the worker.  Also -ERR_NOMEM while the worker has to catch up. */
 MUST_CHECK int store_leaf_edit(struct store *s, struct map *m, uint64_t leaf_no, struct leaf **ret);
 struct replica_entry *store_entry(struct store *s, const struct replica *r); /* NULL: not in it */
