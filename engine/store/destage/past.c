@@ -285,12 +285,15 @@ static bool choose(struct past *p)
 
 /* --- turns --- */
 
-bool past_wants_turn(const struct past *p)
+bool past_wants_turn(struct past *p)
 {
-	return p->turn == NULL && p->op.waits == 0 &&
-	       (p->phase == PAST_BEGIN ||
-		(p->phase == PAST_FOLD && p->item_at < p->window.count)) &&
-	       past_why_not(p) == 0;
+	if (p->turn != NULL || p->op.waits != 0 ||
+	    (p->phase != PAST_BEGIN && (p->phase != PAST_FOLD || p->item_at >= p->window.count)))
+		return false;
+	if (past_why_not(p) == 0)
+		return true;
+	op_wake(&p->op); /* it gets no turn, so it must give up: nothing else may wake it */
+	return false;
 }
 
 static int tree_share(struct past *p, const struct volume_root *root)

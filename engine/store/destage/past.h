@@ -17,7 +17,7 @@ void past_close(struct past **p);
 bool past_is_idle(struct past *p, struct op *op);
 
 /* For the worker (fold.c): one bounded piece of work, when nothing else of it runs. */
-bool past_wants_turn(const struct past *p);
+bool past_wants_turn(struct past *p);
 void past_turn(struct past *p, struct fold_batch *batch, struct completion *done);
 
 #endif
