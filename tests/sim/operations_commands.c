@@ -142,11 +142,10 @@ static void change_volume(struct ops *o)
 		   "a volume command");
 }
 
-void ops_group_delete(struct ops *o, const char *name)
+static void group_delete_at(struct ops *o, uint32_t where, const char *name)
 {
 	struct conductor_request q = request_of(REQUEST_GROUP_DELETE, "");
 	uint64_t end = o->sim.w->now + OPS_PATIENCE_NS;
-	uint32_t where = ops_primary(o, name) == &o->sim.sites[0] ? 0 : 1;
 	int rc;
 
 	SET_NAME(q.group, name);
@@ -160,6 +159,22 @@ void ops_group_delete(struct ops *o, const char *name)
 	}
 	o->repeated = false;
 	ops_expect(o, rc == -ERR_NOT_FOUND ? 0 : rc, "group delete");
+}
+
+void ops_group_delete(struct ops *o, const char *name)
+{
+	group_delete_at(o, ops_primary(o, name) == &o->sim.sites[0] ? 0 : 1, name);
+}
+
+/* A limit of RULES.md: two stops have left its primary in a later epoch without a replica. */
+static bool was_never_opened(const struct sim_site *x, const char *name)
+{
+	const struct vg_view *v =
+		x->site != NULL ? authority_view_by_name(site_authority(x->site), name) : NULL;
+
+	return v != NULL && v->epoch > 1 && vg_isr_count(v) == 1 &&
+	       v->primary == (uint32_t)(x - x->sim->sites) + 1 &&
+	       replica_find(site_store(x->site), &v->vg) == NULL;
 }
 
 static void change_side_group(struct ops *o)
@@ -190,6 +205,11 @@ static void change_side_group(struct ops *o)
 	}
 	snprintf(base != NULL ? snapshot_args(&q)->clone : q.group, sizeof(q.group), "%s", m->name);
 	rc = ops_ask(o, where, &q, base != NULL ? 0 : -ERR_EXISTS);
+	if (rc == -ERR_TIMEOUT && base == NULL && was_never_opened(&o->sim.sites[where], m->name)) {
+		group_delete_at(o, where, m->name);
+		m->exists = false;
+		return;
+	}
 	if (rc == -ERR_EXISTS && o->attempts > 1) { /* the clone was interrupted by a failover */
 		ops_group_delete(o, m->name);
 		m->exists = false;

@@ -42,6 +42,16 @@ static bool is_known_replaced(const struct group *g, uint32_t site)
 	       vg_is_replaced(&g->view, site, &peer.store);
 }
 
+/* This site is the primary, but has stopped before it created the replica, and may not claim again. */
+static bool was_never_opened(const struct group *g)
+{
+	const struct conductor *c = g->c;
+
+	return g->view.primary == c->o.site && g->view.epoch > 1 && vg_isr_count(&g->view) == 1 &&
+	       !vg_is_primary(&g->view, c->o.site, c->incarnation) && !c->store_failed &&
+	       replica_find(c->store, &g->uuid) == NULL;
+}
+
 static bool quorum_reaches(const struct conductor *c, uint32_t site)
 {
 	const struct authority_status *quorum = authority_status(c->site.authority);
@@ -134,7 +144,7 @@ bool lost_group_is_unserved(const struct group *g)
 		return true;
 	if (has_data_here(g))
 		return false;
-	return is_known_replaced(g, primary) ||
+	return is_known_replaced(g, primary) || was_never_opened(g) ||
 	       (primary != self && is_known_replaced(g, self) && !is_reachable(g, primary));
 }
 
