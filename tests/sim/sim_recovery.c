@@ -21,6 +21,7 @@
 #include "engine/quorum/member/member_state.h"
 #include "engine/quorum/rules/membership.h"
 #include "engine/quorum/rules/recovery.h"
+#include "engine/shard/state/group.h"
 #include "tests/sim/client.h"
 #include "tests/sim/pool_world.h"
 #include "tests/sim/runner.h"
@@ -54,7 +55,7 @@ struct run {
 	struct tracked groups[GROUPS];
 	struct uuid clusters[GENERATIONS];
 	uint32_t fenced; /* a bit for each node */
-	bool consent, disturbed;
+	bool consent, disturbed, interrupted;
 	bool force; /* a majority may have survived */
 };
 
@@ -202,9 +203,27 @@ static bool is_registered(struct run *r, const struct tracked *g)
 	return false;
 }
 
+/* R20 needs consent if a power failure has left a site with a floor above its view. */
+static bool has_forgotten_view(struct run *r, const struct tracked *g)
+{
+	FOR_EACH_NODE(n, r) {
+		struct conductor *c = pool_conductor(n);
+		const struct group *own = c != NULL ? conductor_group(c, &g->view.vg) : NULL;
+
+		if (own != NULL && own->known.view_seen && own->floor.cfg > own->view.cfg)
+			return true;
+	}
+	return false;
+}
+
 static bool has_resumed(struct run *r, const struct tracked *g)
 {
 	return !g->must_resume || is_registered(r, g);
+}
+
+static bool has_resumed_unasked(struct run *r, const struct tracked *g)
+{
+	return has_resumed(r, g) || (r->interrupted && has_forgotten_view(r, g));
 }
 
 static bool is_whole(struct run *r, const struct tracked *g)
@@ -348,6 +367,7 @@ static void interrupt(struct run *r, struct pool_node *at)
 		return;
 	world_run_for(r->pool.w, draw(r, draw(r, 2) ? 3000 : 600000) * UINT64_C(1000));
 	pool_crash(draw(r, 2) ? at : any_survivor(r), WORLD_CRASH_POWER, SEC_NS);
+	r->interrupted = true;
 	kinds[INTERRUPTED].count++;
 }
 
@@ -413,7 +433,7 @@ static void play_round(struct run *r)
 	FOR_EACH_GROUP(g, r)
 		before[g - r->groups] = g->view;
 	lose_quorum(r);
-	r->consent = false;
+	r->consent = r->interrupted = false;
 	FOR_EACH_GROUP(g, r)
 		g->known_cfg = newest_cfg(r, g);
 	recover(r, true);
@@ -424,7 +444,7 @@ static void play_round(struct run *r)
 	FOR_EACH_GROUP(g, r)
 		g->must_resume = !r->disturbed && surviving_copies(r, &before[g - r->groups]) ==
 							  g->view.config.copies;
-	await(r, has_resumed, "does not resume although all its sites have survived");
+	await(r, has_resumed_unasked, "does not resume although all its sites have survived");
 	pass(r, 3000);
 	FOR_EACH_GROUP(g, r) {
 		kinds[is_registered(r, g) ? RESUMED : WAITED].count++;
