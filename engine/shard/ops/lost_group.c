@@ -42,7 +42,7 @@ static bool is_known_replaced(const struct group *g, uint32_t site)
 	       vg_is_replaced(&g->view, site, &peer.store);
 }
 
-/* This site is the primary, but has stopped before it created the replica, and may not claim again. */
+/* We are the primary without a replica, and may not claim.  An old image of the store looks the same. */
 static bool was_never_opened(const struct group *g)
 {
 	const struct conductor *c = g->c;

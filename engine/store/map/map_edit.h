@@ -19,7 +19,7 @@ bool map_is_quiet(const struct map *m); /* no load in flight */
 
 /* The leaf, pinned, made if it is a hole.  -ERR_AGAIN: load it first; -ERR_NOMEM: all pinned. */
 MUST_CHECK int map_leaf_edit(struct map *m, uint64_t leaf_no, struct leaf **ret_leaf);
-/* If not, map_leaf_edit gives the tree a new root, which is dirty and has no address. */
+/* Whether the tree is deep enough for the leaf.  If not, map_leaf_edit gives it a new, dirty root. */
 bool map_covers(const struct map *m, uint64_t leaf_no);
 /*
  * Before the first change: pages of its path that other trees have, too, are copied, so that this tree
