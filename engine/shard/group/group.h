@@ -28,10 +28,15 @@ struct snapshot_name_spec {
 
 #define PROPOSED_STORES_MAX 256u
 
+struct proposed_store {
+	struct uuid store;
+	uint32_t groups; /* that the store was expected to have, including the new one */
+};
+
 /* One entry for each replica of the groups that are proposed but have no view yet. */
 struct proposed_stores {
 	uint32_t count;
-	struct uuid stores[PROPOSED_STORES_MAX];
+	struct proposed_store stores[PROPOSED_STORES_MAX];
 };
 
 #define REQUEST_AGAIN_MS 80u /* R8 */
@@ -192,6 +197,9 @@ void routes_told(struct conductor *c, const struct link_msg *m);
 /* The store of `site` for a new replica: that of `near` (may be NULL), or the emptiest.  Nil: unknown. */
 struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct group *near,
 			       const struct proposed_stores *proposed /* may be NULL */);
+/* The groups of that store of `site`, including the proposed ones; 0 if it is not connected. */
+uint32_t route_store_groups(struct conductor *c, uint32_t site, const struct uuid *store,
+			    const struct proposed_stores *proposed);
 /* Either site has just started, and some stores of `site` have not reported their space yet. */
 bool route_awaits_offers(struct conductor *c, uint32_t site);
 

@@ -12,8 +12,10 @@
  */
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/group/features.h"
+#include "engine/shard/group/store_choice.h"
 #include "engine/shard/state/move_record.h"
 #include "engine/store/admission.h"
 
@@ -266,41 +268,65 @@ bool route_awaits_offers(struct conductor *c, uint32_t site)
 	return s->shard_count == 0;
 }
 
-/* A shard's own count lags behind the views that name its store. */
-static uint32_t groups_at(const struct conductor *c, const struct conductor_peer *p,
-			  const struct uuid *store)
+/* Nil if the link is down. */
+static struct uuid store_of(const struct conductor *c, const struct conductor_peer *p)
 {
-	uint32_t named = conductor_groups_at(c, p->site, store);
+	struct repl_peer_status ps;
 
-	return named > p->group_count ? named : p->group_count;
+	if (!p->up || p->gone || repl_peer_status(c->repl, p->link, &ps) < 0)
+		return (struct uuid){{0}};
+	return ps.store;
+}
+
+static struct store_candidate candidate_of(const struct conductor *c,
+					   const struct conductor_peer *p,
+					   const struct proposed_stores *proposed)
+{
+	struct uuid store = store_of(c, p);
+	struct store_candidate candidate = {.writable_bytes = p->offered_bytes,
+					    .reported = p->group_count};
+
+	if (uuid_is_nil(&store))
+		return (struct store_candidate){0};
+	candidate.named = conductor_groups_at(c, p->site, &store);
+	for (uint32_t i = 0; proposed != NULL && i < proposed->count; i++) {
+		if (!uuid_equal(&proposed->stores[i].store, &store))
+			continue;
+		candidate.proposed++;
+		candidate.expected =
+			(uint32_t)max_u64(candidate.expected, proposed->stores[i].groups);
+	}
+	return candidate;
+}
+
+uint32_t route_store_groups(struct conductor *c, uint32_t site, const struct uuid *store,
+			    const struct proposed_stores *proposed)
+{
+	const struct peer_site *s = conductor_peer(c, site);
+
+	for (uint32_t i = 0; s != NULL && c->repl != NULL && i < s->link_count; i++) {
+		struct uuid linked = store_of(c, &s->links[i]);
+
+		if (uuid_equal(&linked, store)) {
+			struct store_candidate candidate = candidate_of(c, &s->links[i], proposed);
+
+			return store_candidate_groups(&candidate);
+		}
+	}
+	return 0;
 }
 
 static uint32_t emptiest_link(const struct conductor *c, const struct peer_site *s,
 			      const struct proposed_stores *proposed)
 {
-	uint32_t link = repl_link(s->site, SHARD_NONE);
-	uint64_t most = 0;
+	struct store_candidate candidates[SHARDS_MAX];
+	int chosen;
 
-	for (const struct conductor_peer *p = s->links; p < s->links + s->link_count; p++) {
-		struct repl_peer_status ps;
-		uint32_t count;
-		uint64_t space;
-
-		if (!p->up || p->gone || repl_peer_status(c->repl, p->link, &ps) < 0)
-			continue;
-		count = groups_at(c, p, &ps.store);
-		for (uint32_t i = 0; proposed != NULL && i < proposed->count; i++)
-			count += uuid_equal(&proposed->stores[i], &ps.store);
-		space = shard_space_per_group(p->offered_bytes, count);
-		if (count >= conductor_group_limit(c))
-			space = space !=
-				0; /* only if all are full, so that the request is refused */
-		if (space > most) {
-			most = space;
-			link = p->link;
-		}
-	}
-	return link;
+	for (uint32_t i = 0; i < s->link_count; i++)
+		candidates[i] = candidate_of(c, &s->links[i], proposed);
+	chosen = store_candidate_choose(candidates, s->link_count, conductor_group_limit(c),
+					c->o.site + c->o.shard);
+	return chosen >= 0 ? s->links[chosen].link : repl_link(s->site, SHARD_NONE);
 }
 
 struct uuid route_choose_store(struct conductor *c, uint32_t site, const struct group *near,

@@ -23,7 +23,7 @@ struct request_state {
 	bool announced; /* request_role.c has recorded the reason of a failover */
 	bool alone;	/* what is here goes, the group stays (orphan.c) */
 	uint64_t pass;	/* of the scrub that answers it */
-	struct uuid stores[CREATE_SITES_MAX]; /* that were first proposed for a new group */
+	struct proposed_store stores[CREATE_SITES_MAX]; /* as first proposed for a new group */
 	/* request_snap.c */
 	struct uuid snapshot;
 	struct snapshot *held;

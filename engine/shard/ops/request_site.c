@@ -72,14 +72,18 @@ int request_settle_stores(struct conductor_request *r, const struct vg_cmd *cmd)
 {
 	struct request_state *s = request_state(r);
 	bool has_time = clock_now(r->c->env->clock).v + COMMIT_RESERVE_NS < s->deadline.v;
+	struct proposed_stores others;
 
 	assert(cmd->site_count <= CREATE_SITES_MAX);
+	proposed_by_others(r, &others);
 	for (uint32_t i = 0; i < cmd->site_count; i++) {
 		if (has_time && route_awaits_offers(r->c, cmd->sites[i].id))
 			return -ERR_AGAIN;
 		if (check_group_limit(r, &cmd->sites[i]) < 0)
 			return -ERR_FULL;
-		s->stores[i] = cmd->sites[i].replica;
+		s->stores[i].store = cmd->sites[i].replica;
+		s->stores[i].groups =
+			route_store_groups(r->c, cmd->sites[i].id, &s->stores[i].store, &others) + 1;
 	}
 	return 0;
 }

@@ -40,3 +40,6 @@ test('volume-scrub-resume',
      executable('volume_scrub_resume_test', 'scrub_resume_test.c', 'volume_bench.c',
                 dependencies: [volume_dep, testlib_dep, dep_check]),
      suite: 'unit', timeout: 240)
+test('volume-store-choice',
+     executable('volume_store_choice_test', 'store_choice_test.c', dependencies: [volume_dep, testlib_dep, dep_check]),
+     suite: 'unit', timeout: 60)
