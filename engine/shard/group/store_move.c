@@ -61,7 +61,7 @@ const char *store_move_obstacle(const struct group *g)
 	if (!g->known.view_seen || g->known.dropped || vg_site_index(&g->view, c->o.site) < 0)
 		return "this replica is not part of a registered group; adopt it or delete it";
 	if ((g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN | VG_FLAG_DEMOTED)) != 0)
-		return "it is demoted or was promoted without the quorum; see 'twinshore explain'";
+		return "it is demoted, or the quorum has yet to register it after a restore or a promotion; see 'twinshore explain'";
 	if (g->view.config.relocation.kind != VG_RELOCATION_NONE)
 		return "it is being moved or rebuilt between sites; wait for that, or cancel it";
 	if (group_replica(g) == NULL || g->follow.forked || damage_in_journal(g))

@@ -25,6 +25,8 @@
 #include "engine/shard/ops/unregistered.h"
 
 #define ASSIGNED_ID_FIRST 32u /* below it, an id above those of the members is a distant site's */
+#define REGISTER_NS (2 * SEC_NS) /* the longest wait for the quorum to register the group */
+#define ANSWER_RESERVE_NS SEC_NS /* of a deadline, not spent on that wait */
 
 static bool may_be_member(uint32_t site)
 {
@@ -210,6 +212,19 @@ static void propose_adoption(struct group *g, const struct replica_status *st)
 	(void)!authority_own_put(c->site.authority, &v);
 }
 
+/* Moves and placement refuse the group until it is registered.  The adoption succeeds either way. */
+static int await_registration(struct conductor_request *r, const struct group *g)
+{
+	const struct authority *a = r->c->site.authority;
+	const struct request_state *s = request_state(r);
+	uint64_t now = clock_now(r->c->env->clock).v;
+
+	if (g == NULL || (g->view.flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN)) == 0 ||
+	    !authority_has_quorum(a) || authority_status(a)->told)
+		return 0;
+	return now < s->again.v && now + ANSWER_RESERVE_NS < s->deadline.v ? -ERR_AGAIN : 0;
+}
+
 static int request_adopt(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
@@ -220,14 +235,21 @@ static int request_adopt(struct conductor_request *r)
 	struct replica_status st;
 	int rc;
 
+	if (s->phase == REQ_WRITTEN)
+		return await_registration(r, g);
 	if (!authority_status(c->site.authority)->ready || (g != NULL && group_is_imported(g)))
 		return -ERR_AGAIN;
 	if (replica == NULL || g->known.dropped)
 		return request_fail(r, -ERR_NOT_FOUND,
 				    "cannot adopt group %s: it is not in this store", r->group);
 	v = authority_view(c->site.authority, &g->uuid);
-	if (v != NULL && vg_is_primary(v, c->o.site, c->incarnation))
-		return g->open_phase == OPEN_DONE ? 0 : -ERR_AGAIN;
+	if (v != NULL && vg_is_primary(v, c->o.site, c->incarnation)) {
+		if (g->open_phase != OPEN_DONE)
+			return -ERR_AGAIN;
+		s->phase = REQ_WRITTEN;
+		s->again.v = clock_now(c->env->clock).v + REGISTER_NS;
+		return await_registration(r, g);
+	}
 	if (s->pass++ == 0)
 		survey_start(g);
 	if (!survey_is_complete(g) || survey_delays_start(g) ||

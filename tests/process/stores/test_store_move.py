@@ -274,3 +274,16 @@ def test_failed_store_is_rebuilt_on_another_one() -> None:
         c.settled("placed")
         expect("the copy is on the other store", store_of(c, "west", "placed") != lost)
         c.serve_at("west")
+
+
+def test_a_group_can_move_as_soon_as_it_is_restored() -> None:
+    with Pool(3, timers=PATIENT, stores={"east": ["a", "b"]}) as c:
+        archive = c.path("east", "archive")
+        c.add("pg")
+        c.do_io("east", "write -P 5 0 1M")
+        c.snapshot("east", "s")
+        c.ctl("east", "snapshot", "export", "pg@s", archive)
+        for name in ("first", "second", "third"):
+            c.ctl("east", "snapshot", "import", archive, "--as", name)
+            c.ctl("east", "group", "move", name, "--store", other_store(c, "east", name), "--wait", timeout=120)
+            c.do_io("east", "read -P 5 0 1M", volume=f"{name}/db")
