@@ -193,12 +193,33 @@ def test_a_suspended_group_gets_its_secondary_back():
         bed.fill("east", f"{group}/db", size)
         bed.ctl("east", "volume", "delete", f"{group}/old")
         bed.settle("east", group)
+        bed.until("west has the entry", lambda: "old" in bed.entries("west"))
         bed.reboot("west")
         for tag in 1, 2:
             bed.overwrite("east", f"{group}/db", size, tag)
         bed.ctl("east", "group", "set", group, "--on-peer-loss", "stop")
         bed.resume("west")
         bed.settle("east", group)
+        bed.verify_replica("east", group, "west", size, 2)
+
+
+@full
+def test_a_secondary_that_has_missed_the_deletion_needs_a_resync_in_place():
+    with pair() as bed:
+        group, size = bed.new_group("east", "--sync", "west"), bed.share(28)
+        bed.fill("east", f"{group}/old", bed.share(55))
+        bed.fill("east", f"{group}/db", size)
+        bed.settle("east", group)
+        bed.reboot("west")
+        bed.until("east is alone", lambda: bed.group("east", group)["state"] == "degraded")
+        bed.ctl("east", "volume", "delete", f"{group}/old")
+        for tag in 1, 2:
+            bed.overwrite("east", f"{group}/db", size, tag)
+        bed.ctl("east", "group", "set", group, "--on-peer-loss", "stop")
+        bed.resume("west")
+        advice = f"resync --in-place {group} --on west"
+        bed.until("the advice", lambda: advice in str(bed.run("east", "explain", group)))
+        bed.ctl("west", "resync", group, "--in-place", "--wait", timeout=120)
         bed.verify_replica("east", group, "west", size, 2)
 
 
