@@ -325,7 +325,7 @@ static uint32_t emptiest_link(const struct conductor *c, const struct peer_site 
 	for (uint32_t i = 0; i < s->link_count; i++)
 		candidates[i] = candidate_of(c, &s->links[i], proposed);
 	chosen = store_candidate_choose(candidates, s->link_count, conductor_group_limit(c),
-					c->o.site + c->o.shard);
+					c->o.shard);
 	return chosen >= 0 ? s->links[chosen].link : repl_link(s->site, SHARD_NONE);
 }
 

@@ -47,6 +47,9 @@ int store_candidate_choose(const struct store_candidate *stores, uint32_t count,
 			best = &stores[i];
 		}
 	}
+	/* A first group goes to the largest or the first store, whichever shard creates it. */
+	if (best != NULL && store_candidate_groups(best) == 0)
+		return (int)(best - stores);
 	for (uint32_t i = 0; best != NULL && i < count; i++)
 		if (is_equal(&stores[i], best))
 			equal[equal_count++] = (int)i;

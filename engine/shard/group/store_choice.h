@@ -18,8 +18,8 @@ struct store_candidate {
 uint32_t store_candidate_groups(const struct store_candidate *store);
 /*
  * The index of the store with the most space per group, or -1 if none has space.  A store at `group_limit`
- * is chosen last.  `turn` selects among equal stores: shards do not see each other's proposals, so each
- * must pass another value.
+ * is chosen last.  `turn` selects among equal stores that have groups: shards do not see each other's
+ * proposals, so each must pass another value.
  */
 int store_candidate_choose(const struct store_candidate *stores, uint32_t count,
 			   uint32_t group_limit, uint32_t turn);

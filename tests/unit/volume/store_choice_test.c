@@ -11,12 +11,12 @@
 #define LIMIT 100u
 #define SHARDS 2u
 #define STORES 3u
-#define BEFORE 2u /* groups in each store before the burst */
-#define BURST 3u  /* creations by each shard */
+#define BURST 3u /* creations by each shard */
 #define CREATIONS (SHARDS * BURST)
 
 /* Proposals are committed in order.  Each shard has applied a prefix of them. */
 struct burst {
+	uint32_t before; /* groups in each store */
 	uint32_t count, made[SHARDS], applied[SHARDS];
 	struct {
 		uint32_t shard, store, expected;
@@ -30,7 +30,8 @@ static void propose(struct burst *b, uint32_t shard, uint32_t opened)
 	int store;
 
 	for (uint32_t i = 0; i < STORES; i++)
-		stores[i] = (struct store_candidate){40 * MIB, .named = BEFORE, .reported = BEFORE};
+		stores[i] = (struct store_candidate){40 * MIB, .named = b->before,
+						     .reported = b->before};
 	for (uint32_t i = 0; i < b->count; i++) {
 		struct store_candidate *o = &stores[b->log[i].store];
 
@@ -59,7 +60,7 @@ static uint32_t fullest_store(const struct burst *b)
 
 	for (uint32_t i = 0; i < b->count; i++)
 		most = (uint32_t)max_u64(most, ++groups[b->log[i].store]);
-	return BEFORE + most;
+	return b->before + most;
 }
 
 /* The fullest store after any continuation of the burst. */
@@ -85,7 +86,11 @@ static uint32_t worst_outcome(const struct burst *b)
 
 START_TEST(two_shards_exceed_the_even_share_by_one_group_at_most)
 {
-	ck_assert_uint_le(worst_outcome(&(struct burst){0}), BEFORE + CREATIONS / STORES + 1);
+	for (uint32_t before = 0; before <= 2; before++) {
+		struct burst start = {.before = before};
+
+		ck_assert_uint_le(worst_outcome(&start), before + CREATIONS / STORES + 1);
+	}
 }
 END_TEST
 
@@ -99,6 +104,15 @@ START_TEST(turns_rotate_among_equal_stores_only)
 	for (uint32_t turn = 0; turn < 8; turn++)
 		ck_assert_int_eq(store_candidate_choose(stores, 4, LIMIT, turn),
 				 turn % 2 == 0 ? 1 : 3);
+}
+END_TEST
+
+START_TEST(a_first_group_goes_to_the_largest_or_the_first_store)
+{
+	const struct store_candidate stores[] = {{990 * MIB}, {1000 * MIB}, {1000 * MIB}};
+
+	for (uint32_t turn = 0; turn < 3; turn++)
+		ck_assert_int_eq(store_candidate_choose(stores, 3, LIMIT, turn), 1);
 }
 END_TEST
 
@@ -138,6 +152,7 @@ Suite *make_suite(SRunner *runner)
 {
 	const TTest *tests[] = {two_shards_exceed_the_even_share_by_one_group_at_most,
 				turns_rotate_among_equal_stores_only,
+				a_first_group_goes_to_the_largest_or_the_first_store,
 				a_larger_store_takes_more_groups,
 				a_store_at_its_limit_is_last_and_one_without_space_is_never_chosen,
 				a_proposal_counts_once};
