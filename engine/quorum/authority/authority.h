@@ -264,7 +264,7 @@ bool authority_may_decide(const struct authority *a,
 int authority_own_put(struct authority *a, const struct vg_view *v);
 int authority_own_drop(struct authority *a, const struct uuid *vg);
 void authority_own_tidy(
-	struct authority *a); /* now and then: forget a group that the quorum has deleted */
+	struct authority *a); /* now and then: forget deleted groups, and record removals of this site */
 int authority_give_back(struct authority *a, const struct vg_view *v);
 
 bool authority_uses_version(const struct authority *a, uint32_t version); /* its state needs it */

@@ -24,6 +24,8 @@
 #include "engine/quorum/authority/authority_state.h"
 #include "engine/quorum/rules/move.h"
 
+#define REMOVALS_PER_TIDY 16u
+
 int authority_own_open(struct authority *a, struct disk *disk,
 		       const struct authority_alone_opts *opts)
 {
@@ -308,6 +310,40 @@ static struct vg_cmd drop_of(const struct vg_view *v)
 			       .site = v->primary};
 }
 
+/* The quorum's view, if it has removed this site and the file still names this site; otherwise NULL. */
+static const struct vg_view *unrecorded_removal(const struct authority *a, const struct vg_view *own)
+{
+	const struct vg_view *base = authority_base_view(a, &own->vg);
+
+	if (base == NULL || (own->flags & (VG_FLAG_TAKEN | VG_FLAG_GIVEN | VG_FLAG_ENDED)) != 0 ||
+	    base->epoch < own->epoch || base->cfg <= own->cfg)
+		return NULL;
+	return vg_site_index(own, a->status.self) >= 0 && vg_site_index(base, a->status.self) < 0
+		       ? base
+		       : NULL;
+}
+
+/*
+ * A shard records only the views of groups that it has, and a copy can be deleted before that.  If the quorum
+ * then lost its state, this site would claim to be a replica, and the group would not resume.
+ */
+static void record_removals(struct authority *a)
+{
+	const struct vg_view *v;
+	uint32_t n = 0;
+
+	for (uint32_t i = 0;
+	     a->own != NULL && n < REMOVALS_PER_TIDY && (v = authority_view_at(a->own, i)) != NULL;
+	     i++) {
+		const struct vg_view *base = unrecorded_removal(a, v);
+
+		if (base == NULL)
+			continue;
+		(void)!authority_own_put(a, base); /* repeated at the next look if it fails */
+		n++;
+	}
+}
+
 /* All at once: hundreds may be deleted in a second. */
 void authority_own_tidy(struct authority *a)
 {
@@ -315,6 +351,7 @@ void authority_own_tidy(struct authority *a)
 	const struct vg_view *v;
 	uint32_t n = 0;
 
+	record_removals(a);
 	for (uint32_t i = 0;
 	     a->own != NULL && n < VG_BATCH_OLD && (v = authority_view_at(a->own, i)) != NULL;
 	     i++) {

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """`quorum recover` forms a quorum from the survivors."""
 import shutil
+import time
 
 import pytest
 
@@ -85,6 +86,28 @@ def test_an_empty_quorum_of_the_founders_is_replaced():
         fleet.recover_quorum()
         fleet.settled()
         client.finish()
+
+
+@pytest.mark.full
+def test_a_deleted_copy_does_not_return_after_a_recovery():
+    with Fleet(BUILD, sites=SIX[:2], size="128MiB") as fleet:
+        def listed():
+            return {g["name"]: g["state"] for g in fleet.ctl("b1", "status")["groups"]}
+
+        for group in "ghij":
+            create(fleet, group, "a1", "b1")
+        for group in "ghij":
+            fleet.ctl("a1", "group", "set", group, "--copies", "1", "--remove", "b1")
+            wait_for(f"b1 has left {group}", 60, lambda group=group: listed()[group] == "removed")
+            fleet.ctl("b1", "group", "delete-copy", group, "--on", "b1", "--force")
+        fleet.kill("b1")
+        fleet.start("b1")
+        fleet.wait_connected()
+        time.sleep(3)  # each site records its views in the background, which no command shows
+        fleet.lose_quorum_state(list(fleet.procs))
+        fleet.recover_quorum()
+        fleet.settled()
+        wait_for("b1 lists no group", 20, lambda: not listed())
 
 
 @pytest.mark.parametrize("accept", (False, pytest.param(True, marks=pytest.mark.full)))
