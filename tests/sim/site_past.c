@@ -73,6 +73,16 @@ void sim_past_crashed(struct sim *s, const struct sim_site *x)
 		s->past_op.waits = 0;
 }
 
+/* Deleting it would fail the comparison that follows the storm. */
+static bool oldest_is_being_compared(const struct sim *s, struct sim_site *x)
+{
+	struct snapshot_info oldest;
+
+	return !s->faults_on && sim_site_replica(x) != NULL &&
+	       replica_snapshot_at(sim_site_replica(x), 0, &oldest) &&
+	       strncmp(oldest.name, "verify-", strlen("verify-")) == 0;
+}
+
 void sim_past_tick(struct sim *s)
 {
 	struct sim_site *x = &s->sites[s->newest.primary == 2 ? 1 : 0];
@@ -81,7 +91,7 @@ void sim_past_tick(struct sim *s)
 	bool full;
 
 	if (!s->pasts || s->w->now < s->past_next || !answered(s) || !sim_site_serving(x) ||
-	    x->stopping)
+	    x->stopping || oldest_is_being_compared(s, x))
 		return;
 	if (s->past != NULL && s->past->kind == REQUEST_SNAPSHOT_CREATE)
 		s->kinds[SIM_PASTS_MADE] += s->past->done.rc == 0;
