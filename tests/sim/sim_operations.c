@@ -146,10 +146,40 @@ static void compare(struct ops *o, const char *group, const struct uuid *snapsho
 	}
 }
 
+static bool is_in_rounds(struct sim *s)
+{
+	struct group_status st;
+
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++)
+		for (uint32_t i = 0;
+		     sim_site_serving(x) && conductor_group_status(site_conductor(x->site), i, &st);
+		     i++)
+			if (st.peers[0].rounds.active)
+				return true;
+	return false;
+}
+
+/* A replica stays in rounds while the client writes nearly as much as the link carries. */
+static void await_sync(struct sim *s)
+{
+	uint64_t end = s->w->now + OPS_PATIENCE_NS;
+
+	while (!all_in_sync(s) && s->w->now <= end && sim_run(s, 100 * MS_NS, NULL))
+		;
+	if (s->failed || all_in_sync(s))
+		return;
+	if (!is_in_rounds(s)) {
+		sim_fail(s, "waited in vain until exactly the model's groups are in sync");
+		return;
+	}
+	client_quiesce(s->clients[0]);
+	eventually(s, all_in_sync, "the rounds end without a writer");
+}
+
 static void audit(struct ops *o)
 {
 	sim_say(&o->sim, "audit");
-	eventually(&o->sim, all_in_sync, "exactly the model's groups are in sync");
+	await_sync(&o->sim);
 	eventually(&o->sim, snapshots_agree, "both sites have the model's snapshots");
 	ops_verify_volume(o);
 	eventually(&o->sim, ops_objects_settled, "both sites have the model's labels");
