@@ -66,6 +66,7 @@ const char *const sim_mutant_names[] = {"none",
 					"no-reservation",
 					"purge-unchecked",
 					"purge-unmeasured",
+					"record-in-switch",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -113,7 +114,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 62u
+#define RULES_MUTANTS 63u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

@@ -622,6 +622,8 @@ static void rules_step_primary(struct rules *r, const struct rules_facts *f,
 	switching = (leaving || rules_is_proposed(r, v, VG_SWITCH)) &&
 		    !SEEDED_BUG(r->o.mutant, RULES_MUTANT_NO_DRAIN);
 	e->sealed = rules_is_paused(r, f);
+	e->switch_proposed = switching && rules_is_proposed(r, v, VG_SWITCH) &&
+			     !SEEDED_BUG(r->o.mutant, RULES_MUTANT_RECORD_IN_SWITCH);
 	e->admit = !e->lacks_copies && !f->hold_writes && !e->sealed && !switching; /* R7 */
 	if ((switching && rules_is_proposed(r, v, VG_SWITCH)) ||
 	    (e->sealed && rules_is_proposed(r, v, VG_ADOPT)))

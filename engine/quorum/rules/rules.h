@@ -77,6 +77,7 @@ enum rules_mutant {
 	RULES_MUTANT_NO_RESERVATION, /* R26: a waiting client can overtake the recorded writer */
 	RULES_MUTANT_PURGE_UNCHECKED, /* ops/reclaim.c: the primary trusts the site that asks */
 	RULES_MUTANT_PURGE_UNMEASURED, /* ops/kept_table.c: an entry's shared blocks count as its own */
+	RULES_MUTANT_RECORD_IN_SWITCH, /* R7: control records are appended after SWITCH is proposed */
 	RULES_MUTANT_COUNT
 };
 
@@ -210,6 +211,7 @@ struct rules_effects {
 	bool may_read;	  /* a lease is held or not needed: until lease_until */
 	bool ping;	  /* ask the peer for leases, tell every site the head */
 	bool sealed;	  /* R7: the journal must not grow, not even by control records */
+	bool switch_proposed; /* R7: the same, because the target would commit what we may not have */
 	bool isolated;	  /* T7: it would claim, but reaches no synchronous site */
 	bool blocked;	  /* not in isr and the primary is away */
 	bool session;	  /* R11: ... and on the quorum: nothing is acknowledged after it, either */

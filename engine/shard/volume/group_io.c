@@ -495,7 +495,7 @@ int group_append_control(struct group *g, enum record_type type, const void *bod
 
 	if (!SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_SNAPSHOT_IN_SPLIT) && !group_finish_split(g))
 		return -ERR_AGAIN;
-	if (g->io.stuck != NULL || g->eff.sealed)
+	if (g->io.stuck != NULL || g->eff.sealed || g->eff.switch_proposed)
 		return -ERR_AGAIN;
 	f = flight_take(g);
 	if (f == NULL)
