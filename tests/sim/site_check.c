@@ -68,6 +68,14 @@ static void check_epoch_holder(struct sim *s, const struct vg_view *v)
 	s->kinds[SIM_EPOCHS]++;
 }
 
+static bool was_asked_to_fail_over(const struct sim *s, uint32_t site)
+{
+	for (const struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++)
+		if (x->id == site && x->role != NULL && x->role->kind == REQUEST_FAILOVER)
+			return true;
+	return false;
+}
+
 static void check_new_cfg(struct sim *s, const struct vg_view *v, struct sim_cfg *c)
 {
 	*c = (struct sim_cfg){.cfg = v->cfg,
@@ -84,10 +92,14 @@ static void check_new_cfg(struct sim *s, const struct vg_view *v, struct sim_cfg
 			 v->primary, v->isr);
 	check_epoch_holder(s, v);
 	if (v->last_forced_epoch > s->newest.epoch) { /* perhaps claimed again since */
-		if (!s->force_on && (v->flags & VG_FLAG_PLANNED) == 0) /* or by `promote` */
+		bool declared = s->force_on || (v->flags & VG_FLAG_PLANNED) != 0; /* or by `promote` */
+
+		/* With --solo lease, a failover that loses nothing needs no option, so I4 still applies. */
+		if (!declared && !(s->solo && was_asked_to_fail_over(s, v->primary)))
 			sim_fail(s, "I4: nobody forced epoch %llu",
 				 (unsigned long long)v->last_forced_epoch);
-		s->acked.v = 0; /* the loss was declared: site_force.c looks at what is lost */
+		if (declared)
+			s->acked.v = 0; /* the loss was declared: site_force.c looks at what is lost */
 		s->forced_epoch = v->last_forced_epoch;
 	}
 	if (c != s->cfgs && c[-1].epoch > c->epoch)
