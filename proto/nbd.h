@@ -89,6 +89,7 @@ enum nbd_info {
 	NBD_INFO_BLOCK_SIZE = 3,
 	NBD_INFO_TWINSHORE_GROUP = 0x5453, /* private: group UUID and epoch */
 	NBD_INFO_TWINSHORE_FREE_FUA = 0x5458, /* private: every write is durable when it is answered */
+	NBD_INFO_TWINSHORE_WAITING = 0x5459, /* private: a sentence on writes that wait for space */
 	NBD_INFO_TWINSHORE_RESUME = 0x5454, /* private, never sent: the session was admitted before */
 	NBD_INFO_TWINSHORE_HANDOFF = 0x5455,  /* the same: requests will come on another socket */
 	NBD_INFO_TWINSHORE_READ_ONLY = 0x5456, /* the same: refuse this connection's changes */
