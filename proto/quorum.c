@@ -129,10 +129,18 @@ int quorum_hello_decode(const void *data, uint32_t bytes, struct quorum_hello *r
 	    h.version_min > h.version_max || !name_is_terminated(h.name, QUORUM_NAME_BYTES))
 		return -ERR_CORRUPT;
 	h.empty = empty != 0;
-	if (h.version_min > QUORUM_VERSION_MAX || h.version_max < QUORUM_VERSION_MIN)
+	if (h.version_min > LEVEL_CURRENT)
 		return -ERR_VERSION;
 	*ret = h;
 	return 0;
+}
+
+struct level quorum_hello_level(const struct quorum_hello *h)
+{
+	if (h->version_max == 1 && ((h->features & QUORUM_FEATURES_0_8) != QUORUM_FEATURES_0_8 ||
+				    h->fsm_version < QUORUM_FSM_VERSION_0_8))
+		return (struct level){0};
+	return level_agree(h->version_min, h->version_max);
 }
 
 void quorum_ping_encode(const struct quorum_ping *p, uint8_t ret[QUORUM_PING_BYTES])

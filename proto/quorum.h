@@ -13,9 +13,8 @@
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
+#include "proto/level.h"
 
-#define QUORUM_VERSION_MIN 1u
-#define QUORUM_VERSION_MAX 1u
 #define QUORUM_PEERS_MAX 80u /* raft ids: 7 for founding members, and more for sites that join */
 #define QUORUM_ENTRIES_MAX 64u /* in one message and in one batch of the log */
 #define QUORUM_ENTRY_BYTES_MAX 32768u
@@ -55,6 +54,9 @@ enum quorum_frame_type {
 #define QUORUM_FEATURE_RECOVERY 32u /* sends quorum_hello.standing, and joins a later generation */
 #define QUORUM_FEATURE_RELAY 64u    /* takes REPORT and RELAY */
 #define QUORUM_FEATURE_SUMMARY 128u /* sends SUMMARY when it is asked */
+/* The bits that 0.8.0 sends, and expects of other members. */
+#define QUORUM_FEATURES_0_8 0xfbu
+#define QUORUM_FSM_VERSION_0_8 8u
 
 struct quorum_frame {
 	uint32_t payload_bytes;
@@ -101,6 +103,7 @@ struct quorum_hello {
 
 /* The text of a REFUSE that makes the receiver stop. */
 #define QUORUM_REFUSAL_REMOVED "it was removed from the cluster"
+#define QUORUM_REFUSAL_TOO_OLD "it runs a release before " LEVEL_OLDEST_RELEASE
 
 struct quorum_ping {
 	uint64_t lsn, seq;
@@ -108,6 +111,8 @@ struct quorum_ping {
 
 void quorum_hello_encode(const struct quorum_hello *h, uint8_t ret[QUORUM_HELLO_BYTES]);
 MUST_CHECK int quorum_hello_decode(const void *data, uint32_t bytes, struct quorum_hello *ret);
+/* The level of a session with the sender; 0 if it is too old. */
+struct level quorum_hello_level(const struct quorum_hello *h);
 void quorum_ping_encode(const struct quorum_ping *p, uint8_t ret[QUORUM_PING_BYTES]);
 MUST_CHECK int quorum_ping_decode(const void *data, uint32_t bytes, struct quorum_ping *ret);
 

@@ -210,6 +210,17 @@ int frame_hello_decode(const uint8_t *in, uint32_t bytes, struct frame_hello *re
 	return 0;
 }
 
+struct level frame_hello_level(const struct frame_hello *m)
+{
+	/* 0.8.0 clears these two bits, depending on its configuration. */
+	const uint64_t required =
+		REPL_FEATURES_0_8 & ~(REPL_FEATURE_REPAIR | REPL_FEATURE_XXH3_START);
+
+	if (m->version_max == 1 && (m->features & required) != required)
+		return (struct level){0};
+	return level_agree(m->version_min, m->version_max);
+}
+
 uint32_t frame_refuse_encode(uint8_t out[FRAME_REFUSE_BYTES_MAX], const struct frame_refuse *m)
 {
 	uint32_t text_bytes = (uint32_t)strnlen(m->text, FRAME_TEXT_BYTES_MAX);

@@ -17,6 +17,7 @@
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
 #include "proto/block_version.h"
+#include "proto/level.h"
 #include "proto/volume_options.h"
 
 #define FRAME_MAGIC 0x31465354u /* "TSF1" */
@@ -158,6 +159,9 @@ const char *frame_kind_name(enum frame_kind kind);
 #define REPL_FEATURE_FENCE_HISTORY (1ull << 37) /* maintains and honors proto/fence_labels.h */
 #define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
+/* The bits that 0.8.0 sends.  It does not replicate to a site that lacks them. */
+#define REPL_FEATURES_0_8 0xffffbf75e508f777ull
+
 #define FRAME_HELLO_BYTES_MIN 96u
 #define FRAME_HELLO_BYTES 104u
 struct frame_hello {
@@ -174,6 +178,8 @@ struct frame_hello {
 };
 uint32_t frame_hello_encode(uint8_t out[FRAME_HELLO_BYTES], const struct frame_hello *m);
 MUST_CHECK int frame_hello_decode(const uint8_t *in, uint32_t bytes, struct frame_hello *ret);
+/* The level of a session with the sender; 0 if it is too old, or if version_min is too high. */
+struct level frame_hello_level(const struct frame_hello *m);
 
 /* Used by REFUSE, ATTACH_REFUSE, STOP and DETACH. */
 #define FRAME_REFUSE_BYTES_MAX (24u + FRAME_TEXT_BYTES_MAX)

@@ -264,6 +264,8 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	struct frame_hello hello;
 	struct conn_frame *f;
 
+	if (k != FRAME_CONN_LINK && !p->shaken[FRAME_CONN_LINK] && rejection_is_too_old(p))
+		return true; /* wait: it would take three HELLOs for a session, at each attempt */
 	if (!p->hello_sent[k]) {
 		repl_hello(p, (enum frame_conn)k, p->session, &hello);
 		p->hello_sent[k] = true;
@@ -287,8 +289,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	if (f->h.kind != FRAME_HELLO_OK ||
 	    frame_hello_decode(f->head, f->h.head_bytes, &hello) < 0 ||
 	    hello.site != p->opts.site || hello.shard != p->shard || hello.session != p->session ||
-	    (uint32_t)hello.conn != k || hello.version_min < REPL_VERSION_MIN ||
-	    hello.version_max > REPL_VERSION_MAX) {
+	    (uint32_t)hello.conn != k || hello.version_max > LEVEL_CURRENT) {
 		rejection_note(p, "the responding site is not the configured peer");
 		peer_down(p, p->rejection.text);
 		return false;
@@ -300,6 +301,12 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 		repl_misnamed(text, sizeof(text), p->repl, p, hello.name);
 		rejection_note(p, text);
 		peer_down(p, text);
+		return false;
+	}
+	p->level = frame_hello_level(&hello);
+	if (p->level.v == 0) {
+		rejection_note_too_old(p);
+		peer_down(p, p->rejection.text);
 		return false;
 	}
 	conn_set_kind(p->conns[k], (enum frame_conn)k);
@@ -407,9 +414,9 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 		memset(p->shaken, 0, sizeof(p->shaken));
 	}
 	p->features = hello->features;
+	p->level = frame_hello_level(hello);
 	repl_hello(p, hello->conn, hello->session, &answer);
-	answer.version_min = answer.version_max =
-		hello->version_max < REPL_VERSION_MAX ? hello->version_max : REPL_VERSION_MAX;
+	answer.version_min = answer.version_max = p->level.v;
 	if (conn_send(*c, &h, head, frame_hello_encode(head, &answer)) < 0) {
 		repl_bury(p->repl, c, 0);
 		return;
@@ -442,7 +449,7 @@ static void peer_check_up(struct repl_peer *p)
 	probe_take_verdict(p, 0);
 	shards_connected(p);
 	p->error[0] = '\0';
-	p->rejection.until.v = p->lost_at.v = 0;
+	p->rejection.until.v = p->rejection.too_old_until.v = p->lost_at.v = 0;
 	p->retry_ms = RETRY_MS_MIN;
 	p->last_heard = clock_now(p->env->clock);
 	memset(p->heard_frames, 0, sizeof(p->heard_frames));

@@ -104,11 +104,12 @@ struct repl_peer {
 	struct uuid store;
 	uint64_t incarnation;
 	uint64_t lineage;
+	struct level level;
 	uint64_t closed_by; /* see repl_peer_status */
 	char error[128];
 	struct mono_ns lost_at; /* probe.c: since when there is no session */
 	struct {
-		struct mono_ns until;
+		struct mono_ns until, too_old_until;
 		char text[128];
 	} rejection; /* rejection.c */
 
@@ -197,6 +198,9 @@ bool callback_yields(struct repl_peer *p); /* to a new session that the peer ope
 
 /* rejection.c */
 void rejection_note(struct repl_peer *p, const char *why);
+/* The peer has named itself in a HELLO of a release that is not supported. */
+void rejection_note_too_old(struct repl_peer *p);
+bool rejection_is_too_old(const struct repl_peer *p);
 void rejection_note_refusal(struct repl_peer *p, const struct frame_refuse *m);
 /* `c` is a connection to the peer's address that has ended during the handshake. */
 void rejection_note_failure(struct repl_peer *p, const struct conn *c, bool was_open);

@@ -186,6 +186,8 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.ping_transit_ns = p->transit.ping_ns,
 		.first_accepted = p->first_accepted,
 		.features = p->features,
+		.level = p->level,
+		.too_old = rejection_is_too_old(p),
 		.store = p->store,
 		.incarnation = p->incarnation,
 		.lineage = p->lineage,
@@ -197,7 +199,8 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.contests_us = clock_now(r->env->clock).v < p->contested_until.v,
 		.has_tenure = (p->features & REPL_FEATURE_TENURE) != 0,
 	};
-	ret->rejected = !ret->up && clock_now(r->env->clock).v < p->rejection.until.v;
+	ret->rejected =
+		ret->too_old || (!ret->up && clock_now(r->env->clock).v < p->rejection.until.v);
 	if (!ret->up)
 		snprintf(ret->error, sizeof(ret->error), "%s",
 			 ret->rejected ? p->rejection.text : p->error);
@@ -275,8 +278,8 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 	const struct repl *r = p->repl;
 
 	*ret = (struct frame_hello){
-		.version_min = REPL_VERSION_MIN,
-		.version_max = REPL_VERSION_MAX,
+		.version_min = LEVEL_OLDEST,
+		.version_max = LEVEL_CURRENT,
 		.site = r->opts.site,
 		.shard = (uint8_t)r->opts.shard,
 		.to_shard = (uint8_t)p->shard,
@@ -285,27 +288,12 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 		.incarnation = r->opts.incarnation,
 		.lineage = r->opts.lineage,
 		.session = session,
-		.features = REPL_FEATURE_TENURE | REPL_FEATURE_OPTIONS | REPL_FEATURE_TOMBSTONES |
-			    REPL_FEATURE_EARLIER | REPL_FEATURE_VIEWS | REPL_FEATURE_ROOM |
-			    REPL_FEATURE_TAKEN | REPL_FEATURE_COMPARE | REPL_FEATURE_SHIP |
-			    REPL_FEATURE_VERIFY | REPL_FEATURE_HANDOVER | REPL_FEATURE_LABELS |
-			    REPL_FEATURE_RELAY | (r->opts.local != NULL ? REPL_FEATURE_REPAIR : 0),
+		.features = REPL_FEATURES_0_8,
 	};
-	ret->features |= REPL_FEATURE_ENDPOINTS | REPL_FEATURE_SETTINGS | REPL_FEATURE_SERVICES;
-	ret->features |= REPL_FEATURE_SERVICE_MAINTENANCE;
-	ret->features |=
-		REPL_FEATURE_ROUTES | (r->opts.shard_count != NULL ? REPL_FEATURE_SHARDED : 0);
-	ret->features |= REPL_FEATURE_HOLDERS | REPL_FEATURE_COPIES | REPL_FEATURE_WRITER;
-	ret->features |= REPL_FEATURE_FENCE_HISTORY | REPL_FEATURE_COMPRESS | REPL_FEATURE_QUIET;
-	ret->features |= REPL_FEATURE_INHERIT | REPL_FEATURE_UNIQUE | REPL_FEATURE_LINKS;
-	ret->features |= REPL_FEATURE_RENAME | REPL_FEATURE_RESERVE | REPL_FEATURE_RECALL;
-	ret->features |= REPL_FEATURE_CLUSTER | REPL_FEATURE_DORMANT | REPL_FEATURE_SUMMARY;
-	ret->features |= REPL_FEATURE_XXH3 | REPL_FEATURE_XXH3_START | REPL_FEATURE_BLOCK_VERSION;
-	ret->features |=
-		REPL_FEATURE_STAMP_FLOOR | REPL_FEATURE_UNREADABLE | REPL_FEATURE_VERIFY_DEEP;
-	ret->features |= REPL_FEATURE_HEALTH | REPL_FEATURE_RECEIPTS;
-	ret->features |= REPL_FEATURE_THREE_COPIES | REPL_FEATURE_ROUNDS | REPL_FEATURE_ATTACH_TIME;
-	ret->features |= REPL_FEATURE_UNDELETE | REPL_FEATURE_PURGE;
+	if (r->opts.shard_count != NULL)
+		ret->features |= REPL_FEATURE_SHARDED;
+	if (r->opts.local == NULL)
+		ret->features &= ~REPL_FEATURE_REPAIR;
 	ret->features &= ~r->opts.features_off;
 	memcpy(ret->name, r->opts.name, sizeof(ret->name));
 }
@@ -406,10 +394,10 @@ void repl_greet(struct repl *r, struct conn *c, const struct frame_hello *hello)
 	char text[FRAME_TEXT_BYTES_MAX + 1];
 	struct repl_peer *p;
 
-	if (hello->version_max < REPL_VERSION_MIN || hello->version_min > REPL_VERSION_MAX) {
+	if (hello->version_min > LEVEL_CURRENT) {
 		snprintf(text, sizeof(text),
 			 "no common version: site %s speaks %u to %u, site %s speaks %u to %u",
-			 r->opts.name, REPL_VERSION_MIN, REPL_VERSION_MAX, hello->name,
+			 r->opts.name, LEVEL_OLDEST, LEVEL_CURRENT, hello->name,
 			 hello->version_min, hello->version_max);
 		log_warn(r->env->log, "repl", "rejected site %s: %s", hello->name, text);
 		repl_refuse(r, &c, 0, -ERR_VERSION, text);
@@ -439,6 +427,11 @@ void repl_greet(struct repl *r, struct conn *c, const struct frame_hello *hello)
 		repl_refuse(r, &c, 0, -ERR_PERMISSION, text);
 		return;
 	}
+	if (frame_hello_level(hello).v == 0) {
+		rejection_note_too_old(p);
+		repl_refuse(r, &c, 0, -ERR_VERSION, p->rejection.text);
+		return;
+	}
 	shards_take_hello(p, &c, hello);
 }
 
@@ -455,8 +448,8 @@ void repl_misnamed(char *text, size_t bytes, const struct repl *r, const struct 
 void repl_refuse(struct repl *r, struct conn **c, uint64_t session_seen, int rc, const char *text)
 {
 	struct frame_refuse m = {
-		.version_min = REPL_VERSION_MIN,
-		.version_max = REPL_VERSION_MAX,
+		.version_min = LEVEL_OLDEST,
+		.version_max = LEVEL_CURRENT,
 		.session_seen = session_seen,
 		.rc = rc,
 	};

@@ -22,14 +22,13 @@
 #include "engine/store/replica.h"
 #include "engine/store/snapshot.h"
 #include "proto/block_version.h"
+#include "proto/level.h"
 
 struct repl;
 struct repl_source;
 struct repl_follower;
 struct repl_round;
 
-#define REPL_VERSION_MIN 1u
-#define REPL_VERSION_MAX 1u
 #define REPL_PEERS_MAX (CLUSTER_SITES_MAX - 1u)
 #define GROUP_SOURCES_MAX (SITES_MAX - 1u) /* sites to which one group is sent */
 
@@ -117,11 +116,13 @@ struct repl_peer_status {
 	uint64_t lineage;   /* watermark_lineage of its store; 0: it is an earlier version */
 	uint64_t closed_by; /* the last incarnation to close its session and not return; 0: none */
 	uint64_t features;  /* REPL_FEATURE_* of the last handshake */
+	struct level level; /* of the last handshake; 0: there was none */
 	const char *duplicate_from; /* address of a copy of it that is being refused; NULL: none */
 	bool calls_us_duplicate;
 	bool contests_us; /* it still has a session with another process of this site */
 	bool has_tenure; /* REPL_FEATURE_TENURE, as of the last handshake */
 	bool rejected; /* it runs, but one end has refused the last handshake */
+	bool too_old;  /* the reason for that: it has no level in common with this site */
 	char error[128]; /* why it is not up, in words; "" when up */
 };
 /* -ERR_NOT_FOUND */

@@ -644,10 +644,9 @@ static bool conn_frame(struct qconn *c)
 static void conn_say_hello(struct qconn *c)
 {
 	const struct qlinks_identity *me = &c->links->identity;
-	struct quorum_hello h = {.version_min = QUORUM_VERSION_MIN,
-				 .version_max = QUORUM_VERSION_MAX,
-				 .features = QUORUM_FEATURE_HEADS | QUORUM_FEATURE_MEMBERS |
-					     QUORUM_FEATURE_SESSION | QUORUM_FEATURE_YIELD,
+	struct quorum_hello h = {.version_min = LEVEL_OLDEST,
+				 .version_max = LEVEL_CURRENT,
+				 .features = QUORUM_FEATURES_0_8,
 				 .id = c->links->opts.self,
 				 .fsm_version = me->fsm_version,
 				 .disk = me->disk,
@@ -659,7 +658,6 @@ static void conn_say_hello(struct qconn *c)
 				 .site = me->site};
 	uint8_t payload[QUORUM_HELLO_BYTES];
 
-	h.features |= QUORUM_FEATURE_RECOVERY | QUORUM_FEATURE_RELAY | QUORUM_FEATURE_SUMMARY;
 	if (me->standing != NULL)
 		h.standing = *me->standing;
 	if (c->links->opts.is_site)
@@ -667,6 +665,15 @@ static void conn_say_hello(struct qconn *c)
 	snprintf(h.name, sizeof(h.name), "%s", c->links->own_name);
 	quorum_hello_encode(&h, payload);
 	conn_queue(c, QUORUM_HELLO, payload, sizeof(payload));
+}
+
+static bool conn_too_old(struct qconn *c, uint32_t id)
+{
+	note_refusal(c->links, id, "was rejected", QUORUM_REFUSAL_TOO_OLD);
+	c->links->peer[id].too_old = !c->links->peer[id].open;
+	c->end_after_send = true;
+	op_wake(c->links->opts.owner);
+	return conn_queue(c, QUORUM_REFUSE, QUORUM_REFUSAL_TOO_OLD, sizeof(QUORUM_REFUSAL_TOO_OLD));
 }
 
 static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint8_t *payload)
@@ -684,6 +691,8 @@ static bool conn_hello(struct qconn *c, const struct quorum_frame *f, const uint
 		fault = "a different member is listening at this address";
 	else if (fault == NULL && net_peer_named(c->conn, h.name) == NET_NAMED_OTHER)
 		fault = "its certificate belongs to another member";
+	else if (fault == NULL && quorum_hello_level(&h).v == 0)
+		return conn_too_old(c, h.id);
 	if (rc == 0 && c->peer == 0 && !roster_was_removed(l->identity.roster, h.site))
 		fault = qconn_duplicate_fault(c, &h, fault, text, sizeof(text));
 	if (fault != NULL) {
@@ -774,6 +783,7 @@ static void note_refusal(struct qlinks *l, uint32_t id, const char *who, const c
 		return;
 	snprintf(text, sizeof(text), "%s %s: %.90s", l->name[id], who, why);
 	memcpy(l->peer[id].refusal, text, sizeof(text));
+	l->peer[id].too_old = false;
 }
 
 static void conn_open(struct qconn *c)
@@ -789,6 +799,7 @@ static void conn_open(struct qconn *c)
 	p->generation = c->generation;
 	p->position = (struct quorum_position){p->hello.lsn, p->hello.seq};
 	p->refusal[0] = 0;
+	p->too_old = false;
 	p->heard = c->heard;
 	l->backoff_ms[c->peer] = BACKOFF_MIN_MS;
 	op_wake(l->opts.owner);

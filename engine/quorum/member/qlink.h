@@ -62,6 +62,7 @@ struct qlinks_identity {
 struct qlink_peer {
 	bool open;
 	bool duplicated;     /* a copy of it is being refused */
+	bool too_old;	     /* the reason for `refusal`: there is no common level */
 	uint64_t generation; /* of the session, counts up */
 	struct quorum_hello hello;
 	struct uuid cluster;		 /* it told */

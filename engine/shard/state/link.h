@@ -53,6 +53,7 @@ struct conductor_peer {
 struct peer_site {
 	uint32_t site;
 	uint64_t features;    /* of the last session with any of its shards; 0: none yet */
+	struct level level;   /* the same */
 	uint32_t link_count;  /* those beyond were never connected */
 	uint32_t shard_count; /* as reported; 0: not yet */
 	struct conductor_peer links[SHARDS_MAX];
