@@ -21,6 +21,8 @@
 #define LEVEL_OLDEST 1u
 #define LEVEL_OLDEST_RELEASE "0.8.0"
 
+#define LEVEL_NEWEST_COMMANDS 2u /* reads the quorum's commands and views up to VG_FSM_VERSION */
+
 struct level {
 	uint32_t v; /* 0: unknown, or there is no common level */
 };

@@ -30,30 +30,21 @@ enum quorum_frame_type {
 	QUORUM_PING = 3,
 	QUORUM_PROPOSE = 4, /* payload: a batch of commands (fsm_batch_encode) */
 	QUORUM_RAFT = 5,
-	QUORUM_HEADS =
-		6, /* to a member with QUORUM_FEATURE_HEADS; payload: engine/quorum/fsm/heads.h */
+	QUORUM_HEADS = 6, /* payload: engine/quorum/fsm/heads.h */
 	QUORUM_INVITE =
 		7, /* in the place of HELLO: who are you, or: take part; answered by HELLO */
-	QUORUM_LEAD =
-		8, /* to the leader, if it has QUORUM_FEATURE_MEMBERS: let me lead; no payload */
-	QUORUM_RENEW = 9,    /* to a member with QUORUM_FEATURE_SESSION; payload: a mark */
+	QUORUM_LEAD = 8,     /* to the leader: let me lead; no payload */
+	QUORUM_RENEW = 9,    /* payload: a mark */
 	QUORUM_RENEWED = 10, /* its answer: the mark, and the last index of its log */
 	QUORUM_YIELD = 11,   /* the sender would rather not vote; no payload */
-	QUORUM_REPORT = 12,  /* to a member with QUORUM_FEATURE_RELAY */
-	QUORUM_RELAY = 13,   /* the same; payload: a struct quorum_relay, and that of another frame */
+	QUORUM_REPORT = 12,
+	QUORUM_RELAY = 13,   /* payload: a struct quorum_relay, and that of another frame */
 	QUORUM_SUMMARY = 14, /* after the HELLO that answers QUORUM_INVITE_SUMMARY */
 	QUORUM_OFFER = 15,   /* use this connection to reach me; payload: the sender's name and a NUL */
 };
 
 /* Of quorum_hello.features: */
-#define QUORUM_FEATURE_HEADS 1u	  /* takes HEADS */
-#define QUORUM_FEATURE_MEMBERS 2u /* takes INVITE and LEAD; members may change */
-#define QUORUM_FEATURE_SITE 4u	  /* a site, not a witness */
-#define QUORUM_FEATURE_SESSION 8u /* takes RENEW */
-#define QUORUM_FEATURE_YIELD 16u  /* takes YIELD */
-#define QUORUM_FEATURE_RECOVERY 32u /* sends quorum_hello.standing, and joins a later generation */
-#define QUORUM_FEATURE_RELAY 64u    /* takes REPORT and RELAY */
-#define QUORUM_FEATURE_SUMMARY 128u /* sends SUMMARY when it is asked */
+#define QUORUM_FEATURE_SITE 4u /* a site, not a witness */
 /* The bits that 0.8.0 sends, and expects of other members. */
 #define QUORUM_FEATURES_0_8 0xfbu
 #define QUORUM_FSM_VERSION_0_8 8u
@@ -97,7 +88,7 @@ struct quorum_hello {
 	uint64_t members_hash; /* of the configured names in order */
 	bool empty;	       /* has no entry yet: is forming */
 	char name[QUORUM_NAME_BYTES];
-	uint32_t site; /* its site id; 0: a witness, a joining site or an older version */
+	uint32_t site; /* its site id; 0: a witness or a joining site */
 	struct quorum_standing standing;
 };
 

@@ -51,8 +51,6 @@ static void follow_sites(struct keeper *k, const struct roster *r)
 			memcpy(to->name, s->name, sizeof(to->name));
 			k->o.site_count++;
 		}
-		if (to->commands < VG_ROSTER_VERSION)
-			to->commands = VG_ROSTER_VERSION;
 	}
 }
 
@@ -134,19 +132,6 @@ static void propose(struct keeper *k, const struct roster *next)
 		keeper_send(k, call);
 }
 
-/* A site that may not understand the roster, other than one that is being removed. */
-static const struct value_site *older_site(const struct keeper *k, const char *except)
-{
-	for (uint32_t i = 0; k->roster.seed.saved.version == 0 && i < k->o.site_count; i++) {
-		const struct value_site *s = &k->o.sites[i];
-
-		if (s->commands < VG_ROSTER_VERSION && s->id != k->o.self &&
-		    s->id < ROSTER_FIRST_ID && strcmp(s->name, except) != 0)
-			return s;
-	}
-	return NULL;
-}
-
 void keeper_roster_ask(struct keeper *k, const struct members_ask *ask)
 {
 	roster_request_start(&k->roster.request, ask, k->o.self, k->now.v / MS_NS);
@@ -159,7 +144,6 @@ void keeper_roster_run(struct keeper *k)
 	struct roster_request *q = &k->roster.request;
 	const struct roster *now = roster_version(stored(k)) != 0 ? stored(k) : NULL;
 	bool asked = q->ask.ticket != 0, wanted;
-	const struct value_site *older;
 	struct roster next;
 
 	if (asked && k->now.v / MS_NS >= q->until_ms) {
@@ -176,14 +160,6 @@ void keeper_roster_run(struct keeper *k)
 	k->roster.settled = true; /* until the next read */
 	if (asked)
 		wanted = roster_request_apply(q, now, &next, k->fsm, k->o.self);
-	older = older_site(k, asked && q->ask.kind == MEMBERS_SITE_REMOVE ? q->ask.name : "");
-	if (wanted && older == NULL)
+	if (wanted)
 		propose(k, &next);
-	else if (wanted && asked)
-		roster_request_fail(
-			q, -ERR_VERSION,
-			older->commands != 0
-				? "%s runs an older version; upgrade it first"
-				: "the version of %s is unknown; start it, or remove it first",
-			older->name);
 }

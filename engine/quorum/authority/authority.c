@@ -255,28 +255,6 @@ int authority_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n
 	return is_ready(a) ? own_propose(a, cmds, n) : -ERR_AGAIN;
 }
 
-uint32_t authority_batch_max(const struct authority *a)
-{
-	return authority_older(a, VG_LARGE_VERSION) == NULL ? VG_BATCH_MAX : VG_BATCH_OLD;
-}
-
-/* Every released version applies ADOPT, so a member that was not heard yet does not delay it. */
-bool authority_can_adopt(const struct authority *a)
-{
-	const struct authority_member *older = authority_older(a, VG_ADOPT_VERSION);
-
-	return older == NULL || older->fsm_version == 0;
-}
-
-static bool is_supported(const struct authority *a, const struct vg_cmd *cmds, uint32_t n)
-{
-	uint32_t version = fsm_batch_version(cmds, n);
-
-	if (cmds[0].kind == VG_ADOPT && version == VG_ADOPT_VERSION)
-		return authority_can_adopt(a);
-	return authority_older(a, version) == NULL;
-}
-
 int base_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 {
 	struct authority_proposal *p;
@@ -291,7 +269,7 @@ int base_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 		return -ERR_AGAIN;
 	if (n == 0 || n > VG_BATCH_MAX)
 		return -ERR_INVALID;
-	if (!is_supported(a, cmds, n))
+	if (authority_older(a, fsm_batch_version(cmds, n)) != NULL)
 		return -ERR_VERSION; /* A4 */
 	p = malloc(sizeof(*p) + FSM_BATCH_BYTES_MAX);
 	back = malloc(n * sizeof(*back));
@@ -435,15 +413,12 @@ const struct authority_member *authority_older(const struct authority *a, uint32
 
 	while (i < count && who[i].fsm_version >= version)
 		i++;
-	if (i == count || version <= 1 || s->alone || fsm_state_version(a->fsm) >= version ||
-	    (version <= VG_ADOPT_VERSION && own_is_given(a)))
-		return NULL;
-	return &who[i];
+	return i == count || s->alone || authority_uses_version(a, version) ? NULL : &who[i];
 }
 
 bool authority_uses_version(const struct authority *a, uint32_t version)
 {
-	return fsm_state_version(a->fsm) >= version;
+	return version <= VG_BASE_VERSION || fsm_state_version(a->fsm) >= version;
 }
 
 int authority_check(const struct authority *a, const struct vg_cmd *cmd)

@@ -35,6 +35,7 @@ struct authority_member {
 	char name[SITE_NAME_BYTES_MAX + 1];
 	bool reachable;	      /* an open session now (self: true) */
 	bool needs_replacing; /* one end has lost its state; `note` says which */
+	bool too_old;	      /* it is refused for its release */
 	bool duplicated;      /* a copy of it is being refused; `note` names it */
 	bool joining;	      /* has no vote yet: it is catching up */
 	uint8_t loss_percent; /* on the path to it (engine/base/loss.h) */
@@ -184,9 +185,6 @@ void authority_watch_detach(struct authority *a, struct authority_watch *w);
  */
 #define AUTHORITY_BATCHES_MAX 64u
 int authority_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n);
-bool authority_can_adopt(const struct authority *a);
-/* How many commands every member takes in one entry now. */
-uint32_t authority_batch_max(const struct authority *a);
 
 /*
  * Change the members of the quorum, from any of them.  0 and a ticket: status.change tells the outcome under it, at the latest
@@ -222,7 +220,7 @@ void authority_renew(struct authority *a, uint64_t mark);
 void authority_yield_vote(struct authority *a);
 
 /* May commands of this FSM version be asked for?  NULL: yes.  Else a member that is not known to apply
- * them: its fsm_version is older, or 0. */
+ * them: its fsm_version is older, or 0.  Every member applies VG_BASE_VERSION. */
 const struct authority_member *authority_older(const struct authority *a, uint32_t version);
 
 /*

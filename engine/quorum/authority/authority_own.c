@@ -251,16 +251,6 @@ int own_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n)
 	return rc;
 }
 
-bool own_is_given(const struct authority *a)
-{
-	const struct vg_view *v;
-
-	for (uint32_t i = 0; a->own != NULL && (v = authority_view_at(a->own, i)) != NULL; i++)
-		if ((v->flags & VG_FLAG_GIVEN) != 0)
-			return true;
-	return false;
-}
-
 /*
  * Groups can exchange their names while this site is away, and the file admits each name once.  A
  * rename skips one cfg, at which the former holder of a name can step aside.

@@ -57,7 +57,6 @@ const struct vg_view *own_or_base(const struct authority *a, const struct uuid *
 const struct vg_view *own_only_at(const struct authority *a,
 				  uint32_t index); /* unknown to the base */
 int own_propose(struct authority *a, const struct vg_cmd *cmds, uint32_t n);
-bool own_is_given(const struct authority *a); /* a group of it: every member had announced ADOPT */
 
 /* authority_mirror.c: queue a change for the original.  0, -ERR_BUSY or -ERR_NOMEM. */
 enum mirror_change {

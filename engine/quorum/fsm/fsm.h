@@ -25,7 +25,7 @@ void fsm_reset(struct fsm *f); /* back to no group, no node; the roster stays */
 
 /* Groups in order of uuid. Pointers are valid until the next apply, reset or load. */
 uint32_t fsm_count(const struct fsm *f);
-/* An older member could not hold more than VG_COUNT_OLD; a roster shows that there is none. */
+/* VG_COUNT_OLD until there is a roster: stored entries were applied under that limit. */
 uint32_t fsm_count_max(const struct fsm *f);
 void fsm_allow_large(struct fsm *f); /* for a site's own file, which no member reads */
 const struct vg_view *fsm_at(const struct fsm *f, uint32_t index);
@@ -80,14 +80,14 @@ void fsm_make_placeholders(struct fsm *f);
 /* What the list of deletions holds for a group whose deletion may not have been committed. */
 struct uuid fsm_unconfirmed_deletion(const struct uuid *vg);
 
-/* The oldest version that can carry these commands; it is what encode stamps. */
+/* The oldest version from VG_BASE_VERSION on that can carry these commands; it is what encode stamps. */
 uint32_t fsm_batch_version(const struct vg_cmd *cmds, uint32_t n);
 /* The same of the state: members that hold it have all announced this version. */
 uint32_t fsm_state_version(const struct fsm *f);
 
 /* One view alone, for a site that is no member (layout: proto/quorum.md, "a view that is told").  One with
  * VG_FLAG_DELETED carries the uuid only.  encode gives the bytes used; decode 0, -ERR_CORRUPT or -ERR_VERSION. */
-#define FSM_VIEW_BYTES_MAX 752u /* 512 before VG_THREE_COPIES_VERSION */
+#define FSM_VIEW_BYTES_MAX 752u
 int fsm_view_encode(const struct vg_view *v, uint8_t out[FSM_VIEW_BYTES_MAX]);
 MUST_CHECK int fsm_view_decode(const void *data, uint32_t bytes, struct vg_view *ret);
 /* Among the last deleted ones (F5). */

@@ -6,7 +6,7 @@
  *              version must stop, it cannot apply what it does not know.
  * Invariants.  C1  decode(encode(x)) = x; equal states have equal bytes.
  *              C2  A state is loaded wholly checked (F1, F2, F4), or not at all.
- *              C3  What is written has the oldest version that can carry it, so a member that is not
+ *              C3  What is written has VG_BASE_VERSION unless it uses something newer, so a member that is not
  *                  updated yet can read all that does not use what is new.
  *              C4  Whatever the bytes are, decoding a batch fills no more than fsm_batch_room commands.
  */
@@ -28,94 +28,51 @@
 #define STATE_VERSION(fsm_version) ((fsm_version) + 1u)
 
 static uint32_t config_version(const struct vg_config *k);
-static uint32_t view_version(const struct vg_view *v);
-static bool has_new_ids(const struct vg_site *sites, uint32_t count);
 static void get_allow(struct cursor *c, char allow[ALLOW_BYTES_MAX + 1], bool wide);
-static void put_config(struct cursor *c, const struct vg_config *k, uint32_t version);
+static void put_config(struct cursor *c, const struct vg_config *k);
 static void get_config(struct cursor *c, struct vg_config *k, uint32_t version);
 static void put_name(struct cursor *c, const char *name);
 static bool get_name(struct cursor *c, char name[NAME_BYTES_MAX + 1]);
 static void put_uuid(struct cursor *c, const struct uuid *u);
 static void get_uuid(struct cursor *c, struct uuid *u);
-static void put_cmd(struct cursor *c, const struct vg_cmd *cmd, uint32_t version);
+static void put_cmd(struct cursor *c, const struct vg_cmd *cmd);
 static bool get_cmd(struct cursor *c, struct vg_cmd *cmd, uint32_t version);
-static void put_view(struct cursor *c, const struct vg_view *v, uint32_t version);
+static void put_view(struct cursor *c, const struct vg_view *v);
 static bool get_view(struct cursor *c, struct vg_view *v, uint16_t state_version);
 static bool sites_valid(const struct vg_view *v);
 static bool view_valid(const struct vg_view *v, const struct vg_view *before);
 
-/* C3.  A kind or a field that is new in a version is named here. */
+/* C3 */
 uint32_t fsm_batch_version(const struct vg_cmd *cmds, uint32_t n)
 {
-	uint32_t version = n > VG_BATCH_OLD ? VG_LARGE_VERSION : 1;
+	uint32_t version = VG_BASE_VERSION;
 
 	for (uint32_t i = 0; i < n; i++) {
 		bool with_config = cmds[i].kind == VG_CREATE || cmds[i].kind == VG_CONFIG;
 
-		if (cmds[i].kind == VG_ADOPT && version < 2)
-			version = 2;
-		if (cmds[i].kind == VG_ADOPT && view_version(&cmds[i].view) > version)
-			version = view_version(&cmds[i].view);
+		if (cmds[i].kind == VG_ADOPT && config_version(&cmds[i].view.config) > version)
+			version = config_version(&cmds[i].view.config);
 		if (with_config && config_version(&cmds[i].config) > version)
 			version = config_version(&cmds[i].config);
-		if (cmds[i].keep != 0 || (with_config && cmds[i].site_count > VG_SITES_OLD))
-			version = VG_THREE_COPIES_VERSION;
-		if (with_config && version < VG_ROSTER_VERSION &&
-		    has_new_ids(cmds[i].sites, cmds[i].site_count))
-			version = VG_ROSTER_VERSION;
 	}
 	return version;
 }
 
 uint32_t fsm_state_version(const struct fsm *f)
 {
-	uint32_t version = f->roster != NULL ? VG_ROSTER_VERSION : 1;
+	uint32_t version = VG_BASE_VERSION;
 
-	if (roster_version(f->roster) >> ROSTER_GENERATION_SHIFT != 0)
-		version = VG_RECOVERY_VERSION;
 	for (uint32_t i = 0; i < f->count && version < VG_FSM_VERSION; i++)
-		if (view_version(&f->vg[i]) > version)
-			version = view_version(&f->vg[i]);
+		if (config_version(&f->vg[i].config) > version)
+			version = config_version(&f->vg[i].config);
 	return version;
 }
 
-static bool has_new_ids(const struct vg_site *sites, uint32_t count)
-{
-	for (uint32_t i = 0; i < count && i < SITES_MAX; i++)
-		if (sites[i].id >= ROSTER_FIRST_ID)
-			return true;
-	return false;
-}
-
-static uint32_t view_version(const struct vg_view *v)
-{
-	if (v->site_count > VG_SITES_OLD || config_version(&v->config) == VG_THREE_COPIES_VERSION)
-		return VG_THREE_COPIES_VERSION;
-	if (has_new_ids(v->site, v->site_count))
-		return VG_ROSTER_VERSION;
-	return config_version(&v->config);
-}
-
+/* A field or value that is newer than VG_BASE_VERSION returns its version here if it is set. */
 static uint32_t config_version(const struct vg_config *k)
 {
-	bool two = k->ship_every_s != 0 || k->ship_keep != 0 || k->rpo_s != 0 ||
-		   k->bandwidth_bytes_s != 0 || k->bandwidth_from_min != 0 ||
-		   k->bandwidth_to_min != 0 || k->allow[0] != '\0' || k->ack == VG_ACK_RECEIVED;
-
-	if (k->three_copies != 0 || strlen(k->allow) > VG_ALLOW_BYTES_OLD)
-		return VG_THREE_COPIES_VERSION;
-	if (k->retired.count != 0 && k->retired.ids[k->retired.count - 1] >= ROSTER_FIRST_ID)
-		return VG_ROSTER_VERSION;
-	if (k->copies != 0 || k->rebuild_after_s != 0 || k->relocation.kind != 0 ||
-	    k->retired.count != 0)
-		return VG_PLACEMENT_VERSION;
-	if (strstr(k->allow, ALLOW_READ_ONLY) != NULL)
-		return VG_READ_ONLY_VERSION;
-	/* An older member has the field, and as primary would not keep to it. */
-	return k->solo != VG_SOLO_QUORUM_FREE ? VG_SOLO_VERSION
-	       : k->strict_reads != 0	      ? 3
-	       : two			      ? 2
-					      : 1;
+	(void)k;
+	return VG_BASE_VERSION;
 }
 
 int fsm_batch_encode(const struct vg_cmd *cmds, uint32_t n, void *data, uint32_t bytes)
@@ -129,7 +86,7 @@ int fsm_batch_encode(const struct vg_cmd *cmds, uint32_t n, void *data, uint32_t
 	put_u16(&c, (uint16_t)version);
 	put_u16(&c, (uint16_t)n);
 	for (uint32_t i = 0; i < n; i++)
-		put_cmd(&c, &cmds[i], version);
+		put_cmd(&c, &cmds[i]);
 	return cursor_ok(&c) ? (int)(c.at - (uint8_t *)data) : -ERR_TOO_BIG;
 }
 
@@ -206,9 +163,8 @@ int fsm_encode(const struct fsm *f, void *data, uint32_t bytes)
 	for (uint32_t i = 0; i < DELETED_MAX; i++)
 		put_uuid(&c, &f->deleted[i]);
 	for (uint32_t i = 0; i < f->count; i++)
-		put_view(&c, &f->vg[i], version);
-	if (version >= VG_ROSTER_VERSION)
-		put_roster(&c, f->roster);
+		put_view(&c, &f->vg[i]);
+	put_roster(&c, f->roster);
 	return cursor_ok(&c) ? (int)(c.at - (uint8_t *)data) : -ERR_TOO_BIG;
 }
 
@@ -264,7 +220,7 @@ int fsm_load(struct fsm *f, const void *data, uint32_t bytes)
 
 /* ---- one command ---- */
 
-static void put_cmd(struct cursor *c, const struct vg_cmd *cmd, uint32_t version)
+static void put_cmd(struct cursor *c, const struct vg_cmd *cmd)
 {
 	bool with_sites = cmd->kind == VG_CREATE || cmd->kind == VG_CONFIG;
 
@@ -280,10 +236,10 @@ static void put_cmd(struct cursor *c, const struct vg_cmd *cmd, uint32_t version
 	if (cmd->kind == VG_CREATE)
 		put_name(c, cmd->name);
 	if (cmd->kind == VG_ADOPT)
-		put_view(c, &cmd->view, version);
+		put_view(c, &cmd->view);
 	if (!with_sites)
 		return;
-	put_config(c, &cmd->config, version);
+	put_config(c, &cmd->config);
 	for (uint32_t i = 0; i < cmd->site_count && i < SITES_MAX; i++) {
 		put_u32(c, cmd->sites[i].id);
 		put_u8(c, cmd->sites[i].mode);
@@ -336,7 +292,7 @@ static bool get_cmd(struct cursor *c, struct vg_cmd *cmd, uint32_t version)
 
 /* ---- one group ---- */
 
-static void put_view(struct cursor *c, const struct vg_view *v, uint32_t version)
+static void put_view(struct cursor *c, const struct vg_view *v)
 {
 	put_uuid(c, &v->vg);
 	put_name(c, v->name);
@@ -349,12 +305,10 @@ static void put_view(struct cursor *c, const struct vg_view *v, uint32_t version
 	put_u32(c, v->isr);
 	put_u32(c, v->flags);
 	put_u32(c, v->site_count);
-	put_config(c, &v->config, version);
+	put_config(c, &v->config);
 	for (uint32_t i = 0; i < v->site_count; i++) {
 		put_u32(c, v->site[i].id);
 		put_u8(c, v->site[i].mode | (v->site[i].paired ? MODE_PAIRED : 0));
-		if (version < VG_THREE_COPIES_VERSION)
-			put_u64(c, v->site[i].boot);
 		put_uuid(c, &v->site[i].replica);
 		put_u64(c, v->site[i].joined);
 	}
@@ -408,7 +362,7 @@ static bool sites_valid(const struct vg_view *v)
 int fsm_view_encode(const struct vg_view *v, uint8_t out[FSM_VIEW_BYTES_MAX])
 {
 	bool deleted = (v->flags & VG_FLAG_DELETED) != 0;
-	uint32_t version = deleted ? 1 : view_version(v);
+	uint32_t version = deleted ? VG_BASE_VERSION : config_version(&v->config);
 	struct cursor c;
 
 	cursor_init(&c, out, FSM_VIEW_BYTES_MAX);
@@ -418,7 +372,7 @@ int fsm_view_encode(const struct vg_view *v, uint8_t out[FSM_VIEW_BYTES_MAX])
 	if (deleted)
 		put_uuid(&c, &v->vg);
 	else
-		put_view(&c, v, version);
+		put_view(&c, v);
 	assert(cursor_ok(&c));
 	return (int)(c.at - out);
 }
@@ -505,20 +459,11 @@ static void get_allow(struct cursor *c, char allow[ALLOW_BYTES_MAX + 1], bool wi
 		get_bytes(c, allow, bytes);
 }
 
-static void put_retired(struct cursor *c, const struct site_set *set, uint32_t version)
+static void put_retired(struct cursor *c, const struct site_set *set)
 {
-	uint64_t mask = 0;
-
-	if (version >= VG_ROSTER_VERSION)
-		put_u8(c, (uint8_t)set->count);
-	for (uint32_t i = 0; i < set->count; i++) {
-		if (version >= VG_ROSTER_VERSION)
-			put_u16(c, set->ids[i]);
-		else
-			mask |= UINT64_C(1) << set->ids[i];
-	}
-	if (version < VG_ROSTER_VERSION)
-		put_u64(c, mask);
+	put_u8(c, (uint8_t)set->count);
+	for (uint32_t i = 0; i < set->count; i++)
+		put_u16(c, set->ids[i]);
 }
 
 /* Version 6 has a mask of ids.  A cluster had at most four sites then, so the set holds them. */
@@ -538,7 +483,7 @@ static void get_retired(struct cursor *c, struct site_set *ret, uint32_t version
 	}
 }
 
-static void put_config(struct cursor *c, const struct vg_config *k, uint32_t version)
+static void put_config(struct cursor *c, const struct vg_config *k)
 {
 	put_u8(c, k->ack);
 	put_u8(c, k->on_peer_loss);
@@ -551,29 +496,21 @@ static void put_config(struct cursor *c, const struct vg_config *k, uint32_t ver
 			   (k->locality != 0 ? SUSPEND_LOCALITY : 0));
 	put_u32(c, k->history_s);
 	put_u64(c, k->history_bytes);
-	if (version < 2)
-		return;
 	put_u32(c, k->ship_every_s);
 	put_u32(c, k->rpo_s);
 	put_u64(c, k->bandwidth_bytes_s);
 	put_u16(c, k->ship_keep);
 	put_u16(c, k->bandwidth_from_min);
 	put_u16(c, k->bandwidth_to_min);
-	if (version >= VG_THREE_COPIES_VERSION)
-		put_u16(c, (uint16_t)strlen(k->allow));
-	else
-		put_u8(c, (uint8_t)strlen(k->allow));
+	put_u16(c, (uint16_t)strlen(k->allow));
 	put_bytes(c, k->allow, strlen(k->allow));
-	if (version < VG_PLACEMENT_VERSION)
-		return;
 	put_u8(c, k->copies);
 	put_u32(c, k->rebuild_after_s);
 	put_u8(c, k->relocation.kind);
 	put_u16(c, k->relocation.from);
 	put_u16(c, k->relocation.to);
-	put_retired(c, &k->retired, version);
-	if (version >= VG_THREE_COPIES_VERSION)
-		put_u8(c, k->three_copies);
+	put_retired(c, &k->retired);
+	put_u8(c, k->three_copies);
 }
 
 static void get_config(struct cursor *c, struct vg_config *k, uint32_t version)

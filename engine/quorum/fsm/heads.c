@@ -19,7 +19,6 @@
 
 #define HEADS_MAGIC 0x44485354u /* "TSHD" */
 #define HEADS_HEAD_BYTES 16u
-#define USER_WORD_OFFSET 8u
 #define HEAD_BYTES 72u
 
 struct heads_entry {
@@ -210,22 +209,6 @@ uint32_t heads_encode_list(const struct head *head, uint32_t count, uint8_t *out
 	for (uint32_t i = 0; i < count; i++)
 		put_head(&c, &head[i]);
 	return put_end(&c, out, count);
-}
-
-uint32_t heads_user_word(const void *data)
-{
-	struct cursor c;
-
-	cursor_init_read(&c, (const uint8_t *)data + USER_WORD_OFFSET, sizeof(uint32_t));
-	return get_u32(&c);
-}
-
-void heads_set_user_word(void *data, uint32_t word)
-{
-	struct cursor c;
-
-	cursor_init(&c, (uint8_t *)data + USER_WORD_OFFSET, sizeof(word));
-	put_u32(&c, word);
 }
 
 bool heads_is(const void *data, uint32_t bytes)

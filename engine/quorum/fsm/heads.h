@@ -53,9 +53,6 @@ uint32_t heads_encode_first(const struct heads *h, uint64_t since, uint32_t max,
 uint32_t heads_encode_next(const struct heads *h, uint64_t since, uint32_t max, uint32_t *index,
 			   uint8_t *out);
 uint32_t heads_encode_list(const struct head *head, uint32_t count, uint8_t *out); /* HEADS_BYTES */
-/* A word of the header that belongs to whoever stores the bytes; older versions ignore it. */
-uint32_t heads_user_word(const void *data);
-void heads_set_user_word(void *data, uint32_t word);
 bool heads_is(const void *data, uint32_t bytes); /* is it heads at all? */
 /* Learns what is new in it: how many, or -ERR_CORRUPT (then nothing). */
 int heads_decode(struct heads *h, const void *data, uint32_t bytes);

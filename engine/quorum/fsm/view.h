@@ -18,25 +18,21 @@
 #include "engine/base/uuid.h"
 
 #define VG_FSM_VERSION 8u	/* newest version of the commands below (README.md: how to add) */
-#define VG_ADOPT_VERSION 2u	/* ADOPT came with it */
-#define VG_OPTIONS_VERSION 3u	/* members since then keep the options of volumes */
-#define VG_READ_ONLY_VERSION 5u /* allow lists may have entries that end in ":ro" */
-#define VG_PLACEMENT_VERSION 6u /* placed groups and relocations */
-#define VG_ROSTER_VERSION 7u /* the roster, and site ids from 32 upwards */
-#define VG_RECOVERY_VERSION 8u /* the state of a recovered quorum */
+#define VG_BASE_VERSION 8u	/* every supported member reads it, so no older one is written */
+/* Versions that changed the encoding.  Stored entries and snapshots may have any of them. */
+#define VG_LARGE_VERSION 4u	   /* entries of more than VG_BATCH_OLD */
+#define VG_PLACEMENT_VERSION 6u	   /* placed groups and relocations */
+#define VG_ROSTER_VERSION 7u	   /* the roster, and site ids from 32 upwards */
 #define VG_THREE_COPIES_VERSION 8u /* also a fifth site, and allow lists beyond the next limit */
 #define VG_ALLOW_BYTES_OLD 127u
 #define VG_SITES_OLD 4u
-#define VG_LARGE_VERSION 4u	/* members since then take entries of more than VG_BATCH_OLD */
-#define VG_SOLO_VERSION \
-	4u /* the same for VG_SOLO_LEASE: a primary of an older one serves without it */
 #define VG_SESSION_MS 3000u	  /* R11: how long a renewal counts, from when it was asked for */
 #define VG_SESSION_GRACE_MS 3300u /* ... and how long who was forced waits: R11, C1 */
 #define VG_COUNT_MAX 4096u	  /* groups of one authority */
 #define VG_COUNT_OLD 1024u	  /* the same until the roster is recorded */
 #define VG_COUNT_RECORD 1000u	  /* with so many groups, it is recorded without a request */
 #define VG_BATCH_MAX 512u	  /* commands in one log entry */
-#define VG_BATCH_OLD 64u	  /* the same, of members before VG_LARGE_VERSION */
+#define VG_BATCH_OLD 64u	  /* the same, before VG_LARGE_VERSION */
 #define VG_NODE_MAX 16u		  /* sites in NODE commands, which no release proposes */
 
 enum vg_ack { VG_ACK_JOURNALED = 0, VG_ACK_RECEIVED = 1 };

@@ -508,6 +508,7 @@ void member_fill_status(const struct member *m, struct authority_status *ret)
 		s->id = i == m->self ? ret->self : member_public_id(m, i);
 		s->joining = m->voteless[i];
 		s->duplicated = p->duplicated;
+		s->too_old = p->too_old;
 		s->disk_fault = report->disk_fault;
 		s->restart_fault = report->restart_fault;
 		s->loss_percent = loss_percent(&p->loss);

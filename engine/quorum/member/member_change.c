@@ -129,11 +129,7 @@ void member_change_run(struct member *m)
 	if (!member_change_busy(m) || leader == 0 || now < c->lead_ms)
 		return;
 	c->lead_ms = now + AGAIN_MS; /* G1 */
-	if (qlinks_peer(m->links, leader)->open && !member_accepts(m, leader, QUORUM_FEATURE_MEMBERS))
-		answer(m, -ERR_VERSION, "%s runs an older version; upgrade it first",
-		       m->name[leader]);
-	else
-		member_transmit(m, leader, QUORUM_LEAD, "", 0);
+	member_transmit(m, leader, QUORUM_LEAD, "", 0);
 }
 
 /* ---- the members in the log, changed and submitted ---- */
@@ -315,6 +311,11 @@ static bool call(struct member *m, const char *address)
 			c->answered = true;
 			return true;
 		}
+		if (a->rc == -ERR_VERSION) {
+			answer(m, a->rc, "the member at %s runs an unsupported release; upgrade it first",
+			       address);
+			return false;
+		}
 		if (now >= c->call_until_ms) {
 			answer(m, a->rc,
 			       "cannot reach a quorum member at %s%s%s; start %s there first",
@@ -339,9 +340,7 @@ static bool is_fit(struct member *m, const char *address)
 	if (strcmp(h->name, m->change.ask.name) != 0)
 		answer(m, -ERR_INVALID, "the member at %s is %s, not %s", address, h->name,
 		       m->change.ask.name);
-	else if ((h->features & QUORUM_FEATURE_MEMBERS) == 0 ||
-		 h->fsm_version <
-			 fsm_state_version(m->fsm)) /* it would fail at what it cannot read */
+	else if (h->fsm_version < fsm_state_version(m->fsm)) /* it would fail at what it cannot read */
 		answer(m, -ERR_VERSION, "%s runs an older version; upgrade it first", h->name);
 	else if ((h->features & QUORUM_FEATURE_SITE) != 0 && fsm_roster(m->fsm) != NULL &&
 		 (site == NULL || (h->site != 0 && h->site != site->id)))
@@ -386,21 +385,6 @@ static void take_in(struct member *m, const char *address)
 	member_seat_format(&servers[n], m->change.ask.name, &m->change.hello.disk, address,
 			   site != NULL ? site->id : 0);
 	member_submit(m, servers, n + 1);
-}
-
-/* Every other member understands what it will read.  false: answered. */
-static bool all_understand(struct member *m)
-{
-	for (uint32_t i = 1; i <= m->count; i++) {
-		const struct quorum_hello *h = &qlinks_peer(m->links, i)->hello;
-
-		if (i == m->self || h->version_max == 0 ||
-		    (h->features & QUORUM_FEATURE_MEMBERS) != 0)
-			continue;
-		answer(m, -ERR_VERSION, "%s runs an older version; upgrade it first", m->name[i]);
-		return false;
-	}
-	return true;
 }
 
 /* The same disk at another address. */
@@ -480,7 +464,7 @@ static void work(struct member *m)
 	uint32_t id = member_seat_named(m, ask->name);
 	char address[QLINK_ADDRESS_BYTES];
 
-	if (!all_understand(m) || pass_to_roster(m))
+	if (pass_to_roster(m))
 		return;
 	for (uint32_t i = 1; i <= m->count; i++)
 		if (m->voteless[i] && !m->follower[i] && i != id && !member_is_lost(m, i)) {

@@ -31,11 +31,6 @@ static bool is_neighbor(const struct member *m, uint32_t seat)
 	return seat == m->self || qlinks_peer(m->links, seat)->open;
 }
 
-static bool sends_reports(const struct member *m, uint32_t seat)
-{
-	return (qlinks_peer(m->links, seat)->hello.features & QUORUM_FEATURE_RELAY) != 0;
-}
-
 /* Either end can be the first to notice that a session has ended. */
 static bool have_session(const struct member *m, uint32_t a, uint32_t b)
 {
@@ -43,9 +38,6 @@ static bool have_session(const struct member *m, uint32_t a, uint32_t b)
 
 	if (a == m->self || b == m->self)
 		return near_a && near_b;
-	/* No report lists the sessions of a member from before R24. */
-	if (near_a && near_b && !(sends_reports(m, a) && sends_reports(m, b)))
-		return true;
 	return (near_a || near_b) && (!near_a || member_report_of(m, a)->sessions[b] != 0) &&
 	       (!near_b || member_report_of(m, b)->sessions[a] != 0);
 }
@@ -129,7 +121,7 @@ void member_find_dependence(const struct member *m, struct quorum_dependence *re
 	for (uint32_t i = 1; i <= m->count; i++) {
 		if (i != m->self && has_vote(m, i) && g.count < ARRAY_COUNT(g.vertices))
 			add_vertex(m, &g, i);
-		if (can_write(m, i) && (i == m->self || !is_neighbor(m, i) || sends_reports(m, i)))
+		if (can_write(m, i))
 			g.relays |= SEAT(i);
 	}
 	ret->has_majority = gets_decisions(&g, 0);

@@ -24,8 +24,6 @@ struct member_founding {
 
 bool member_can_invite(const struct member *m, const struct quorum_hello *h)
 {
-	if (m->meta.generation != 0 && (h->features & QUORUM_FEATURE_RECOVERY) == 0)
-		return false;
 	return h->standing.generation < m->meta.generation ||
 	       (h->empty && h->standing.generation == m->meta.generation);
 }

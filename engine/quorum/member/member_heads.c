@@ -5,7 +5,6 @@
  *              other members, told to whoever does not know it, written down once a second (QUORUM P6).
  * Invariants.  E1  Nothing here is decided by, waited for, or flushed: a member that loses it says `unknown` later.
  *              E2  A change is told once in each session; a new session is told everything.
- *              E3  A member whose HELLO does not say that it takes HEADS is not sent any.
  *              E4  A link of a witness carries WITNESS_BYTES_PER_MS of them, in small frames.  Final heads do not wait.
  * Limits.      One write of the notes in flight.
  */
@@ -29,7 +28,6 @@ void member_heads_load(struct member *m, const struct qlog_found *f)
 	if (f->notes == NULL || heads_decode(m->heads, f->notes, f->notes_bytes) < 0)
 		return;
 	m->heads_saved = heads_version(m->heads);
-	m->upgraded = heads_user_word(f->notes);
 }
 
 void member_heads_take(struct member *m, const void *data, uint32_t bytes)
@@ -61,7 +59,7 @@ static void tell_member(struct member *m, uint32_t id, const struct qlink_peer *
 {
 	struct heads_sent *sent = &m->heads_sent[id];
 	uint64_t version = heads_version(m->heads), now = member_now_ms(m);
-	uint32_t max = p->hello.fsm_version < VG_ROSTER_VERSION ? VG_COUNT_OLD : HEADS_MAX, bytes;
+	uint32_t bytes;
 	uint8_t *data;
 	bool paced;
 
@@ -80,7 +78,7 @@ static void tell_member(struct member *m, uint32_t id, const struct qlink_peer *
 		sent->pass_index = 0;
 		sent->pass_version = version;
 	}
-	bytes = heads_encode_next(m->heads, sent->version, paced ? WITNESS_FRAME_HEADS : max,
+	bytes = heads_encode_next(m->heads, sent->version, paced ? WITNESS_FRAME_HEADS : HEADS_MAX,
 				  &sent->pass_index, data);
 	if (bytes != 0)
 		(void)qlinks_send(m->links, id, p->generation, QUORUM_HEADS, data, bytes);
@@ -100,7 +98,7 @@ void member_heads_run(struct member *m)
 	for (uint32_t i = 1; i <= m->count; i++) {
 		const struct qlink_peer *p = i == m->self ? NULL : qlinks_peer(m->links, i);
 
-		if (p != NULL && p->open && (p->hello.features & QUORUM_FEATURE_HEADS) != 0) /* E3 */
+		if (p != NULL && p->open)
 			tell_member(m, i, p);
 	}
 }
@@ -116,23 +114,6 @@ static void forget_deleted(struct member *m)
 	}
 }
 
-/* Saved with the heads, so that a member that is destroyed later does not block the roster. */
-static void note_upgrades(struct member *m)
-{
-	uint32_t was = m->upgraded;
-
-	for (uint32_t i = 1; i <= QUORUM_MEMBERS_MAX; i++) {
-		uint32_t version = qlinks_peer(m->links, i)->hello.fsm_version;
-
-		if (version >= VG_ROSTER_VERSION)
-			m->upgraded |= 1u << i;
-		else if (version != 0)
-			m->upgraded &= ~(1u << i);
-	}
-	if (m->upgraded != was)
-		m->heads_saved = 0;
-}
-
 void member_heads_tick(struct member *m)
 {
 	struct disk_job *job;
@@ -141,7 +122,6 @@ void member_heads_tick(struct member *m)
 	int rc;
 
 	forget_deleted(m);
-	note_upgrades(m);
 	if (m->notes_busy || m->heads_saved == heads_version(m->heads))
 		return;
 	data = malloc(HEADS_BYTES(heads_count(m->heads)));
@@ -151,7 +131,6 @@ void member_heads_tick(struct member *m)
 		return; /* at the next tick */
 	}
 	bytes = heads_encode_first(m->heads, 0, HEADS_SAVED_MAX, data);
-	heads_set_user_word(data, m->upgraded);
 	rc = qlog_write_notes(m->qlog, &job->req, data, bytes);
 	free(data);
 	if (rc < 0) {

@@ -201,9 +201,6 @@ static void check_answer(struct member *m, const struct contact *c)
 	if (is_fenced(&q->ask, c->name))
 		roster_request_fail(q, -ERR_IN_USE, "%s is running; stop it, or omit '--fenced %s'",
 				    c->name, c->name);
-	else if ((c->hello.features & QUORUM_FEATURE_SUMMARY) == 0)
-		roster_request_fail(q, -ERR_VERSION, "%s runs an older version; upgrade it first",
-				    c->name);
 	else if (SEEDED_BUG(m->mutant, MEMBER_MUTANT_RECOVER_TWICE))
 		return;
 	else if (other->has_leader && !q->ask.force)
@@ -223,7 +220,12 @@ static void take_answer(struct member *m, struct member_survey *s)
 
 	s->calling = false;
 	c->hello = a->hello;
-	if (a->rc == 0 && a->summary == NULL && (a->hello.features & QUORUM_FEATURE_SUMMARY) != 0)
+	if (a->rc == -ERR_VERSION) {
+		roster_request_fail(&m->roster.request, a->rc,
+				    "%s runs an unsupported release; upgrade it first", c->name);
+		return;
+	}
+	if (a->rc == 0 && a->summary == NULL)
 		return; /* it answers a call that the leader has made since, so ours is repeated */
 	c->answered = a->rc == 0 && strcmp(a->hello.name, c->name) == 0;
 	if (!c->answered && a->why[0] != '\0' && ++s->retries < ATTEMPTS) {

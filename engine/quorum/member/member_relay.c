@@ -21,13 +21,6 @@
 #define PATH_RELAYED (UINT64_C(1) << 63)
 #define HEARD_TICKS 2U
 
-static bool has_relay_session(const struct member *m, uint32_t seat)
-{
-	const struct qlink_peer *p = qlinks_peer(m->links, seat);
-
-	return p->open && (p->hello.features & QUORUM_FEATURE_RELAY) != 0;
-}
-
 /* --- reports --- */
 
 const struct quorum_report *member_report_of(const struct member *m, uint32_t seat)
@@ -56,7 +49,7 @@ void member_report_run(struct member *m)
 	struct quorum_report now = {(uint8_t)m->probe.fault, (uint8_t)m->probe.restart_fault};
 
 	for (uint32_t i = 1; i <= m->count; i++)
-		if (has_relay_session(m, i))
+		if (qlinks_peer(m->links, i)->open)
 			now.sessions[i] = (uint32_t)qlinks_peer(m->links, i)->generation;
 	if (now.disk_fault != relay->own.disk_fault ||
 	    now.restart_fault != relay->own.restart_fault ||
@@ -103,13 +96,6 @@ uint64_t member_path(const struct member *m, uint32_t to)
 	       member_report_of(m, via)->sessions[to];
 }
 
-bool member_accepts(const struct member *m, uint32_t to, uint32_t feature)
-{
-	const struct qlink_peer *p = qlinks_peer(m->links, to);
-
-	return p->open ? (p->hello.features & feature) != 0 : member_path(m, to) != 0;
-}
-
 static void send_through(struct member *m, uint32_t via, const struct quorum_relay *envelope,
 			 const void *payload, uint32_t bytes)
 {
@@ -152,7 +138,8 @@ static void forward(struct member *m, const struct qlink_frame *f, const struct 
 {
 	uint64_t session = qlinks_peer(m->links, e->to)->generation;
 
-	if (e->from == f->from && has_relay_session(m, e->to) && (uint32_t)session == e->session)
+	if (e->from == f->from && qlinks_peer(m->links, e->to)->open &&
+	    (uint32_t)session == e->session)
 		(void)qlinks_send(m->links, e->to, session, QUORUM_RELAY, f->payload, f->bytes);
 }
 

@@ -122,25 +122,6 @@ bool member_roster_ask(struct member *m, const struct members_ask *ask)
 	return true;
 }
 
-static bool is_upgraded(const struct member *m, uint32_t seat)
-{
-	uint32_t version = qlinks_peer(m->links, seat)->hello.fsm_version;
-
-	if (version != 0)
-		return version >= VG_ROSTER_VERSION;
-	return seat <= QUORUM_MEMBERS_MAX && (m->upgraded >> seat & 1U) != 0;
-}
-
-/* The first member that would stop at a roster, other than one that is being removed; 0: none. */
-static uint32_t older_member(const struct member *m, const char *except)
-{
-	for (uint32_t i = 1; fsm_roster(m->fsm) == NULL && i <= m->count; i++)
-		if (i != m->self && m->name[i][0] != '\0' && strcmp(m->name[i], except) != 0 &&
-		    !is_upgraded(m, i))
-			return i;
-	return 0;
-}
-
 /* A first roster takes its voters from the log, which may have outdated the file. */
 static bool merge(const struct member *m, struct roster *ret)
 {
@@ -302,22 +283,11 @@ static void time_out(struct member *m)
 
 static bool serve_request(struct member *m, struct roster *next)
 {
-	struct roster_request *q = &m->roster.request;
-	uint32_t older = older_member(m, q->ask.kind == MEMBERS_SITE_REMOVE ? q->ask.name : "");
-	bool propose = q->ask.kind == MEMBERS_RESIZE	? change_voter_count(m, next)
-		       : q->ask.kind < MEMBERS_SITE_ADD ? change_vote(m, next)
-							: change_site(m, next);
+	const struct members_ask *ask = &m->roster.request.ask;
 
-	if (!propose || older == 0)
-		return propose;
-	if (qlinks_peer(m->links, older)->hello.fsm_version != 0)
-		roster_request_fail(q, -ERR_VERSION, "%s runs an older version; upgrade it first",
-				    m->name[older]);
-	else if (is_half_expired(m, q))
-		roster_request_fail(q, -ERR_VERSION,
-				    "the version of %s is unknown; start it, or remove it first",
-				    m->name[older]);
-	return false;
+	if (ask->kind == MEMBERS_RESIZE)
+		return change_voter_count(m, next);
+	return ask->kind < MEMBERS_SITE_ADD ? change_vote(m, next) : change_site(m, next);
 }
 
 void member_roster_run(struct member *m)
@@ -347,7 +317,7 @@ void member_roster_run(struct member *m)
 	m->roster.settled = !propose;
 	if (asked && q->ask.kind == MEMBERS_RECOVER ? member_recover_finish(m, next)
 	    : asked				    ? serve_request(m, next)
-						    : propose && older_member(m, "") == 0)
+						    : propose)
 		member_roster_propose(m, next);
 	else if (!asked)
 		m->roster.propose_ms = member_now_ms(m) + PROPOSE_AGAIN_MS;

@@ -306,7 +306,6 @@ static int seats_use(struct member *m, const struct seat *seat, uint32_t self)
 		    !SEEDED_BUG(m->mutant, MEMBER_MUTANT_KEEP_POSITION)) { /* W2 */
 			m->meta.peers[i - 1] = m->saved[i - 1] = (struct quorum_position){0};
 			m->forget = true;
-			m->upgraded &= i <= QUORUM_MEMBERS_MAX ? ~(1u << i) : ~0u;
 		}
 		if (!same)
 			m->votes.seats[i] = (struct seat_health){0};

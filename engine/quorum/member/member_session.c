@@ -34,7 +34,7 @@ void member_session_ask(struct member *m, uint64_t mark)
 	s->index = consensus_last_index(m->consensus);
 	quorum_renew_encode(&(struct quorum_renew){.mark = mark}, payload);
 	for (uint32_t i = 1; i <= m->count; i++)
-		if (!m->follower[i] && member_accepts(m, i, QUORUM_FEATURE_SESSION))
+		if (!m->follower[i] && member_path(m, i) != 0)
 			member_transmit(m, i, QUORUM_RENEW, payload, sizeof(payload));
 }
 

@@ -179,7 +179,6 @@ struct member {
 
 	struct heads *heads;
 	bool notes_busy;
-	uint32_t upgraded; /* a bit for each founding seat last heard with VG_ROSTER_VERSION */
 	uint64_t heads_saved,
 		heads_engine; /* version of heads that is in the file, that the engine knows */
 	struct heads_sent {
@@ -264,7 +263,6 @@ void member_hand_over(struct member *m); /* the lead, to the next voter that can
 /* member_relay.c */
 /* Identifies the session, or the two, that a message would take now; 0: there is no way. */
 uint64_t member_path(const struct member *m, uint32_t to);
-bool member_accepts(const struct member *m, uint32_t to, uint32_t feature); /* and has a path */
 void member_transmit(struct member *m, uint32_t to, uint16_t type, const void *payload, uint32_t bytes);
 /* It has a session with us, or has just been heard through a relay. */
 bool member_is_connected(const struct member *m, uint32_t seat);

@@ -36,7 +36,7 @@ static uint64_t timeout_ms(const struct member *m)
 	return max_u64(ms, TIMEOUT_MIN_MS);
 }
 
-/* A member of an earlier version reports no disk fault, but the leader sees its log fall behind. */
+/* Before a member reports a disk fault, the leader sees its log fall behind. */
 static bool is_present(const struct member *m, uint32_t seat)
 {
 	if (member_report_of(m, seat)->disk_fault != DISK_FAULT_NONE)
@@ -124,7 +124,7 @@ void member_votes_yield(struct member *m, uint32_t seat)
 {
 	m->votes.seats[seat].yields_until_ms = member_now_ms(m) + YIELD_MS;
 	for (uint32_t i = 1; seat == m->self && i <= m->count; i++)
-		if (!m->identity.peer[i].idle && member_accepts(m, i, QUORUM_FEATURE_YIELD))
+		if (!m->identity.peer[i].idle && member_path(m, i) != 0)
 			member_transmit(m, i, QUORUM_YIELD, "", 0);
 }
 

@@ -53,8 +53,7 @@ bool qconn_answered(struct qconn *c, const void *payload, uint32_t bytes)
 		snprintf(a->why, sizeof(a->why), "%s", QUORUM_REFUSAL_TOO_OLD);
 	}
 	a->rc = rc;
-	c->in_summary =
-		rc == 0 && c->wants_summary && (a->hello.features & QUORUM_FEATURE_SUMMARY) != 0;
+	c->in_summary = rc == 0 && c->wants_summary;
 	a->busy = c->in_summary;
 	return c->in_summary;
 }

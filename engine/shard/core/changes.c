@@ -117,17 +117,13 @@ static void follow_views(struct conductor *c, bool all)
 static bool group_view_moved(struct group *g, const struct vg_view *v)
 {
 	bool own = v == authority_own_view(g->c->site.authority, &g->uuid);
-	uint64_t boots = 0;
 
-	for (uint32_t i = 0; i < v->site_count; i++)
-		boots += v->site[i].boot;
 	if (g->gossip->woken.cfg == v->cfg && g->gossip->woken.epoch == v->epoch &&
-	    g->gossip->woken.boots == boots && g->gossip->woken.own == own)
+	    g->gossip->woken.own == own)
 		return false;
 	g->gossip->woken.own = own;
 	g->gossip->woken.cfg = v->cfg;
 	g->gossip->woken.epoch = v->epoch;
-	g->gossip->woken.boots = boots;
 	return true;
 }
 

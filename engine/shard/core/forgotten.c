@@ -195,7 +195,6 @@ void forgotten_progress(struct group *g)
 	g->gossip->taken_next.v = now + SEC_NS;
 	forgotten_tell(g, &v, &st);
 	if (st.epoch.site != c->o.site || vg_site_index(&v, c->o.site) < 0 ||
-	    authority_older(c->site.authority, VG_ADOPT_VERSION) != NULL ||
 	    ((!c->o.ops->may_register(g) || forgotten_missing(g, &v, st.epoch.number) >= 0) &&
 	     !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_UNASKED)))
 		return;

@@ -18,12 +18,11 @@ struct group_gossip {
 		struct lsn durable;
 	} remembered[GROUP_PEERS_MAX]; /* forgotten.c */
 	struct {
-		uint64_t cfg, epoch, boots;
+		uint64_t cfg, epoch;
 		bool own;
 	} woken; /* of the view for which it was last woken */
 	struct mono_ns taken_next;
-	bool taken_back;  /* told that the quorum decides again */
-	bool taken_older; /* told that a member must be updated first */
+	bool taken_back; /* told that the quorum decides again */
 };
 
 /* changes.c */

@@ -203,7 +203,6 @@ static void taken_sites(const struct conductor *c, struct vg_view *v, const stru
 static void taken_give_back(struct conductor *c, struct group *g, const struct vg_view *own,
 			    const struct vg_view *base)
 {
-	const struct authority_member *older = authority_older(c->site.authority, VG_ADOPT_VERSION);
 	bool given = (own->flags & VG_FLAG_GIVEN) != 0;
 	struct vg_view v = *own;
 	int self;
@@ -219,18 +218,6 @@ static void taken_give_back(struct conductor *c, struct group *g, const struct v
 	if (!given && (!is_served(g, own) || vg_is_demoted(own) || handover_is_running(g) ||
 		       authority_view_by_name(c->site.authority, own->name) != own))
 		return;
-	if (older != NULL) {
-		if (!g->gossip->taken_older)
-			log_warn(c->env->log, "volume",
-				 "cannot return group %s to the quorum yet: %s %s", own->name,
-				 older->name,
-				 older->fsm_version == 0
-					 ? "has not been seen since this site started, "
-					   "so its version is unknown"
-					 : "must be upgraded first");
-		g->gossip->taken_older = true;
-		return;
-	}
 	if (!given && !SEEDED_BUG(c->o.mutant, RULES_MUTANT_GIVE_EARLY)) {
 		v.cfg++;
 		v.flags |= VG_FLAG_GIVEN;

@@ -158,7 +158,7 @@ static bool may_switch(const struct group *g)
 	return may_send(g) && !g->rules.proposed && g->features->tenure.shared == 0 &&
 	       (g->eff.role == RULES_SECONDARY || (is_serving(g) && group_is_current(g))) &&
 	       !handover_is_running(g) && !group_is_rolling_back(g) && currency_confirms(g) &&
-	       authority_may_decide(a, &g->uuid) && authority_can_adopt(a);
+	       authority_may_decide(a, &g->uuid);
 }
 
 static void enter(struct group *g, enum store_move_phase phase, uint64_t limit_ns)

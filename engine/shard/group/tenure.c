@@ -149,7 +149,7 @@ void tenure_peer_restarted(struct group *g, struct sync_peer *p,
 
 	p->floor_cfg = 0;
 	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation) ||
-	    !authority_can_adopt(g->c->site.authority) || peer_is_earlier_version(g))
+	    peer_is_earlier_version(g))
 		return;
 	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_FOLLOW_EARLY))
 		return; /* advancing cfg here also enforces J12, and would hide that bug */

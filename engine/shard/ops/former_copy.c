@@ -199,8 +199,6 @@ void former_copy_admit(const struct group *g, bool with_quorum, struct vg_view *
 	for (uint32_t i = 0; v->site_count >= vg_sites_max(&v->config); i++)
 		if (!vg_in_isr(v, v->site[i].id))
 			remove_site(v, v->site[i].id);
-	if (authority_older(g->c->site.authority, VG_PLACEMENT_VERSION) != NULL)
-		v->config.retired = before.retired;
 	site_set_remove(&v->config.retired, g->c->o.site);
 	v->site[v->site_count++] = (struct vg_site){
 		.id = g->c->o.site, .mode = replaces ? VG_SITE_SYNC : VG_SITE_ASYNC};

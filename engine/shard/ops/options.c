@@ -59,9 +59,6 @@ static int request_volume_set(struct conductor_request *r)
 	options_copy(&volume_option_table, volume_args(r)->given, &want, &volume_args(r)->options);
 	if (options_differing(&volume_option_table, &want, &v->options) == 0)
 		return 0;
-	rc = request_needs(r, VG_OPTIONS_VERSION);
-	if (rc < 0)
-		return rc;
 	if (want.reserve || (volume_options_set(&want) && !options_have_room(g, v)))
 		rc = request_extend_group(r, g);
 	if (rc == 0 && want.reserve && !v->options.reserve)

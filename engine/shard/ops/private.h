@@ -77,8 +77,6 @@ MUST_CHECK int request_place_group(struct conductor_request *r);
 /* Refuse a `group set` that conflicts with placement; may amend `config`. */
 MUST_CHECK int request_check_placed(struct conductor_request *r, const struct group *g,
 				    struct vg_config *config);
-/* Refuse a command that a site of the group could not read. */
-MUST_CHECK int request_check_readers(struct conductor_request *r, const struct vg_cmd *cmd);
 MUST_CHECK int request_check_quorum_site(struct conductor_request *r, const char *verb);
 
 /* request_promote.c */

@@ -136,50 +136,17 @@ uint32_t request_site_named(const struct conductor *c, const char *name)
 	return 0;
 }
 
-int request_older(struct conductor_request *r, const struct vg_cmd *cmd)
-{
-	int rc;
-
-	if (authority_is_held(r->c->site.authority, &cmd->vg) &&
-	    fsm_batch_version(cmd, 1) <= VG_LARGE_VERSION)
-		return 0; /* no member applies it, and they may all be lost */
-	rc = request_check_readers(r, cmd);
-	return rc < 0 ? rc : request_needs(r, fsm_batch_version(cmd, 1));
-}
-
 int request_too_many_groups(struct conductor_request *r, const char *name)
 {
 	const struct authority *a = r->c->site.authority;
-	const struct authority_member *older = authority_older(a, VG_ROSTER_VERSION);
 
-	if (older == NULL && authority_roster(a) == NULL && !authority_status(a)->alone &&
-	    authority_has_quorum(a))
+	if (authority_roster(a) == NULL && !authority_status(a)->alone && authority_has_quorum(a))
 		return -ERR_AGAIN; /* wait: the roster is recorded */
-	r->hint = older != NULL ? "Upgrade every member of the quorum to raise the limit."
-				: "Delete a group, or put several volumes in one.";
+	r->hint = "Delete a group, or put several volumes in one.";
 	return request_fail(
 		r, -ERR_FULL,
 		"cannot create group %s: the cluster has reached its limit on groups, %u", name,
 		authority_view_count(a));
-}
-
-int request_needs(struct conductor_request *r, uint32_t version)
-{
-	const struct authority_member *m = authority_older(r->c->site.authority, version);
-	const char *who =
-		authority_status(r->c->site.authority)->foreign ? "site" : "quorum member";
-
-	if (m == NULL)
-		return 0;
-	if (m->fsm_version == 0)
-		return request_fail(r, -ERR_AGAIN, /* wait: it may be heard yet */
-				    "cannot check the version of %s %s: it has not been seen "
-				    "since this site started",
-				    who, m->name);
-	return request_fail(
-		r, -ERR_VERSION,
-		"%s %s runs an older version that does not support this; upgrade it first", who,
-		m->name);
 }
 
 int request_group_refusal(struct conductor_request *r, const struct group *g, const char *name)

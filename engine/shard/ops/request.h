@@ -65,10 +65,8 @@ int request_write(struct conductor_request *r, struct group *g, enum record_type
 /* The record that was asked for: 0 committed, -ERR_AGAIN, or nobody knows. */
 MUST_CHECK int request_committed(struct conductor_request *r, struct group *g, const char *see);
 
-/* Can every member of the quorum apply it?  0, or the refusal that names who cannot. */
+/* Can every member and site read it?  0, or the refusal that names who cannot. */
 MUST_CHECK int request_older(struct conductor_request *r, const struct vg_cmd *cmd);
-/* The same of whatever came with an FSM version. */
-MUST_CHECK int request_needs(struct conductor_request *r, uint32_t version);
 /* The answer to -ERR_FULL from authority_check: a refusal, or -ERR_AGAIN if the limit is being raised. */
 MUST_CHECK int request_too_many_groups(struct conductor_request *r, const char *name);
 

@@ -321,9 +321,7 @@ static int record_move(struct conductor_request *r, const struct vg_view *v)
 				    "cannot move group %s: it has no synchronous replica at %s",
 				    v->name, conductor_site_name(r->c, a->record.from));
 	}
-	rc = request_needs(r, VG_PLACEMENT_VERSION);
-	if (rc < 0 || (rc = request_await_reports(r, &a->asked)) < 0 ||
-	    (rc = await_primary(r, v)) < 0)
+	if ((rc = request_await_reports(r, &a->asked)) < 0 || (rc = await_primary(r, v)) < 0)
 		return rc;
 	cluster_gather(r->c, &facts);
 	rc = replace_record(r, &facts.plan, &next);
@@ -431,9 +429,6 @@ static int request_site_mode(struct conductor_request *r)
 				    "cannot cancel a drain: this site is in maintenance; to end "
 				    "that, run 'twinshore site maintenance %s --cancel'",
 				    conductor_site_name(r->c, r->c->o.site));
-	rc = a->mode == SITE_MODE_DRAIN ? request_needs(r, VG_PLACEMENT_VERSION) : 0;
-	if (rc < 0)
-		return rc;
 	LIST_FOR_EACH(n, &r->c->requests) {
 		struct conductor_request *other = container_of(n, struct conductor_request, link);
 

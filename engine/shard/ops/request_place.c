@@ -117,8 +117,8 @@ int request_place_group(struct conductor_request *r)
 	rc = request_check_quorum_site(r, "place a group");
 	if (rc < 0 || a->placed || a->sync_site[0] != '\0')
 		return rc;
-	rc = request_needs(r, VG_PLACEMENT_VERSION);
-	if (rc < 0 || (rc = request_await_reports(r, &a->asked)) < 0)
+	rc = request_await_reports(r, &a->asked);
+	if (rc < 0)
 		return rc;
 	cluster_gather(r->c, &facts);
 	count_creations(r, &facts.plan);
@@ -198,48 +198,70 @@ int request_check_placed(struct conductor_request *r, const struct group *g,
 		"cannot name the synchronous sites of group %s: the cluster chooses them", g->name);
 }
 
-static int check_feature(struct conductor_request *r, uint32_t site, uint64_t feature)
-{
-	if (!site_lacks_feature(r->c, site, feature))
-		return 0;
-	return request_fail(
-		r, -ERR_VERSION,
-		"site %s runs an older version that does not support this; upgrade it first",
-		conductor_site_name(r->c, site));
-}
-
-/* Sites without a vote apply the log too, and stop at an entry that they cannot read. */
-static int check_quorum_sites(struct conductor_request *r)
+static int check_site_reads(struct conductor_request *r, const struct peer_site *s)
 {
 	const struct conductor *c = r->c;
 
-	if (authority_uses_version(c->site.authority, VG_THREE_COPIES_VERSION))
+	if (level_at_least(s->level, LEVEL_NEWEST_COMMANDS))
 		return 0;
-	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
-		if (conductor_site_is_distant(c, s->site))
-			continue;
-		if (check_feature(r, s->site, REPL_FEATURE_THREE_COPIES) < 0)
-			return -ERR_VERSION;
-		if ((s->features & REPL_FEATURE_THREE_COPIES) == 0)
-			return request_fail(
-				r,
-				awaits_links(c, clock_now(c->env->clock).v) ? -ERR_AGAIN
-									    : -ERR_VERSION,
-				"the version of site %s is unknown; start it, or remove it first",
-				conductor_site_name(c, s->site));
-	}
-	return 0;
+	if (s->level.v != 0)
+		return request_fail(
+			r, -ERR_VERSION,
+			"site %s runs an older version that does not support this; upgrade it first",
+			conductor_site_name(c, s->site));
+	return request_fail(r,
+			    awaits_links(c, clock_now(c->env->clock).v) ? -ERR_AGAIN : -ERR_VERSION,
+			    "the version of site %s is unknown; start it, or remove it first",
+			    conductor_site_name(c, s->site));
 }
 
-/* The quorum checks its members.  Sites outside it read the views too. */
-int request_check_readers(struct conductor_request *r, const struct vg_cmd *cmd)
+static int check_members_read(struct conductor_request *r, uint32_t version)
 {
-	uint32_t version = fsm_batch_version(cmd, 1);
-	bool newest = version >= VG_THREE_COPIES_VERSION;
+	const struct authority_member *m = authority_older(r->c->site.authority, version);
+	const char *who =
+		authority_status(r->c->site.authority)->foreign ? "site" : "quorum member";
 
-	for (uint32_t i = 0; i < cmd->site_count && version >= VG_PLACEMENT_VERSION; i++)
-		if (check_feature(r, cmd->sites[i].id,
-				  newest ? REPL_FEATURE_THREE_COPIES : REPL_FEATURE_CLUSTER) < 0)
-			return -ERR_VERSION;
-	return newest ? check_quorum_sites(r) : 0;
+	if (m == NULL)
+		return 0;
+	if (m->fsm_version == 0)
+		return request_fail(r, -ERR_AGAIN, /* wait: it may be heard yet */
+				    "cannot check the version of %s %s: it has not been seen "
+				    "since this site started",
+				    who, m->name);
+	return request_fail(
+		r, -ERR_VERSION,
+		"%s %s runs an older version that does not support this; upgrade it first", who,
+		m->name);
+}
+
+static bool names_site(const struct vg_cmd *cmd, uint32_t site)
+{
+	for (uint32_t i = 0; i < cmd->site_count; i++)
+		if (cmd->sites[i].id == site)
+			return true;
+	return false;
+}
+
+/*
+ * Every site that is not distant applies the log, with a vote or without, and stops at an entry that it
+ * cannot read.  So an absent one counts too, until the state shows that all have been checked.  A distant
+ * site reads only the views of its own groups.
+ */
+int request_older(struct conductor_request *r, const struct vg_cmd *cmd)
+{
+	const struct conductor *c = r->c;
+	uint32_t version = fsm_batch_version(cmd, 1);
+	bool in_use = authority_uses_version(c->site.authority, version);
+
+	if (version <= VG_BASE_VERSION)
+		return 0;
+	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
+		bool check = (!in_use && !conductor_site_is_distant(c, s->site)) ||
+			     (s->level.v != 0 && names_site(cmd, s->site));
+		int rc = check ? check_site_reads(r, s) : 0;
+
+		if (rc < 0)
+			return rc;
+	}
+	return check_members_read(r, version);
 }

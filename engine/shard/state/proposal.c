@@ -17,7 +17,7 @@
  */
 void conductor_propose_all(struct conductor *c)
 {
-	uint32_t count = c->batch.proposal_count, max = authority_batch_max(c->site.authority);
+	uint32_t count = c->batch.proposal_count;
 
 	if (count == 0 || (completion_armed(&c->batch.gather.done) && count < VG_BATCH_MAX &&
 			   authority_version(c->site.authority) == c->batch.proposed_at))
@@ -29,9 +29,7 @@ void conductor_propose_all(struct conductor *c)
 		c->batch.gather.deadline.v = clock_now(c->env->clock).v + GATHER_NS;
 		clock_timer_arm(c->env->clock, &c->batch.gather);
 	}
-	for (uint32_t i = 0; i < count; i += max)
-		(void)!authority_propose(c->site.authority, &c->batch.proposals[i],
-					 count - i < max ? count - i : max); /* R8: again */
+	(void)!authority_propose(c->site.authority, c->batch.proposals, count); /* R8: again */
 }
 
 void conductor_propose(struct conductor *c, const struct vg_cmd *cmd)

@@ -552,10 +552,6 @@ START_TEST(only_a_view_that_uses_placement_needs_the_new_format)
 		  back.config.retired.count == 1 && back.config.retired.ids[0] == 31 &&
 		  back.config.relocation.from == 2 && back.config.relocation.to == 3 &&
 		  back.config.relocation.kind == VG_RELOCATION_DRAIN);
-	ck_assert_uint_eq(fsm_batch_version(&(struct vg_cmd){VG_CONFIG, .config = view.config}, 1),
-			  VG_PLACEMENT_VERSION);
-	ck_assert_uint_eq(fsm_batch_version(&(struct vg_cmd){VG_CONFIG, .config.min_isr = 1}, 1),
-			  1);
 }
 END_TEST
 

@@ -104,7 +104,6 @@ START_TEST(a_group_is_adopted_only_above_what_is_known)
 	c.view.cfg += VG_GENERATION;
 	bytes = fsm_batch_encode(&c, 1, data, sizeof(data));
 	ck_assert_int_gt(bytes, 0);
-	ck_assert_uint_eq(fsm_batch_version(&c, 1), 2);
 	ck_assert_int_eq(fsm_batch_decode(data, (uint32_t)bytes, back), 1);
 	ck_assert_mem_eq(&back[0].view, &c.view, sizeof(c.view));
 	ck_assert_int_eq(fsm_apply(f, &back[0], NULL), 0);
@@ -457,16 +456,16 @@ START_TEST(a_batch_of_a_newer_version_is_told_apart)
 	int bytes = fsm_batch_encode(&c, 1, batch, sizeof(batch));
 
 	ck_assert_int_gt(bytes, 0);
-	ck_assert_uint_eq(batch[4], 1); /* C3 */
+	ck_assert_uint_eq(batch[4], VG_BASE_VERSION); /* C3 */
 	batch[4] = VG_FSM_VERSION + 1;
 	ck_assert_int_eq(fsm_batch_decode(batch, (uint32_t)bytes, back), -ERR_VERSION);
-	batch[4] = 1;
+	batch[4] = VG_BASE_VERSION;
 	ck_assert_int_eq(fsm_batch_decode(batch, (uint32_t)bytes - 1, back), -ERR_CORRUPT);
 	free(back);
 }
 END_TEST
 
-START_TEST(what_is_new_in_version_2_is_written_only_when_it_is_used)
+START_TEST(a_config_survives_the_base_version_of_each_encoding)
 {
 	struct vg_cmd c = create(1, "db"), *back = malloc(VG_BATCH_MAX * sizeof(*back));
 	static uint8_t data[1 << 16], told[FSM_VIEW_BYTES_MAX];
@@ -474,10 +473,10 @@ START_TEST(what_is_new_in_version_2_is_written_only_when_it_is_used)
 	struct vg_view v;
 	int n;
 
-	ck_assert_uint_eq(fsm_state_version(f), 1);
+	ck_assert_uint_eq(fsm_state_version(f), VG_BASE_VERSION);
 	n = fsm_encode(f, data, sizeof(data));
 	ck_assert_int_gt(n, 0);
-	ck_assert_uint_eq(data[4], 2); /* as members of version 1 write it */
+	ck_assert_uint_eq(data[4], VG_BASE_VERSION + 1);
 	ck_assert_int_eq(fsm_open(&g), 0);
 	ck_assert_int_eq(fsm_load(g, data, (uint32_t)n), 0);
 	ck_assert_uint_eq(view(g, 1)->config.ship_every_s, 0);
@@ -493,16 +492,14 @@ START_TEST(what_is_new_in_version_2_is_written_only_when_it_is_used)
 				      .bandwidth_from_min = 480,
 				      .bandwidth_to_min = 1080,
 				      .allow = "alice,10.0.0.0/8"};
-	ck_assert_uint_eq(fsm_batch_version(&c, 1), 2);
 	n = fsm_batch_encode(&c, 1, data, sizeof(data));
 	ck_assert_int_gt(n, 0);
-	ck_assert_uint_eq(data[4], 2);
+	ck_assert_uint_eq(data[4], VG_BASE_VERSION);
 	ck_assert_int_eq(fsm_batch_decode(data, (uint32_t)n, back), 1);
 	ck_assert_int_eq(fsm_apply(f, &back[0], &v), 0);
 	check_same_config(&v.config, &c.config);
-	ck_assert_uint_eq(fsm_state_version(f), 2);
 	n = fsm_encode(f, data, sizeof(data));
-	ck_assert_uint_eq(data[4], 3);
+	ck_assert_uint_eq(data[4], VG_BASE_VERSION + 1);
 	ck_assert_int_eq(fsm_load(g, data, (uint32_t)n), 0);
 	check_same_config(&view(g, 1)->config, &c.config);
 	n = fsm_view_encode(&v, told);
@@ -518,16 +515,117 @@ START_TEST(what_is_new_in_version_2_is_written_only_when_it_is_used)
 }
 END_TEST
 
-/* Their byte is older, but an older member would not keep to it. */
-START_TEST(strict_reads_are_for_members_of_version_3)
-{
-	struct vg_cmd c = create(1, "db");
+/* A CREATE and the resulting view, as 0.8.0 encoded them in each version with a layout of its own. */
+static const struct {
+	uint32_t version;
+	const char *batch, *view;
+} earlier[] = {
+	{1,
+	 "54534342010001000700020001000000010000000100000000000000000000000000000000000000"
+	 "00000000050000000000000000000000000000000000000000000000026462000001000000000000"
+	 "0000003c000000000000000000000001000000000300000000000000000000000000000002000000"
+	 "0000000000000000000000000000000000",
+	 "54535657020000000100000000000000000000000000000002646201000000000000000100000000"
+	 "00000005000000000000000000000000000000010000000000000001000000010000000000000002"
+	 "0000000000010000000000000000003c000000000000000000000001000000000000000000000000"
+	 "03000000000000000000000000000000000000000000000002000000000000000000000000000000"
+	 "000000000000000000000000000000000000000000"},
+	{2,
+	 "54534342020001000700020001000000010000000100000000000000000000000000000000000000"
+	 "00000000050000000000000000000000000000000000000000000000026462000001000000000000"
+	 "0000003c00000000000000000000008403000000000000000000000000000000000000000005616c"
+	 "69636501000000000300000000000000000000000000000002000000000000000000000000000000"
+	 "0000000000",
+	 "54535657030000000100000000000000000000000000000002646201000000000000000100000000"
+	 "00000005000000000000000000000000000000010000000000000001000000010000000000000002"
+	 "0000000000010000000000000000003c000000000000000000000084030000000000000000000000"
+	 "00000000000000000005616c69636501000000000000000000000000030000000000000000000000"
+	 "00000000000000000000000002000000000000000000000000000000000000000000000000000000"
+	 "000000000000000000"},
+	{6,
+	 "54534342060001000700020001000000010000000100000000000000000000000000000000000000"
+	 "00000000050000000000000000000000000000000000000000000000026462000001000000000000"
+	 "0000003c00000000000000000000008403000000000000000000000000000000000000000005616c"
+	 "696365004d0000000000000000000000800000000001000000000300000000000000000000000000"
+	 "0000020000000000000000000000000000000000000000",
+	 "54535657070000000100000000000000000000000000000002646201000000000000000100000000"
+	 "00000005000000000000000000000000000000010000000000000001000000010000000000000002"
+	 "0000000000010000000000000000003c000000000000000000000084030000000000000000000000"
+	 "00000000000000000005616c696365004d0000000000000000000000800000000001000000000000"
+	 "00000000000003000000000000000000000000000000000000000000000002000000000000000000"
+	 "000000000000000000000000000000000000000000000000000000"},
+	{7,
+	 "54534342070001000700020001000000010000000100000000000000000000000000000000000000"
+	 "00000000050000000000000000000000000000000000000000000000026462000001000000000000"
+	 "0000003c00000000000000000000008403000000000000000000000000000000000000000005616c"
+	 "696365004d000000000000000001a00f010000000003000000000000000000000000000000280000"
+	 "000000000000000000000000000000000000",
+	 "54535657080000000100000000000000000000000000000002646201000000000000000100000000"
+	 "00000005000000000000000000000000000000010000000000000001000000010000000000000002"
+	 "0000000000010000000000000000003c000000000000000000000084030000000000000000000000"
+	 "00000000000000000005616c696365004d000000000000000001a00f010000000000000000000000"
+	 "00030000000000000000000000000000000000000000000000280000000000000000000000000000"
+	 "00000000000000000000000000000000000000000000"},
+};
 
-	ck_assert_uint_eq(fsm_batch_version(&c, 1), 1);
-	c.config.strict_reads = 1;
-	ck_assert_uint_eq(fsm_batch_version(&c, 1), 3);
-	c.config.solo = VG_SOLO_LEASE;
-	ck_assert_uint_eq(fsm_batch_version(&c, 1), VG_SOLO_VERSION);
+static uint32_t from_hex(const char *hex, uint8_t *out)
+{
+	uint32_t bytes = (uint32_t)strlen(hex) / 2;
+
+	for (uint32_t i = 0; i < bytes; i++, hex += 2)
+		out[i] = (uint8_t)strtoul((char[]){hex[0], hex[1], '\0'}, NULL, 16);
+	return bytes;
+}
+
+static void check_earlier_view(const struct vg_view *v, uint32_t version)
+{
+	struct vg_config config = {.min_isr = 1, .history_s = 60};
+
+	if (version >= 2) {
+		config.ship_every_s = 900;
+		snprintf(config.allow, sizeof(config.allow), "alice");
+	}
+	if (version >= VG_PLACEMENT_VERSION) {
+		config.rebuild_after_s = 77;
+		vg_retire(&config, version >= VG_ROSTER_VERSION ? 4000 : 31);
+	}
+	check_same_config(&v->config, &config);
+	ck_assert_str_eq(v->name, "db");
+	ck_assert(v->primary == 1 && v->primary_incarnation == 5 && v->site_count == 2);
+	ck_assert_uint_eq(v->site[0].replica.b[0], 3);
+	ck_assert_uint_eq(v->site[1].id, version >= VG_ROSTER_VERSION ? 40 : 2);
+}
+
+START_TEST(the_encodings_of_earlier_releases_are_read)
+{
+	const uint32_t version = earlier[_i].version, groups_at = 16 + FSM_DELETED_MAX * 16;
+	uint8_t data[4096], state[4096] = {'T', 'S', 'F', 'S', (uint8_t)(version + 1), [8] = 1};
+	uint32_t bytes = from_hex(earlier[_i].batch, data);
+	struct vg_view v;
+	struct vg_cmd c;
+	struct fsm *f;
+
+	ck_assert_int_eq(fsm_open(&f), 0);
+	ck_assert_uint_eq(data[4], version);
+	ck_assert_int_eq(fsm_batch_decode(data, bytes, &c), 1);
+	ck_assert_int_eq(fsm_apply(f, &c, &v), 0);
+	check_earlier_view(&v, version);
+
+	bytes = from_hex(earlier[_i].view, data);
+	ck_assert_int_eq(fsm_view_decode(data, bytes, &v), 0);
+	check_earlier_view(&v, version);
+
+	/* A state has the same view without its header, and later an empty roster. */
+	memcpy(state + groups_at, data + 8, bytes - 8);
+	fsm_reset(f);
+	ck_assert_int_eq(
+		fsm_load(f, state, groups_at + bytes - 8 + (version >= VG_ROSTER_VERSION ? 4 : 0)), 0);
+	check_earlier_view(fsm_at(f, 0), version);
+	bytes = (uint32_t)fsm_encode(f, state, sizeof(state));
+	ck_assert_uint_eq(state[4], VG_BASE_VERSION + 1);
+	ck_assert_int_eq(fsm_load(f, state, bytes), 0);
+	check_earlier_view(fsm_at(f, 0), version);
+	fsm_close(&f);
 }
 END_TEST
 
@@ -542,8 +640,6 @@ START_TEST(hundreds_of_groups_change_in_one_entry)
 		c[i] = (struct vg_cmd){.kind = VG_CLAIM, .cfg = i + 1, .site = 1, .from = 1};
 		memcpy(c[i].vg.b, &i, 4);
 	}
-	ck_assert_uint_eq(fsm_batch_version(c, VG_BATCH_OLD), 1);
-	ck_assert_uint_eq(fsm_batch_version(c, VG_BATCH_OLD + 1), VG_LARGE_VERSION);
 	bytes = fsm_batch_encode(c, VG_BATCH_MAX, data, FSM_BATCH_BYTES_MAX);
 	ck_assert_int_gt(bytes, 0);
 	ck_assert_int_eq(fsm_batch_decode(data, (uint32_t)bytes, c), VG_BATCH_MAX);
@@ -652,8 +748,8 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(t, disk_is_registered_outside_the_isr_only);
 	tcase_add_test(t, equal_commands_give_equal_bytes);
 	tcase_add_test(t, a_batch_of_a_newer_version_is_told_apart);
-	tcase_add_test(t, what_is_new_in_version_2_is_written_only_when_it_is_used);
-	tcase_add_test(t, strict_reads_are_for_members_of_version_3);
+	tcase_add_test(t, a_config_survives_the_base_version_of_each_encoding);
+	tcase_add_loop_test(t, the_encodings_of_earlier_releases_are_read, 0, ARRAY_COUNT(earlier));
 	tcase_add_test(t, hundreds_of_groups_change_in_one_entry);
 	tcase_add_test(t, a_batch_is_decoded_into_the_room_that_it_asks_for);
 	tcase_add_test(t, a_full_table_fits_a_snapshot);

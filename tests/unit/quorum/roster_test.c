@@ -306,7 +306,6 @@ START_TEST(a_view_with_new_ids_keeps_its_pair_and_its_retired_sites)
 	c.sites[c.site_count++] = (struct vg_site){.id = 50, .mode = VG_SITE_ASYNC};
 	c.sites[c.site_count++] = (struct vg_site){.id = 33, .mode = VG_SITE_ASYNC};
 	vg_retire(&c.config, 4000);
-	ck_assert_uint_eq(fsm_batch_version(&c, 1), VG_ROSTER_VERSION);
 	ck_assert_int_eq(fsm_apply(groups, &c, &v), 0);
 	vg_move(&v, 50, 1, &v.vg);
 	ck_assert_int_eq(fsm_view_decode(bytes, (uint32_t)fsm_view_encode(&v, bytes), &back), 0);
