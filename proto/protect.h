@@ -65,4 +65,18 @@ static inline bool protect_is_drill_name(const char *group)
 	return strncmp(group, PROTECT_DRILL_PREFIX, strlen(PROTECT_DRILL_PREFIX)) == 0;
 }
 
+#define PROTECT_DRILL_NONCE_BYTES 8u
+
+/* Unlike a user's group with that prefix, the copy's name continues with the nonce in hexadecimal. */
+static inline bool protect_is_drill_copy(const char *group)
+{
+	return protect_is_drill_name(group) &&
+	       strlen(group) == strlen(PROTECT_DRILL_PREFIX) + 2 * PROTECT_DRILL_NONCE_BYTES &&
+	       strspn(group + strlen(PROTECT_DRILL_PREFIX), "0123456789abcdef") ==
+		       2 * PROTECT_DRILL_NONCE_BYTES;
+}
+
+/* The volume in which `twinshore app` keeps the captured objects of a namespace. */
+#define PROTECT_OBJECTS_VOLUME "app-objects"
+
 #endif

@@ -4,12 +4,12 @@
  * Purpose.     All payload memory of one thread: one arena, three classes, counted references.
  * Invariants.  B1  A buf is on its class's free list iff its refs are 0.
  *              B2  free_count of a class is the length of its free list.
- *              B3  Every data pointer is a multiple of 4096 inside the arena, and no two overlap.
+ *              B3  Every data pointer is a multiple of 4096, in the arena unless it has been moved, and no two overlap.
  *              B4  A waiter is on the list iff its completion is armed by buf_wait.
  * Ownership.   The pool owns the arena and the buf structs; takers hold references.  Waiters are
  *              borrowed until they fire.
  * Failure.     Only open fails.  No free buf is an answer (NULL), not an error.
- * Limits.      Nothing is allocated after open.  A give wakes every waiter in FIFO order: waking
+ * Limits.      Only buf_move_to_heap allocates after open.  A give wakes every waiter in FIFO order: waking
  *              only one could wake one whom this buf does not serve, and lose the wake.
  */
 #include "engine/base/buf.h"
@@ -34,6 +34,12 @@ struct buf_pool {
 	uint32_t free_count[BUF_CLASS_COUNT];
 	uint32_t count[BUF_CLASS_COUNT];
 	struct list waiters;
+	struct list on_heap, unused; /* bufs without a part of the arena */
+	struct added_buf {
+		struct buf buf;
+		struct added_buf *next;
+	} *added; /* beyond `bufs`: one for each that has been on the heap at the same time */
+	uint64_t heap_bytes;
 };
 
 static void buf_pool_cut(struct buf_pool *p);
@@ -76,6 +82,8 @@ static void buf_pool_cut(struct buf_pool *p)
 	struct buf *b = p->bufs;
 
 	list_init(&p->waiters);
+	list_init(&p->on_heap);
+	list_init(&p->unused);
 	for (int i = BUF_CLASS_COUNT - 1; i >= 0; i--) {
 		list_init(&p->free[i]);
 		for (uint32_t n = 0; n < p->count[i]; n++, b++) {
@@ -99,6 +107,7 @@ void buf_pool_close(struct buf_pool **pool)
 		return;
 	for (int i = 0; i < BUF_CLASS_COUNT; i++)
 		assert(p->free_count[i] == p->count[i]); /* B1: no reference is left anywhere */
+	assert(p->heap_bytes == 0);
 	assert(list_empty(&p->waiters));		 /* B4 */
 	buf_pool_abandon(pool);
 }
@@ -110,6 +119,14 @@ void buf_pool_abandon(struct buf_pool **pool)
 	*pool = NULL;
 	if (p == NULL)
 		return;
+	LIST_FOR_EACH(link, &p->on_heap)
+		free(container_of(link, struct buf, link)->data);
+	while (p->added != NULL) {
+		struct added_buf *next = p->added->next;
+
+		free(p->added);
+		p->added = next;
+	}
 	free(p->arena);
 	free(p->bufs);
 	free(p);
@@ -149,6 +166,13 @@ void buf_give_(struct buf *b)
 	struct list_link *link;
 
 	assert(b->refs == 0); /* B1 */
+	if (b->on_heap) {
+		free(b->data);
+		p->heap_bytes -= b->bytes;
+		list_remove(&b->link);
+		list_push_front(&p->unused, &b->link);
+		return;
+	}
 	assert(p->free_count[b->class] < p->count[b->class]);
 #ifdef TS_SLOW_ASSERTS
 	memset(b->data, BUF_WIPE_PATTERN, BUF_WIPE_BYTES); /* who still reads it will notice */
@@ -160,6 +184,45 @@ void buf_give_(struct buf *b)
 
 		completion_fire(&w->done, 0);
 	}
+}
+
+static struct buf *unused_buf(struct buf_pool *p)
+{
+	struct added_buf *added;
+
+	if (!list_empty(&p->unused))
+		return container_of(list_pop_front(&p->unused), struct buf, link);
+	added = calloc(1, sizeof(*added));
+	if (added == NULL)
+		return NULL;
+	added->next = p->added;
+	p->added = added;
+	return &added->buf;
+}
+
+/* The holders keep their pointers to `b`, so another struct takes over its part of the arena. */
+void buf_move_to_heap(struct buf *b, uint32_t bytes)
+{
+	struct buf_pool *p = b->pool;
+	uint8_t *data = aligned_alloc(BUF_ALIGN, bytes);
+	struct buf *heir = data != NULL ? unused_buf(p) : NULL;
+
+	assert(!b->on_heap && bytes <= b->bytes && bytes % BUF_ALIGN == 0);
+	if (heir == NULL) {
+		free(data);
+		return;
+	}
+	*heir = (struct buf){.data = b->data, .bytes = b->bytes, .pool = p, .class = b->class};
+	b->data = memcpy(data, b->data, bytes);
+	b->on_heap = true;
+	list_push_back(&p->on_heap, &b->link);
+	p->heap_bytes += b->bytes;
+	buf_give_(heir);
+}
+
+uint64_t buf_pool_heap_bytes(const struct buf_pool *pool)
+{
+	return pool->heap_bytes;
 }
 
 void buf_wait(struct buf_pool *pool, struct buf_waiter *w)

@@ -2,7 +2,7 @@
 /*
  * engine/base/buf.h: reference-counted aligned buffers from fixed pools.
  *
- * One arena is allocated at start and cut into three classes; nothing is allocated later.  A buf
+ * One arena is allocated at start and cut into three classes; only buf_move_to_heap allocates later.  A buf
  * is shared by counting, never copied: from an NBD socket to journal and peers.  data is 4096
  * aligned.  Not thread safe: one pool belongs to one thread.
  */
@@ -28,6 +28,7 @@ struct buf {
 	struct buf_pool *pool;
 	struct list_link link;
 	enum buf_class class;
+	bool on_heap;
 };
 
 struct buf_pool_sizes {
@@ -65,6 +66,13 @@ static inline struct buf *buf_ref(struct buf *b)
 	b->refs++;
 	return b;
 }
+
+/*
+ * For a buf that may be held indefinitely: return its memory to the pool, and keep its first `bytes` on the
+ * heap.  That becomes its usable size, and `data` changes.  If the heap is exhausted, it stays as it is.
+ */
+void buf_move_to_heap(struct buf *b, uint32_t bytes);
+uint64_t buf_pool_heap_bytes(const struct buf_pool *pool); /* the capacity of such bufs */
 
 void buf_give_(struct buf *b);
 

@@ -47,6 +47,7 @@ static inline struct lsn lsn_max(struct lsn a, struct lsn b)
 #define LEAF_CHUNKS 32u
 #define NAME_BYTES_MAX 63u	/* [A-Za-z0-9][A-Za-z0-9._-]{0,62} */
 #define OPERATOR_REASON_BYTES 256u
+#define WAITING_TEXT_BYTES 400u /* the sentence on a volume's writes that wait for space */
 #define SITE_NAME_BYTES_MAX 32u /* [a-z0-9-]{1,32} */
 #define SHARDS_MAX 16u		/* stores of one site */
 #define SITES_MAX 5u	   /* data sites of one group */

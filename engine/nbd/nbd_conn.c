@@ -221,6 +221,8 @@ static void conn_move(struct nbd_conn *c, enum nbd_conn_state state)
 void nbd_conn_leave(struct nbd_conn *c)
 {
 	conn_move(c, NBD_CONN_DRAIN);
+	if (c->world->bdev.ops->drain != NULL)
+		c->world->bdev.ops->drain(&c->client);
 }
 
 static void conn_stop_retry(struct nbd_conn *c)
@@ -260,8 +262,13 @@ void nbd_conn_supersede(struct nbd_conn *c)
 
 static void conn_events(struct nbd_conn *c)
 {
-	bool leave = c->peer_gone || c->close_asked;
+	bool leave;
 
+	/* Writes that wait for space can stop the intake for good, and then no receive sees the end. */
+	if (c->state == NBD_CONN_TRANSMIT && c->client.waiting_count > 0 && !c->recv_busy &&
+	    net_peer_closed(c->net))
+		c->peer_gone = true;
+	leave = c->peer_gone || c->close_asked;
 	if (c->buf_waiting && (c->op.waits & NBD_CONN_WAIT_BUF) == 0)
 		c->buf_waiting = false;
 	if (c->attached && (c->op.waits & NBD_CONN_WAIT_REVOKED) == 0)
@@ -509,6 +516,10 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 				"cannot check access: this site does not know the group's current "
 				"allow list. Retry later, or connect as root over the Unix socket");
 	}
+	if (rc == 0 && nbd_handshake_sends_heartbeats(&c->handshake) &&
+	    c->world->bdev.ops->heartbeat != NULL)
+		c->world->bdev.ops->heartbeat(c->world->bdev.context, c->handshake.name,
+					      c->handshake.name_bytes);
 	if (rc == 0 && c->world->router != NULL && nbd_handshake_enters(&c->handshake)) {
 		if (cursor_left(out) != sizeof(c->out))
 			return NBD_HANDSHAKE_WAIT; /* earlier answers go first */
@@ -708,6 +719,8 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	c->allow_digest = allow_digest(nbd_access_list(&c->info, c->world->allow));
 	c->excluded = false;
 	c->client.follows = c->handshake.session.known;
+	c->client.heartbeats = nbd_handshake_sends_heartbeats(&c->handshake);
+	c->client.waiting_count = 0;
 	/* A helper that connects for the kernel has no extended headers, and asks separately. */
 	c->client.fixed_sites = c->client.follows && c->handshake.extended &&
 				!c->handshake.asked_for_sites &&

@@ -42,11 +42,12 @@
 #define INFOS_READ_ONLY (1u << 28)
 #define INFOS_SENDS_DISC (1u << 27)
 #define INFOS_FREE_FUA (1u << 26)
+#define INFOS_WAITING (1u << 25)
 
-/* H4: six infos and the ACK, each with its header. */
-_Static_assert(7 * (NBD_REP_BYTES + 2) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
+/* H4: seven infos and the ACK, each with its header. */
+_Static_assert(8 * (NBD_REP_BYTES + 2) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
 			       NBD_BLOCK_INFO_BYTES + sizeof(((struct volume_info *)0)->name) +
-			       DESCRIPTION_BYTES <=
+			       DESCRIPTION_BYTES + WAITING_TEXT_BYTES <=
 		       NBD_HANDSHAKE_OUT_BYTES,
 	       "the longest answer fits");
 
@@ -369,6 +370,8 @@ static enum nbd_handshake_effect option_info(struct nbd_handshake *h, const uint
 			h->infos |= INFOS_SENDS_DISC;
 		else if (info == NBD_INFO_TWINSHORE_FREE_FUA)
 			h->infos |= INFOS_FREE_FUA;
+		else if (info == NBD_INFO_TWINSHORE_WAITING)
+			h->infos |= INFOS_WAITING;
 		else if (info <= NBD_INFO_BLOCK_SIZE)
 			h->infos |= 1u << info; /* unknown ones are ignored */
 	}
@@ -507,6 +510,12 @@ bool nbd_handshake_hands_off(const struct nbd_handshake *h)
 	return h->option == NBD_OPT_GO && (h->infos & INFOS_HANDOFF) != 0;
 }
 
+bool nbd_handshake_sends_heartbeats(const struct nbd_handshake *h)
+{
+	return (h->option == NBD_OPT_GO || h->option == NBD_OPT_INFO) &&
+	       (h->infos & INFOS_WAITING) != 0;
+}
+
 bool nbd_handshake_only_reads(const struct nbd_handshake *h)
 {
 	return h->option == NBD_OPT_GO && (h->infos & INFOS_READ_ONLY) != 0;
@@ -587,6 +596,13 @@ static void put_infos(struct nbd_handshake *h, const struct volume_info *info, s
 	if ((h->infos & INFOS_FREE_FUA) != 0 && info->fua_is_free) {
 		nbd_put_rep(out, h->option, NBD_REP_INFO, 2);
 		put_u16_be(out, NBD_INFO_TWINSHORE_FREE_FUA);
+	}
+	if ((h->infos & INFOS_WAITING) != 0 && info->waiting[0] != '\0') {
+		uint32_t n = (uint32_t)strlen(info->waiting);
+
+		nbd_put_rep(out, h->option, NBD_REP_INFO, 2 + n);
+		put_u16_be(out, NBD_INFO_TWINSHORE_WAITING);
+		put_bytes(out, info->waiting, n);
 	}
 	if ((h->infos & INFOS_GROUP) != 0) {
 		nbd_put_rep(out, h->option, NBD_REP_INFO, NBD_GROUP_INFO_BYTES);

@@ -26,7 +26,7 @@
 #define NBD_OPTIONS_PER_EXPORT 8u /* in addition, for each export that was listed to it */
 #define NBD_LIST_BRIEF \
 	64u /* after a longer list, snapshots name only the prefix of delta contexts */
-#define NBD_HANDSHAKE_OUT_BYTES 1024u /* room `out` must have for each call */
+#define NBD_HANDSHAKE_OUT_BYTES 1536u /* room `out` must have for each call */
 
 enum nbd_handshake_effect {
 	NBD_HANDSHAKE_MORE, /* nothing more can be done with these bytes: append some, call again */
@@ -111,6 +111,7 @@ bool nbd_handshake_enters(const struct nbd_handshake *h);
 bool nbd_handshake_resumes(const struct nbd_handshake *h); /* NBD_INFO_TWINSHORE_RESUME */
 bool nbd_handshake_hands_off(const struct nbd_handshake *h); /* NBD_INFO_TWINSHORE_HANDOFF */
 bool nbd_handshake_only_reads(const struct nbd_handshake *h); /* NBD_INFO_TWINSHORE_READ_ONLY */
+bool nbd_handshake_sends_heartbeats(const struct nbd_handshake *h); /* NBD_INFO_TWINSHORE_WAITING */
 bool nbd_handshake_sends_disc(const struct nbd_handshake *h); /* NBD_INFO_TWINSHORE_SENDS_DISC */
 
 /* Does the option ask for deltas?  Then, before found: which snapshots of `asked` have the volume. */

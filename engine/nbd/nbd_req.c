@@ -28,6 +28,7 @@
 #include "engine/nbd/nbd_request.h"
 
 #define PIECE_WAIT_IO 1u
+#define LIMITED_BUF_BYTES (256u << 10) /* see must_limit_writes */
 
 static void piece_step(struct op *op);
 static struct buf *conn_buf_take(struct nbd_conn *c, uint32_t bytes);
@@ -128,6 +129,10 @@ struct nbd_piece *nbd_piece_take(struct nbd_conn *c, struct nbd_req *r, uint64_t
 	assert(r->state == NBD_REQ_ACTIVE && !r->parsed);
 	if (list_empty(&c->free_pieces) && c->piece_count == c->world->pieces_max)
 		return NULL; /* one of ours comes back and wakes us */
+	if (r->request.type == NBD_CMD_WRITE && c->buf_bytes >= LIMITED_BUF_BYTES &&
+	    c->world->bdev.ops->must_limit_writes != NULL &&
+	    c->world->bdev.ops->must_limit_writes(c->client.volume))
+		return NULL; /* the same */
 	if (buf_bytes > 0) {
 		buf = conn_buf_take(c, buf_bytes);
 		if (buf == NULL)

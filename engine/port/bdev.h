@@ -39,6 +39,7 @@ struct volume_info {
 	uint64_t epoch;			  /* of the group; 0: unknown */
 	uint64_t content_generation;	  /* J14; 0: of a snapshot */
 	char token[BDEV_TOKEN_BYTES + 1]; /* of the holder that the client is; "": none */
+	char waiting[WAITING_TEXT_BYTES]; /* a sentence on writes that wait for space, or "" */
 };
 
 enum volume_io_kind {
@@ -72,11 +73,13 @@ struct volume_client {
 	bool read_only;		   /* set before attach */
 	bool follows;		   /* set before attach: it names a session, as attach does */
 	bool fixed_sites;	   /* the same: but it does not ask where else to look */
+	bool heartbeats; /* the same: it sends heartbeats while its writes wait for space */
 	char token[BDEV_TOKEN_BYTES + 1];  /* set before attach, from volume_info */
 	struct volume_session session;	   /* set before attach */
 	struct mono_ns replies_delayed_at; /* kept by the server: they waited for the network */
 	bool interrupted; /* set by the server: the connection broke, or ended with requests in flight */
 	bool awaits_server; /* kept by the server: it does not read for lack of its own buffers */
+	uint32_t waiting_count; /* kept by the back end: its writes that wait for space */
 	/* Set before attach; may be NULL.  Whether the allow list would now deny what the client has. */
 	bool (*is_excluded)(struct volume_client *client);
 	/* fields below are private to volume */
@@ -86,7 +89,7 @@ struct volume_client {
 	uint64_t attached_bytes; /* the volume's size at that time */
 	uint64_t heard_ns;
 	uint32_t in_flight;
-	bool forsaken, awaits_admission;
+	bool forsaken, closing, awaits_admission;
 	struct {
 		uint64_t count, bytes;
 	} done[VOLUME_STATUS + 1];
@@ -124,7 +127,7 @@ struct volume_io {
 	struct op op;
 	struct list_link link;
 	struct list_link turn_link;
-	uint64_t private[70];
+	uint64_t private[73];
 };
 
 /*
@@ -184,6 +187,8 @@ struct bdev_ops {
 		    struct volume **ret_volume, char *message, uint32_t message_bytes);
 	/* May be NULL.  `find` has just given -ERR_NOT_PRIMARY to a session that was admitted before. */
 	void (*redirected)(void *context, const char *name, uint32_t name_bytes);
+	/* May be NULL.  `find` has just accepted `name` for a client that shows that it is alive. */
+	void (*heartbeat)(void *context, const char *name, uint32_t name_bytes);
 	void (*info)(const struct volume *v, struct volume_info *ret);
 	/* May be NULL.  Adjusts `info` to the client for which `find` has just accepted `name`. */
 	void (*client_info)(const struct volume *v, const char *name, uint32_t name_bytes,
@@ -208,10 +213,14 @@ struct bdev_ops {
 	void (*detach)(struct volume_client *client);
 	/* The client's connection is broken, so requests that have not begun may be dropped. */
 	void (*forsake)(struct volume_client *client);
+	/* May be NULL.  The client submits nothing more, so writes that wait for space are dropped. */
+	void (*drain)(struct volume_client *client);
 	/* Never completes synchronously. */
 	void (*submit)(struct volume_client *client, struct volume_io *io);
 	/* The buffers that submitted requests of all clients of the export hold.  May be NULL. */
 	uint64_t (*buffer_bytes)(const struct volume *v);
+	/* May be NULL.  Further writes are likely to wait for space, and too many do already. */
+	bool (*must_limit_writes)(const struct volume *v);
 	/* The client's replies_delayed_at has advanced.  May be NULL. */
 	void (*replies_delayed)(struct volume_client *client);
 	/* Bytes have arrived from the client, or the network has taken replies.  May be NULL. */

@@ -139,6 +139,8 @@ static void write_next(struct wan_run *r)
 	uint64_t now = r->pool.w->now;
 
 	assert(r->written + 2 < WAN_WRITES_MAX);
+	if (r->is_writing && r->client.waiting_count != 0)
+		pool_fail(&r->pool, "a write waits for space");
 	if (r->is_writing || (r->write_bytes_s == 0 && w->count == 0) || now < r->write_at ||
 	    (r->writing_at == NULL && !attach(r)))
 		return;

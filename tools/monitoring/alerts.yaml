@@ -111,6 +111,13 @@ groups:
         annotations:
           summary: "The store at {{ $labels.instance }} is full"
           description: "Delete snapshots or run twinshore store grow."
+      - alert: TwinshoreWritesWaiting
+        expr: twinshore_volume_waiting_bytes > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes to {{ $labels.group }}/{{ $labels.volume }} wait for at least {{ $value | humanize1024 }}B of space"
+          description: "{{ with $labels.full_site }}Delete snapshots or volumes at {{ . }}, or run twinshore store grow there.{{ else }}Raise the quota of the group, or delete one of its volumes.{{ end }}"
       - alert: TwinshoreQuotaAlmostFull
         expr: twinshore_group_live_bytes / (twinshore_group_quota_bytes > 0) > 0.9
         for: 5m

@@ -98,6 +98,11 @@ static void io_sample_write(struct text *t, const struct metrics_scrape *m,
 /* What has no sample yet is left out: there may be many volumes. */
 static void volume_collect(struct metrics_scrape *m, const struct volume_times *v)
 {
+	if (v->waiting_bytes != 0)
+		text_add(&m->groups[METRIC_VOLUME_WAITING],
+			 "%s{group=\"%s\",volume=\"%s\",full_site=\"%s\"} %llu\n",
+			 metrics[METRIC_VOLUME_WAITING].name, v->group, v->volume, v->full_site,
+			 (unsigned long long)v->waiting_bytes);
 	for (uint32_t op = 0; op < IO_OP_COUNT; op++) {
 		for (uint32_t stage = 0; stage < IO_STAGE_COUNT; stage++) {
 			const struct hist *h = v->hist[op][stage];
@@ -281,7 +286,7 @@ static void groups_collect(const struct admin_server *s, void *arg)
 		     id++)
 			if (id == METRIC_PROBLEM)
 				group_problems(m, s, &g);
-			else if (id != METRIC_PROBLEM_ALERT)
+			else if (id != METRIC_PROBLEM_ALERT && id != METRIC_VOLUME_WAITING)
 				group_samples(&m->groups[id], c, &g, (enum metric_id)id);
 	}
 }

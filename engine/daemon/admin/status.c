@@ -248,6 +248,7 @@ Adm__Volume *status_volume(struct arena *a, const char *name, const struct volum
 	m->used = v->used_bytes;
 	m->block_size = v->block_bytes;
 	m->clients = v->clients;
+	m->waiting_for_space = arena_text(a, v->waiting);
 	return !a->failed && options_to_message(t, options_differing(t, &v->options, NULL),
 						&v->options, &m->base, arena_provide, a)
 		       ? m
@@ -407,6 +408,7 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	group_texts(a, s, g, m);
 	status_integrity(a, &g->integrity, m);
 	m->three_copies = g->config.three_copies != 0;
+	m->on_full_stop = g->config.on_full != VG_FULL_ENOSPC;
 	m->peers = arena_take(a, SITES_MAX * sizeof(Adm__Peer *));
 	for (; m->peers != NULL && m->n_peers < g->peer_count; m->n_peers++)
 		m->peers[m->n_peers] = status_peer(a, s, &g->peers[m->n_peers]);

@@ -114,6 +114,22 @@ static void redirected(void *context, const char *name, uint32_t name_bytes)
 	(void)shard_call(set->nbd.found_at, redirected_here, &q);
 }
 
+static void heartbeat_here(struct shard_view *v, void *arg)
+{
+	const struct query *q = arg;
+
+	if (v->conductor != NULL)
+		volume_bdev(v->conductor).ops->heartbeat(v->conductor, q->name, q->name_bytes);
+}
+
+static void heartbeat(void *context, const char *name, uint32_t name_bytes)
+{
+	struct shard_set *set = context;
+	struct query q = {.name = name, .name_bytes = name_bytes};
+
+	(void)shard_call(set->nbd.found_at, heartbeat_here, &q);
+}
+
 static void info(const struct volume *v, struct volume_info *ret)
 {
 	*ret = *(const struct volume_info *)v;
@@ -203,6 +219,7 @@ struct bdev nbd_front_bdev(struct shard_set *set)
 {
 	static const struct bdev_ops ops = {.find = find,
 					    .redirected = redirected,
+					    .heartbeat = heartbeat,
 					    .info = info,
 					    .list = list,
 					    .list_snapshots = list_snapshots,

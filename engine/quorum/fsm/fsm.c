@@ -351,7 +351,7 @@ static bool config_valid(const struct vg_config *c)
 {
 	return c->ack <= VG_ACK_RECEIVED && c->on_peer_loss <= VG_PEER_LOSS_STOP &&
 	       c->min_isr >= 1 && c->min_isr <= VG_SITES_OLD && c->solo <= VG_SOLO_LEASE &&
-	       c->strict_reads <= 1 && c->on_full <= VG_FULL_STOP &&
+	       c->strict_reads <= 1 && c->on_full <= VG_FULL_ENOSPC &&
 	       c->bandwidth_from_min < VG_DAY_MIN && c->bandwidth_to_min < VG_DAY_MIN &&
 	       allow_is_valid(c->allow) && c->three_copies <= 1 && c->copies <= 2 + c->three_copies &&
 	       c->relocation.kind < VG_RELOCATION_KINDS;

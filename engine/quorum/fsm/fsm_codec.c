@@ -23,6 +23,8 @@
 #define STATE_MAGIC 0x53465354u /* "TSFS" */
 #define MODE_PAIRED ((uint8_t)0x80)
 #define SUSPEND_LOCALITY 0x80000000u /* suspend_max_ms is at most an hour, and unused */
+/* With an on_full of 0, which 0.8.0 reads as `enospc` too.  It preserves the bit. */
+#define SUSPEND_ENOSPC 0x40000000u
 #define VIEW_MAGIC 0x57565354u	/* "TSVW" */
 /* Of a snapshot and of a view that is told: one more than the FSM's.  1: sites without `joined`. */
 #define STATE_VERSION(fsm_version) ((fsm_version) + 1u)
@@ -490,10 +492,11 @@ static void put_config(struct cursor *c, const struct vg_config *k)
 	put_u8(c, k->min_isr);
 	put_u8(c, k->solo);
 	put_u8(c, k->strict_reads);
-	put_u8(c, k->on_full);
+	put_u8(c, k->on_full == VG_FULL_ENOSPC ? VG_FULL_UNSET : k->on_full);
 	put_u16(c, k->branch_keep_h);
 	put_u32(c, (k->suspend_max_ms & ~SUSPEND_LOCALITY) |
-			   (k->locality != 0 ? SUSPEND_LOCALITY : 0));
+			   (k->locality != 0 ? SUSPEND_LOCALITY : 0) |
+			   (k->on_full == VG_FULL_ENOSPC ? SUSPEND_ENOSPC : 0));
 	put_u32(c, k->history_s);
 	put_u64(c, k->history_bytes);
 	put_u32(c, k->ship_every_s);
@@ -525,6 +528,12 @@ static void get_config(struct cursor *c, struct vg_config *k, uint32_t version)
 	k->suspend_max_ms = get_u32(c);
 	k->locality = (k->suspend_max_ms & SUSPEND_LOCALITY) != 0;
 	k->suspend_max_ms &= ~SUSPEND_LOCALITY;
+	if (k->on_full == VG_FULL_ENOSPC) {
+		k->on_full = UINT8_MAX; /* no release writes that byte, so it is as invalid as others */
+	} else if (k->on_full == VG_FULL_UNSET && (k->suspend_max_ms & SUSPEND_ENOSPC) != 0) {
+		k->on_full = VG_FULL_ENOSPC;
+		k->suspend_max_ms &= ~SUSPEND_ENOSPC;
+	}
 	k->history_s = get_u32(c);
 	k->history_bytes = get_u64(c);
 	if (version < 2)

@@ -42,9 +42,10 @@ enum vg_solo { VG_SOLO_QUORUM_FREE = 0, VG_SOLO_LEASE = 1 };
 enum vg_locality { VG_LOCALITY_OFF = 0, VG_LOCALITY_CLIENT = 1 };
 
 enum vg_full {
-	VG_FULL_ENOSPC = 0,
-	VG_FULL_STOP = 1
-}; /* writes that find no room: refused, or wait */
+	VG_FULL_UNSET = 0, /* as VG_FULL_STOP */
+	VG_FULL_STOP = 1,
+	VG_FULL_ENOSPC = 2
+}; /* writes that find no room: wait, or refused */
 
 #define VG_FLAG_DATA_LOSS 1u /* a FORCE happened; kept for ever */
 #define VG_FLAG_TAKEN 2u /* without the quorum: the primary decides alone, until it gives it back */

@@ -104,9 +104,7 @@ static void forecast_resume(const struct group_context *x, char *ret)
 		predict(clients, "; clients will be disconnected in %.1f s", seconds(o->close_ms));
 	else if (o->suspended_ms != 0)
 		predict(clients, "; clients are disconnected and cannot reconnect until then");
-	if (o->held)
-		predict(ret, "writes will resume when the store has free space%s", clients);
-	else if (x->needs_peer)
+	if (x->needs_peer)
 		predict(ret, "I/O will resume only when %s %s%s", peer,
 			o->peer_catches_up ? "is in sync" : "returns", clients);
 	else if (!x->quorum)
@@ -132,6 +130,12 @@ void diagnosis_forecast(const struct group_facts *facts, const struct diagnosis 
 	if (ret[0] != '\0')
 		return;
 	group_context_init(&x, facts, NULL);
+	if (x.o->waiting.bytes != 0 && x.g->state != GROUP_SUSPENDED) {
+		predict(ret, "the waiting writes will complete when %s",
+			x.o->waiting.full_site != 0 ? "the store has free space"
+						    : "they fit the quota");
+		return;
+	}
 	switch (x.g->state) {
 	case GROUP_REMOVED:
 		predict(ret, "no change; the group runs without this site");

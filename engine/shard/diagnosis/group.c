@@ -102,7 +102,7 @@ void group_context_init(struct group_context *x, const struct group_facts *facts
 		.voters = x->voters[0] != '\0' ? x->voters : "the members of the quorum",
 		.bypass = bypasses ? WITHOUT_QUORUM : "",
 		.peer_lacks_quorum = should_recover_quorum(x),
-		.effect = g->config.on_full == VG_FULL_STOP ? "wait" : "fail with ENOSPC"};
+		.effect = g->config.on_full == VG_FULL_ENOSPC ? "fail with ENOSPC" : "wait"};
 	/* An outdated primary is offered both histories. */
 	if (g->outlook.best_copy == 0 || (g->role == GROUP_ROLE_PRIMARY &&
 					  g->outlook.site_ahead != 0 && !g->outlook.all_replaced))
@@ -310,7 +310,7 @@ static void check_space(const struct group_context *x)
 	bool needs_space =
 		o->missing_bytes != 0 && (lacks_a_copy(g) || g->state == GROUP_SUSPENDED);
 	bool at_quota = g->usage.quota_reached && !o->full_here && !g->usage.peer_full;
-	bool full = o->full_here || (o->held && !at_quota && !g->usage.peer_full);
+	const struct waiting_writes *w = &o->waiting;
 
 	REPORT_IF(x, g->usage.destage_stall != NULL, CAUSE_DESTAGE_STALLED,
 		  .detail = g->usage.destage_stall);
@@ -322,8 +322,15 @@ static void check_space(const struct group_context *x)
 		  .site = name_of(x, o->absent), .size = o->missing_bytes);
 	REPORT_IF(x, o->kept_obstacle[0] != '\0' && !o->awaits_purge, CAUSE_KEPT_DATA_BLOCKED,
 		  .site = self, .detail = o->kept_obstacle);
-	REPORT_IF(x, full && !o->dispensable, CAUSE_STORE_FULL, .site = self);
-	REPORT_IF(x, full && o->dispensable && !needs_space, CAUSE_REPLICA_STORE_FULL,
+	if (w->bytes != 0 && (g->usage.destage_stall == NULL || o->full_here)) {
+		REPORT_IF(x, w->full_site != 0, CAUSE_WRITES_WAITING, .name = w->volumes,
+			  .size = w->bytes, .site = name_of(x, w->full_site));
+		REPORT_IF(x, w->full_site == 0, CAUSE_WRITES_WAITING_QUOTA, .name = w->volumes,
+			  .size = w->bytes);
+		return;
+	}
+	REPORT_IF(x, o->full_here && !o->dispensable, CAUSE_STORE_FULL, .site = self);
+	REPORT_IF(x, o->full_here && o->dispensable && !needs_space, CAUSE_REPLICA_STORE_FULL,
 		  .site = self);
 	REPORT_IF(x, g->usage.peer_full, CAUSE_STORE_FULL, .site = x->subject.peer);
 	REPORT_IF(x, at_quota, CAUSE_QUOTA_REACHED);
@@ -612,7 +619,7 @@ void diagnose_group(const struct group_facts *facts, struct diagnosis *ret)
 	check_replaced_stores(&x);
 	check_role(&x);
 	check_space(&x);
-	if (g->state == GROUP_SUSPENDED && !g->outlook.held)
+	if (g->state == GROUP_SUSPENDED)
 		check_suspension(&x);
 	/* A warning such as a quota becomes an error when the group stops for it. */
 	if (is_stopped(g) && ret->count > 0 && diagnosis_severity(ret) < SEVERITY_ERROR)

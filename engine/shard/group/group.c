@@ -480,8 +480,7 @@ static void group_track_suspension(struct group *g)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
 	bool waiting = !list_empty(&g->io.flights) || !list_empty(&g->io.queued.entries) ||
-		       !list_empty(&g->io.parked) || !list_empty(&g->io.held) ||
-		       !list_empty(&g->io.unstable);
+		       !list_empty(&g->io.parked) || !list_empty(&g->io.unstable);
 	/* A record on its way to a disk or a peer that does not answer; one that waits for room in
 	 * a full journal only slows its writers down. */
 	struct list_link *n = list_first(&g->io.flights);
@@ -490,7 +489,7 @@ static void group_track_suspension(struct group *g)
 		      now - sync_peers_waiting_since(g, oldest).v >= g->c->o.timers.drop_ms * MS_NS;
 
 	if (g->open_epoch == 0 || ping_asks_anew(g) ||
-	    (g->eff.may_read && g->eff.admit && !silent && list_empty(&g->io.held))) {
+	    (g->eff.may_read && g->eff.admit && !silent)) {
 		g->suspension.suspended_since.v = 0;
 		g->suspension.suspension_counted = false;
 		g->suspension.told_shut = false;
@@ -548,7 +547,7 @@ static void group_arm(struct group *g)
 	/* Anything that is polled is looked at again within 50 ms.  A follower that streams tells its news. */
 	if (g->open_phase == OPEN_COMMIT || g->open_phase == OPEN_RECORD || g->eff.ask_tail ||
 	    handover_is_running(g) || (g->eff.follow && !group_follows_quietly(g)) || g->eff.set_floor ||
-	    !list_empty(&g->io.flights) || !list_empty(&g->io.queued.entries) || !list_empty(&g->io.held) ||
+	    !list_empty(&g->io.flights) || !list_empty(&g->io.queued.entries) || g->io.waiting_count != 0 ||
 	    g->suspension.suspended_since.v != 0)
 		next = next < soon ? next : soon;
 	if (next > now + SEC_NS)

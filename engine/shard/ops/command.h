@@ -124,6 +124,8 @@ struct hist;
 struct volume_times {
 	const char *group, *volume; /* valid like hist until the next step of the conductor */
 	const struct hist *hist[IO_OP_COUNT][IO_STAGE_COUNT];
+	uint64_t waiting_bytes; /* of writes that wait for space */
+	const char *full_site;	/* whose store they wait for; "": the quota */
 };
 /* group: as conductor_group_status; index 0.. of its volumes; false at their end. */
 bool conductor_volume_times(struct conductor *c, uint32_t group, uint32_t index,

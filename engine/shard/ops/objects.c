@@ -67,6 +67,7 @@ bool catalog_holder_silence(const struct group_catalog *catalog, const struct uu
 int catalog_volumes(const struct group_catalog *catalog, struct volume_status *ret)
 {
 	struct replica_volume *list = malloc(VOLUMES_MAX * sizeof(*list));
+	const struct volume *open[VOLUMES_MAX] = {0};
 	uint32_t clients[VOLUMES_MAX] = {0}, slots;
 	int count = 0;
 
@@ -77,6 +78,8 @@ int catalog_volumes(const struct group_catalog *catalog, struct volume_status *r
 
 		LIST_FOR_EACH(client, &v->clients)
 			clients[v->slot] += !v->gone;
+		if (!v->gone)
+			open[v->slot] = v;
 	}
 	slots = replica_volumes(catalog->replica, list, VOLUMES_MAX);
 	for (const struct replica_volume *v = list; v < list + slots; v++) {
@@ -88,6 +91,8 @@ int catalog_volumes(const struct group_catalog *catalog, struct volume_status *r
 						    .block_bytes = v->block_bytes,
 						    .clients = clients[v->slot],
 						    .options = v->options};
+		if (open[v->slot] != NULL)
+			space_wait_describe(open[v->slot], ret[count].waiting);
 		memcpy(ret[count++].name, v->name, sizeof(v->name));
 	}
 	free(list);

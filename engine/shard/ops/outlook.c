@@ -170,6 +170,27 @@ static void find_silent_holder(const struct group *g, struct group_outlook *o)
 	}
 }
 
+static void find_waiting_writes(const struct group *g, struct waiting_writes *ret)
+{
+	uint32_t count = 0;
+	size_t used = 0;
+
+	LIST_FOR_EACH(link, &g->catalog.volumes) {
+		const struct volume *v = container_of(link, struct volume, link);
+
+		if (v->waiters.bytes == 0)
+			continue;
+		ret->bytes += v->waiters.bytes;
+		ret->full_site = v->waiters.full_site;
+		if (++count <= WAITING_NAMES_MAX)
+			used += (size_t)snprintf(ret->volumes + used, sizeof(ret->volumes) - used,
+						 "%s%s", used != 0 ? ", " : "", v->name);
+	}
+	if (count > WAITING_NAMES_MAX)
+		snprintf(ret->volumes + used, sizeof(ret->volumes) - used, " and %u more",
+			 count - WAITING_NAMES_MAX);
+}
+
 static void outlook_this_site(const struct group *g, struct group_outlook *o)
 {
 	const struct conductor *c = g->c;
@@ -211,7 +232,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	outlook_moves(g, s);
 	outlook_return(g, s);
 	o->grace_ms = t->grace_ms;
-	o->held = !list_empty(&g->io.held);
+	find_waiting_writes(g, &o->waiting);
 	o->waits_memory = peer_wait_needs_operator(g);
 	o->no_watermark = g->eff.waits_memory && g->view.config.ack != VG_ACK_RECEIVED &&
 			  peer_wait_follows_reboot(g);

@@ -16,10 +16,10 @@
 
 #define SHIP_EVERY_S 900u
 /* A repeated creation must agree with the group in these, even if it does not specify them. */
-#define ALWAYS_COMPARED                                                             \
-	(OPTION_BIT(GROUP_OPTION_MIN_ISR) | OPTION_BIT(GROUP_OPTION_ACK) |          \
-	 OPTION_BIT(GROUP_OPTION_ON_PEER_LOSS) | OPTION_BIT(GROUP_OPTION_ON_FULL) | \
-	 OPTION_BIT(GROUP_OPTION_EVERY) | OPTION_BIT(GROUP_OPTION_COPIES))
+#define ALWAYS_COMPARED                                                           \
+	(OPTION_BIT(GROUP_OPTION_MIN_ISR) | OPTION_BIT(GROUP_OPTION_ACK) |        \
+	 OPTION_BIT(GROUP_OPTION_ON_PEER_LOSS) | OPTION_BIT(GROUP_OPTION_EVERY) | \
+	 OPTION_BIT(GROUP_OPTION_COPIES))
 
 static struct vg_config config_wanted(const struct group_args *a, const struct vg_config *now)
 {
@@ -52,6 +52,9 @@ static bool request_same_group(const struct group_args *a, const struct vg_view 
 {
 	uint64_t differing = options_differing(&group_option_table, &v->config, &cmd->config);
 
+	/* 0.8.0 stored `enospc` as unset, so the line that created such a group may give either word. */
+	if (v->config.on_full == VG_FULL_UNSET)
+		differing &= ~OPTION_BIT(GROUP_OPTION_ON_FULL);
 	return (differing & (a->given | ALWAYS_COMPARED)) == 0 &&
 	       (v->config.copies != 0 || request_same_sites(v, cmd));
 }
@@ -143,12 +146,22 @@ static bool take_sync_sites(struct conductor_request *r, const char *list)
 	       request_take_site(r, comma + 1, a->second_sync_site);
 }
 
+/* The API also has a boolean field for this option. */
+static void take_on_full(struct group_args *a, bool given, bool stop)
+{
+	if (!given)
+		return;
+	a->config.on_full = stop ? VG_FULL_STOP : VG_FULL_ENOSPC;
+	a->given |= OPTION_BIT(GROUP_OPTION_ON_FULL);
+}
+
 bool command_group_create(struct conductor_request *r, const Adm__GroupCreate *m)
 {
 	struct group_args *a = group_args(request_of_kind(r, REQUEST_GROUP_CREATE));
 
 	a->mode_snapshot = m->mode_snapshot;
 	snprintf(a->near, sizeof(a->near), "%s", m->near);
+	take_on_full(a, m->on_full_stop, true);
 	a->primary_here = m->store[0] != '\0' || m->n_labels != 0;
 	return take_sync_sites(r, m->sync_site) &&
 	       request_take_site(r, m->async_site, a->async_site) &&
@@ -281,6 +294,7 @@ bool command_group_set(struct conductor_request *r, const Adm__GroupSet *m)
 	struct group_args *a = group_args(request_of_kind(r, REQUEST_GROUP_SET));
 
 	a->mode_snapshot = m->mode_snapshot;
+	take_on_full(a, m->set_on_full, m->on_full_stop);
 	return take_sync_sites(r, m->sync_site) &&
 	       request_take_site(r, m->async_site, a->async_site) &&
 	       request_take_site(r, m->remove_site, a->remove_site) &&

@@ -436,14 +436,14 @@ static bool is_from_runner(const struct service_args *a)
 static void add_activity(const struct volume *v, Adm__ServiceReply *m)
 {
 	const struct group_io *io = &v->g->io;
-	bool only_reads = list_empty(&io->held) && list_empty(&io->queued.entries) &&
+	bool only_reads = io->waiting_count == 0 && list_empty(&io->queued.entries) &&
 			  list_empty(&io->flights) && list_empty(&io->unstable);
 
 	LIST_FOR_EACH(link, &v->clients) {
 		const struct volume_client *client = container_of(link, struct volume_client, link);
 
 		m->io_pending |= client->in_flight != 0 || client->awaits_server;
-		if (list_empty(&io->held))
+		if (io->waiting_count == 0)
 			m->written_bytes += client->done[VOLUME_WRITE].bytes;
 		if (only_reads)
 			m->written_bytes += client->done[VOLUME_READ].bytes;

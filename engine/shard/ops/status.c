@@ -133,8 +133,8 @@ static enum group_state group_state_of(struct group *g)
 		return g->follow.follower != NULL && g->follow.follower_state == REPL_STAGING
 			       ? GROUP_RESYNCING
 			       : GROUP_DEGRADED;
-	if (!list_empty(&g->io.held) || (vg_in_isr(&g->view, g->c->o.site) &&
-					 vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid)))
+	if (vg_in_isr(&g->view, g->c->o.site) &&
+	    vg_is_replaced(&g->view, g->c->o.site, &g->c->store_uuid))
 		return GROUP_SUSPENDED;
 	if (!sync_peer && g->view.primary == g->c->o.site && !currency_confirms(g))
 		return GROUP_STARTING; /* R18 */
@@ -558,6 +558,9 @@ bool conductor_volume_times(struct conductor *c, uint32_t group, uint32_t index,
 			continue;
 		ret->group = g->name;
 		ret->volume = v->name;
+		ret->waiting_bytes = v->waiters.bytes;
+		ret->full_site =
+			v->waiters.full_site != 0 ? conductor_site_name(c, v->waiters.full_site) : "";
 		for (uint32_t op = 0; op < IO_OP_COUNT; op++)
 			for (uint32_t s = 0; s < IO_STAGE_COUNT; s++)
 				ret->hist[op][s] = &v->hist[op][s];

@@ -189,7 +189,7 @@ static int parse_choice(const struct option_row *o, const char *text, void *valu
 	struct suggestion s = {.typed = text};
 	const char *word = o->syntax, *last = strrchr(word, '|');
 
-	for (uint64_t index = 0; *word != '\0'; index++) {
+	for (uint64_t index = (o->flags & OPTION_COUNTS_FROM_ONE) != 0; *word != '\0'; index++) {
 		size_t bytes = strcspn(word, "|");
 
 		option_set(o->field, values, index);
@@ -277,7 +277,8 @@ void option_format(const struct option_row *o, const void *values, char ret[OPTI
 	if (option_is_text(o)) {
 		snprintf(ret, OPTION_TEXT_BYTES, "%s", (const char *)values + o->field->offset);
 	} else if (o->type == OPTION_CHOICE) {
-		for (; n > 0 && strchr(word, '|') != NULL; n--)
+		for (; n > ((o->flags & OPTION_COUNTS_FROM_ONE) != 0) && strchr(word, '|') != NULL;
+		     n--)
 			word = strchr(word, '|') + 1;
 		snprintf(ret, OPTION_TEXT_BYTES, "%.*s", (int)strcspn(word, "|"), word);
 	} else if (o->type == OPTION_SECONDS && second != 0) {

@@ -38,6 +38,7 @@ enum option_flag {
 	OPTION_MUTABLE = 2,	      /* a VolumeAttributesClass can change it */
 	OPTION_LENIENT = 4,	      /* programs may exceed the limits, as in earlier releases */
 	OPTION_VALUE_IMPLIES_SET = 8, /* the oldest clients do not send set_field */
+	OPTION_COUNTS_FROM_ONE = 16,  /* a CHOICE whose first word is stored apart from "unset" */
 };
 
 struct option_field {

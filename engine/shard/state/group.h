@@ -254,7 +254,8 @@ struct group_io {
 	struct group_writers writers;
 	struct mono_ns redirected_at; /* when an attachment was last sent to another site's primary */
 	struct sched_queue queued; /* operations ready for the next record, io_state.entry */
-	struct list held; /* writes that wait for room in a full store (--on-full stop), likewise */
+	uint32_t waiting_count;	   /* of writes that wait for space (space_wait.c) */
+	struct mono_ns waiting_retry_at;
 	uint32_t queued_blocks;
 	uint32_t queued_sparse, queued_deep; /* operations */
 	struct volume_io *split;	     /* a queued write of which a part has an LSN */

@@ -126,6 +126,15 @@ struct service_fact {
 	char name[NAME_BYTES_MAX + 1], detail[FACT_TEXT_BYTES];
 };
 
+#define WAITING_NAMES_MAX 3u
+
+/* The client writes of a group that wait for space. */
+struct waiting_writes {
+	uint64_t bytes;
+	uint32_t full_site; /* 0: they wait at the quota */
+	char volumes[WAITING_NAMES_MAX * (NAME_BYTES_MAX + 2) + 16];
+};
+
 /* The facts for engine/shard/diagnosis.  Times count from now.  A site of 0, NULL and "" mean none. */
 struct group_outlook {
 	uint64_t suspended_ms; /* this primary serves nobody for so long; 0: it serves */
@@ -144,7 +153,6 @@ struct group_outlook {
 	bool never_heard;     /* ... and had none since it started */
 	bool waits_memory;    /* J12: for the other member's answer, however long */
 	bool no_watermark;    /* ... because a reboot has erased the journal watermark */
-	bool held;	      /* writes wait for room in the store */
 	bool forked;	      /* J7 */
 	bool journal_corrupt; /* damage.c */
 	bool outsider;	      /* the group has no copy at this site any more */
@@ -193,6 +201,7 @@ struct group_outlook {
 	bool branch_of_split;
 	/* Space. */
 	bool full_here, no_journal_space;
+	struct waiting_writes waiting;
 	bool dispensable;			 /* writes can continue without this replica */
 	bool awaits_purge;			 /* kept data can free what `absent` lacks */
 	char kept_obstacle[KEPT_OBSTACLE_BYTES]; /* names kept data that cannot be purged, or "" */
@@ -303,6 +312,7 @@ struct volume_status {
 	uint32_t block_bytes;
 	uint32_t clients;
 	struct volume_options options;
+	char waiting[WAITING_TEXT_BYTES]; /* why its writes wait for space, or "" */
 };
 enum io_op {
 	IO_OP_READ,

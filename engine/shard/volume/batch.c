@@ -39,9 +39,8 @@ void batch_unqueue(struct group *g, struct volume_io *io)
 {
 	struct io_state *s = io_state(io);
 
+	assert(s->queued);
 	list_remove(&s->entry.link);
-	if (!s->queued)
-		return;
 	s->queued = false;
 	g->io.queued_blocks -= io_payload_blocks(io);
 	*(s->sparse ? &g->io.queued_sparse : &g->io.queued_deep) -= 1;
@@ -134,10 +133,6 @@ static void take_piece(struct group *g, struct volume_io *io, uint32_t piece_blo
 	add_piece(b, f->record, io_state(io)->v, &pieces[0]);
 	g->io.split = io;
 	f->has_piece = true;
-	if (!s->queued) { /* it was held */
-		batch_unqueue(g, io);
-		batch_queue(g, io);
-	}
 	s->split_blocks += pieces[0].count;
 	g->io.queued_blocks -= pieces[0].count;
 	/* The smaller writes of other volumes need not wait for all its pieces. */
@@ -146,20 +141,21 @@ static void take_piece(struct group *g, struct volume_io *io, uint32_t piece_blo
 	sched_queue_insert(&g->io.queued, &s->entry);
 }
 
-/* An operation without space ends, or is held, before it has an LSN (J13). */
+/* An operation without space ends, or starts to wait, before it has an LSN (J13). */
 static void refuse(struct group *g, struct volume_io *io)
 {
 	batch_unqueue(g, io);
-	if (g->view.config.on_full == VG_FULL_STOP && io->kind == VOLUME_WRITE)
-		list_push_back(&g->io.held, &io_state(io)->entry.link); /* the group is suspended */
+	if (space_wait_applies(io))
+		space_wait_enter(io);
 	else
 		volume_io_ended(io, -ERR_FULL);
 }
 
-static void gather(struct group *g, struct list *from, const struct write_turn *turn,
-		   struct flight *f, struct batch *b)
+void batch_gather(struct group *g, const struct write_turn *turn, struct flight *f,
+		  struct batch *ret)
 {
-	LIST_FOR_EACH_SAFE(link, from) {
+	batch_clear(g, ret);
+	LIST_FOR_EACH_SAFE(link, &g->io.queued.entries) {
 		struct volume_io *io = queued_io(link);
 		bool split = needs_split(g, turn, io);
 		enum room_state room = ROOM_OK;
@@ -169,35 +165,24 @@ static void gather(struct group *g, struct list *from, const struct write_turn *
 		if ((turn->sparse_only && !io_state(io)->sparse) ||
 		    (split && g->io.split != NULL && io != g->io.split))
 			continue;
-		if (!has_room(b, turn, io))
+		if (!has_room(ret, turn, io))
 			return;
 		if (io != g->io.split && fence_history_delays_write(io->client))
 			room = ROOM_WAIT;
 		else if (io != g->io.split)
-			room = room_admit(g, io, b->waiting, split);
-		if (room != ROOM_OK && from == &g->io.held &&
-		    g->view.config.on_full == VG_FULL_STOP)
-			return;
-		b->waiting |= room == ROOM_WAIT;
+			room = room_admit(g, io, ret->waiting, split);
+		if (room == ROOM_OK)
+			space_wait_leave(io);
+		ret->waiting |= room == ROOM_WAIT;
 		if (room == ROOM_FULL) {
 			refuse(g, io);
 		} else if (room == ROOM_OK && !split) {
-			take_whole(g, io, f, b);
+			take_whole(g, io, f, ret);
 		} else if (room == ROOM_OK) {
-			take_piece(g, io, turn->blocks, f, b);
+			take_piece(g, io, turn->blocks, f, ret);
 			return;
 		}
 	}
-}
-
-void batch_gather(struct group *g, const struct write_turn *turn, struct flight *f,
-		  struct batch *ret)
-{
-	batch_clear(g, ret);
-	if (!turn->sparse_only)
-		gather(g, &g->io.held, turn, f, ret);
-	if (!f->has_piece)
-		gather(g, &g->io.queued.entries, turn, f, ret);
 }
 
 void batch_gather_rest(struct group *g, struct flight *f, struct batch *ret)

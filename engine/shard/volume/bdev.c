@@ -23,6 +23,19 @@ static void redirected(void *context, const char *name, uint32_t name_bytes)
 		g->io.redirected_at = clock_now(g->c->env->clock);
 }
 
+static void heartbeat(void *context, const char *name, uint32_t name_bytes)
+{
+	struct volume_info info = {0};
+	struct volume *v;
+	char message[1];
+
+	if (volume_find(context, name, name_bytes, &v, message, sizeof(message)) < 0)
+		return;
+	volume_client_info(v, name, name_bytes, &info);
+	if (info.token[0] != '\0')
+		silence_granted(v, info.token);
+}
+
 static bool list(void *context, uint32_t index, struct volume_info *ret)
 {
 	return volume_list(context, index, ret);
@@ -51,6 +64,7 @@ struct bdev volume_bdev(struct conductor *c)
 	static const struct bdev_ops ops = {
 		.find = find,
 		.redirected = redirected,
+		.heartbeat = heartbeat,
 		.info = volume_info,
 		.client_info = volume_client_info,
 		.list = list,
@@ -60,8 +74,10 @@ struct bdev volume_bdev(struct conductor *c)
 		.writer_admit = writer_admit,
 		.detach = volume_detach,
 		.forsake = volume_forsake,
+		.drain = volume_drain,
 		.submit = volume_submit,
 		.buffer_bytes = buffer_bytes,
+		.must_limit_writes = space_wait_must_limit,
 		.replies_delayed = replies_delayed,
 		.heard = silence_heard,
 	};

@@ -160,6 +160,7 @@ void demand_leave(struct volume_io *io)
 	} else if (!s->sparse && --s->v->demand.deep_writes == 0) {
 		s->v->g->io.schedule.writers--;
 	}
+	s->counted = false;
 }
 
 void demand_poll(struct conductor *c)

@@ -80,6 +80,7 @@ static struct export *export_new(struct group *g, const struct snapshot_info *sn
 	e->v.block_bytes = v->block_bytes;
 	memcpy(e->v.name, v->name, sizeof(e->v.name));
 	list_init(&e->v.clients);
+	list_init(&e->v.waiters.ios);
 	gate_init(&e->v.gate);
 	throttle_init(&e->v.throttle, g->c->env);
 	demand_init(&e->v);

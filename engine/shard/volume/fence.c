@@ -112,9 +112,9 @@ bool fence_denies(const struct group *g, const struct volume_client *client)
 }
 
 /* End the operations of revoked clients.  A split write has an LSN, so it continues. */
-static void drop_revoked(struct group *g, struct list *ios)
+static void drop_revoked(struct group *g)
 {
-	LIST_FOR_EACH_SAFE(link, ios) {
+	LIST_FOR_EACH_SAFE(link, &g->io.queued.entries) {
 		struct volume_io *io = queued_io(link);
 
 		if (completion_armed(&io->client->revoked) || io == g->io.split)
@@ -143,8 +143,8 @@ static void revoke_clients(struct volume *v, bool fenced)
 	if (!any)
 		return;
 	g->io.fence.closing = true;
-	drop_revoked(g, &g->io.queued.entries);
-	drop_revoked(g, &g->io.held);
+	drop_revoked(g);
+	space_wait_drop(v);
 	throttle_wake(&v->throttle);
 }
 

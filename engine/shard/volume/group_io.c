@@ -58,6 +58,7 @@ void group_io_progress(struct group *g)
 	replica_status(r, &st);
 	write_turn_durable(g, st.durable);
 	group_commit_progress(g, &st);
+	space_wait_progress(g);
 	if (g->open_epoch != 0)
 		group_seal_all(g);
 }
@@ -306,7 +307,7 @@ static void flight_give(struct group *g, struct flight *f)
 static bool group_may_seal(const struct group *g)
 {
 	return g->open_phase == OPEN_DONE && g->eff.admit && g->io.stuck == NULL &&
-	       (!list_empty(&g->io.queued.entries) || !list_empty(&g->io.held)) &&
+	       !list_empty(&g->io.queued.entries) &&
 	       g->io.flight_count < FLIGHTS_MAX - 3; /* the rest is for group_append_control */
 }
 
@@ -532,8 +533,6 @@ static void group_io_end_waiting(struct group *g)
 	g->io.queued_blocks = g->io.queued_sparse = g->io.queued_deep = 0;
 	batch_abandon_split(g);
 	write_turn_leave(g);
-	while ((n = list_pop_front(&g->io.held)) != NULL)
-		volume_io_ended(queued_io(n), -ERR_CLOSED);
 	while ((n = list_pop_front(&g->io.parked)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
 	while ((n = list_pop_front(&g->io.unstable)) != NULL)
@@ -625,6 +624,7 @@ void group_refresh_volumes(struct group *g)
 			v->g = g;
 			v->slot = list[i].slot;
 			list_init(&v->clients);
+			list_init(&v->waiters.ios);
 			gate_init(&v->gate);
 			throttle_init(&v->throttle, g->c->env);
 			demand_init(v);

@@ -6,6 +6,7 @@
 #include "engine/base/hist.h"
 #include "engine/shard/state/group.h"
 #include "engine/shard/volume/gate.h"
+#include "engine/shard/volume/space_wait.h"
 #include "engine/shard/volume/throttle.h"
 #include "engine/shard/volume/volume.h"
 #include "engine/store/admission.h"
@@ -58,6 +59,7 @@ struct volume {
 	struct volume_options options;
 	struct throttle throttle;
 	struct volume_demand demand;
+	struct space_waiters waiters;
 	struct volume_writer writer;
 	struct volume_fence_history fence_history;
 	struct volume_silence *silence;		 /* silence.c; NULL until it has had a holder */

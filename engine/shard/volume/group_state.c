@@ -14,7 +14,6 @@
 void group_io_open(struct group *g)
 {
 	list_init(&g->io.queued.entries);
-	list_init(&g->io.held);
 	list_init(&g->io.flights);
 	list_init(&g->io.flights_free);
 	list_init(&g->io.parked);

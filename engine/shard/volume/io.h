@@ -12,6 +12,7 @@ enum io_phase {
 	IO_EDGE,     /* a partial first or last block: needs a buf */
 	IO_MERGE,    /* wait: old content of that block */
 	IO_QUEUED,   /* wait: record committed */
+	IO_SPACE,    /* wait: a retry by space_wait.c */
 	IO_SNAPSHOT, /* of a snapshot: may have to be opened first */
 	IO_READING,  /* wait: content */
 	IO_LEASE,    /* read done: wait for a lease (R9) */
@@ -30,6 +31,8 @@ struct io_state {
 	bool gated;
 	bool counted, sparse;	    /* demand.c */
 	bool queued;		    /* batch.c */
+	bool waits, has_waited;	    /* space_wait.c; `waits` stays set during a retry */
+	struct list_link wait_link;
 	struct sched_charge charge; /* of a READ */
 	struct buf_waiter wait;
 	union { /* of a STATUS: the second */
@@ -41,7 +44,7 @@ struct io_state {
 	uint64_t ping_mark; /* of the newest ping when it came: ping.c PG2 */
 	struct lsn stable;  /* FLUSH, FUA: answered when this is durable everywhere (J12) */
 	struct volume *v;
-	struct sched_entry entry; /* while it is queued or held */
+	struct sched_entry entry; /* while it is queued */
 };
 
 _Static_assert(sizeof(struct io_state) <= sizeof(((struct volume_io *)0)->private),
@@ -50,6 +53,11 @@ _Static_assert(sizeof(struct io_state) <= sizeof(((struct volume_io *)0)->privat
 static inline struct io_state *io_state(struct volume_io *io)
 {
 	return (struct io_state *)(void *)io->private;
+}
+
+static inline struct volume_io *state_io(struct io_state *state)
+{
+	return (struct volume_io *)(void *)((char *)state - offsetof(struct volume_io, private));
 }
 
 /* Extents of a WRITE, ZERO or TRIM as they go into a record; payload pieces in order. */
@@ -66,13 +74,11 @@ uint32_t io_payload_blocks(struct volume_io *io);
 
 /* batch.c: the queue of the group */
 void batch_queue(struct group *g, struct volume_io *io);
-void batch_unqueue(struct group *g, struct volume_io *io); /* queued or held */
+void batch_unqueue(struct group *g, struct volume_io *io);
 
 static inline struct volume_io *queued_io(struct list_link *link)
 {
-	void *state = container_of(link, struct io_state, entry.link);
-
-	return (struct volume_io *)(void *)((char *)state - offsetof(struct volume_io, private));
+	return state_io(container_of(link, struct io_state, entry.link));
 }
 
 /* demand.c */
@@ -130,10 +136,13 @@ uint64_t peer_space_credit(const struct peer_space *p);
 /* room.c */
 /* Can the operation go into the next record?  `behind`: an earlier one is waiting for space. */
 enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, bool split);
+bool room_is_being_restored(const struct volume *v);
 
 /* volume.c */
 void volume_io_time(struct volume_io *io, enum io_stage stage);
 void volume_io_ended(struct volume_io *io, int rc); /* by group_io.c: answered or aborted */
+/* Give back all that other operations could need.  It can then run again from IO_GATE. */
+void volume_io_release(struct volume_io *io);
 bool volume_io_is_open(const struct volume_io *io);
 bool group_is_shut(const struct group *g);
 

@@ -197,11 +197,11 @@ static bool may_reclaim(const struct conductor *c, const struct peer_space *full
 		(full_peer != NULL && full_peer->reclaimable_bytes != 0));
 }
 
-static bool is_being_restored(const struct replica *r, const struct volume *v)
+bool room_is_being_restored(const struct volume *v)
 {
 	struct holder holder;
 
-	return holder_get(replica_labels(r), &v->uuid, &holder) &&
+	return holder_get(replica_labels(group_replica(v->g)), &v->uuid, &holder) &&
 	       strcmp(holder.node, HOLDER_OF_RESTORE) == 0;
 }
 
@@ -252,17 +252,20 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 		if (behind || peer_may_admit(g, peer, &q))
 			return ROOM_WAIT;
 		room_note_demand(g->c);
-		if (!is_being_restored(r, s->v))
+		s->v->waiters.full_site = peer->site;
+		if (!room_is_being_restored(s->v))
 			g->c->o.ops->claim_at_peer(g, peer->site);
 		return may_reclaim(g->c, peer, &q) ? ROOM_WAIT : ROOM_FULL;
 	case ADMIT_QUOTA:
+		s->v->waiters.full_site = 0;
 		return ROOM_FULL;
 	case ADMIT_FULL:
 		break;
 	}
+	s->v->waiters.full_site = g->c->o.site;
 	room_note_demand(g->c);
 	g->c->o.ops->refresh_reclaimable(g->c);
-	if (is_being_restored(r, s->v))
+	if (room_is_being_restored(s->v))
 		return claim_for_restore(g->c, r, s->v) && may_reclaim(g->c, NULL, &q) ? ROOM_WAIT
 										       : ROOM_FULL;
 	(void)room_claim_as(g->c, CLAIM_URGENT, min_u64(FULL_BYTES, g->c->room.reclaimable_bytes));
@@ -297,8 +300,8 @@ static void room_tell(struct conductor *c)
 			"free space is low: less than an eighth of the store is writable",
 		[STORE_ROOM_LITTLE] = "the store is almost full: less than a sixteenth is writable",
 		[ROOM_WORD_FULL] =
-			("the store is full: writes that need new space fail or wait according to "
-			 "--on-full; overwrites, trims and deletions still work")};
+			("the store is full: writes that need new space wait, or fail under "
+			 "--on-full enospc; overwrites and deletions still work")};
 	struct mono_ns now = clock_now(c->env->clock);
 	uint32_t word = room_word(c);
 

@@ -9,6 +9,7 @@
  * - It starts again when the hold is granted, and when this site starts or resumes serving the group.
  * - It runs on a clock that stands still while this site's own steps are late.
  * - A client that waits for this site is not silent.  Its requests may fill all of its queue.
+ *   A wait for space can outlast the client, so one that has promised heartbeats is judged by those.
  * - A connected plain NBD client is not silent, because it sends nothing when idle.  `attach` does.
  */
 #include "engine/shard/volume/silence.h"
@@ -112,7 +113,9 @@ void silence_heard(struct volume_client *client)
 
 static uint64_t heard_ns(const struct volume_client *client)
 {
-	return !client->follows || client->in_flight != 0 || client->awaits_server
+	uint32_t pending = client->in_flight - (client->heartbeats ? client->waiting_count : 0);
+
+	return !client->follows || pending != 0 || client->awaits_server
 		       ? silence_clock_ns(client->volume->g->c)
 		       : client->heard_ns;
 }

@@ -10,6 +10,7 @@
  *                 decided, so it is never merged with, nor read around, by a later one.
  *              V5 It begins when all earlier ones that overlap have ended and its turn has come (throttle.h).
  * States.      IO_GATE -> IO_EDGE -> IO_MERGE -> IO_EDGE -> IO_QUEUED -> IO_END   (writes)
+ *              IO_GATE, IO_QUEUED -> IO_SPACE -> IO_GATE                      (space_wait.c)
  *              IO_GATE -> IO_READING -> IO_LEASE -> IO_END                        (reads)
  *              IO_SNAPSHOT -> IO_READING -> IO_END           (reads of a snapshot: export.c)
  *              IO_SNAPSHOT <-> IO_READING -> IO_LEASE, IO_END (extents.c)
@@ -233,6 +234,7 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	ret->exclusive = v->options.exclusive;
 	ret->fua_is_free = v->g->view.config.ack == VG_ACK_JOURNALED;
 	currency_access(v->g, ret);
+	space_wait_describe(v, ret->waiting);
 	r = v->export == NULL ? replica_find(v->g->c->store, &v->g->uuid) : NULL;
 	if (r != NULL)
 		ret->content_generation = group_content_generation(v->g, r);
@@ -269,7 +271,8 @@ int volume_attach(struct volume *v, struct volume_client *client)
 		return -ERR_PERMISSION;
 	client->volume = v;
 	client->epoch = v->g->open_epoch;
-	client->in_flight = 0;
+	client->in_flight = client->waiting_count = 0;
+	client->closing = false;
 	client->forsaken = client->interrupted = client->awaits_admission = false;
 	client->attached_bytes = v->bytes;
 	memset(client->done, 0, sizeof(client->done));
@@ -310,12 +313,20 @@ void volume_revoke(struct volume *v)
 	LIST_FOR_EACH(m, &v->clients)
 		client_revoke(container_of(m, struct volume_client, link), -ERR_CLOSED);
 	throttle_wake(&v->throttle);
+	space_wait_drop(v);
 }
 
 void volume_forsake(struct volume_client *client)
 {
 	client->forsaken = true;
 	throttle_wake(&client->volume->throttle);
+	space_wait_drop(client->volume);
+}
+
+void volume_drain(struct volume_client *client)
+{
+	client->closing = true;
+	space_wait_drop(client->volume);
 }
 
 void volume_revoke_all(struct group *g)
@@ -427,12 +438,18 @@ static bool io_gate(struct volume_io *io)
 		s->gated = true; /* V1 */
 		gate_enter(&s->v->gate, &s->gate, s->begin, s->end, io->kind != VOLUME_READ,
 			   &io->op);
-		throttle_enter(&s->v->throttle, &s->turn, io->buf != NULL ? io->bytes : 0, &io->op);
+		if (!s->has_waited)
+			throttle_enter(&s->v->throttle, &s->turn, io->buf != NULL ? io->bytes : 0,
+				       &io->op);
 		if (!throttle_may_run(&s->turn))
 			s->v->g->io.schedule.limited_at = s->v->demand.limited_at = s->began;
 	}
 	if (!gate_may_run(&s->gate) || !throttle_may_run(&s->turn))
 		return false; /* wait: an overlapping operation, or the volume's limits */
+	if (io->kind != VOLUME_READ && space_wait_is_blocked(io)) {
+		space_wait_enter(io);
+		return true;
+	}
 	if (io->kind != VOLUME_READ) {
 		demand_enter(io);
 		s->phase = IO_EDGE;
@@ -491,6 +508,8 @@ static bool io_run(struct volume_io *io)
 		return false; /* wait: a lease, or the end of the epoch */
 	case IO_QUEUED:
 		return false; /* wait: commit, or that it is stable (group_io.c) */
+	case IO_SPACE:
+		return false; /* wait: a retry */
 	case IO_END:
 		return true;
 	}
@@ -648,13 +667,10 @@ static void io_count(struct volume_io *io)
 	volume_io_time(io, IO_STAGE_TOTAL);
 }
 
-static void io_finish(struct volume_io *io)
+void volume_io_release(struct volume_io *io)
 {
 	struct io_state *s = io_state(io);
-	struct group *g = s->v->g;
 
-	if (list_linked(&io->link))
-		list_remove(&io->link);
 	demand_leave(io);
 	if (s->gated) {
 		throttle_leave(&s->v->throttle, &s->turn);
@@ -662,10 +678,24 @@ static void io_finish(struct volume_io *io)
 	}
 	buf_unref(&s->edge[0]);
 	buf_unref(&s->edge[1]);
+	s->gated = false;
+	s->edge_now = 0;
+	if (io->buf != NULL && !s->has_waited) /* otherwise it is not in the pool */
+		s->v->demand.buffer_bytes -= io->buf->bytes;
+}
+
+static void io_finish(struct volume_io *io)
+{
+	struct io_state *s = io_state(io);
+	struct group *g = s->v->g;
+
+	if (list_linked(&io->link))
+		list_remove(&io->link);
+	space_wait_leave(io);
+	volume_io_release(io);
 	if (io->buf != NULL) {
 		struct buf *b = io->buf;
 
-		s->v->demand.buffer_bytes -= b->bytes;
 		buf_unref(&b); /* the client keeps its own reference and pointer */
 	}
 	if (s->rc == 0 && io->kind != VOLUME_STATUS)

@@ -40,6 +40,9 @@ void volume_detach(struct volume_client *client);
 /* Its connection is broken: what has not begun ends -ERR_CLOSED soon.  Nothing more is submitted; detach follows. */
 void volume_forsake(struct volume_client *client);
 
+/* It submits nothing more.  Writes that wait for space end -ERR_CLOSED; the others complete. */
+void volume_drain(struct volume_client *client);
+
 /* Never completes synchronously.  client must be attached; after `revoked` it completes -ERR_CLOSED. */
 void volume_submit(struct volume_client *client, struct volume_io *io);
 

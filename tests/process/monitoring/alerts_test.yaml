@@ -161,6 +161,18 @@ tests:
             exp_annotations: {summary: "The store at east is full", description: "Delete snapshots or run twinshore store grow."}
   - interval: 1m
     input_series:
+      - {series: 'twinshore_volume_waiting_bytes{job="twinshore",instance="east",group="pg",volume="db",full_site="west"}', values: _x10 2097152x10}
+    alert_rule_test:
+      - {alertname: TwinshoreWritesWaiting, eval_time: 9m}
+      - alertname: TwinshoreWritesWaiting
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: twinshore, instance: east, group: pg, volume: db, full_site: west, severity: critical}
+            exp_annotations:
+              summary: "Writes to pg/db wait for at least 2MiB of space"
+              description: "Delete snapshots or volumes at west, or run twinshore store grow there."
+  - interval: 1m
+    input_series:
       - {series: 'twinshore_group_live_bytes{job="twinshore",instance="east",group="pg"}', values: 95x10 95x10}
       - {series: 'twinshore_group_quota_bytes{job="twinshore",instance="east",group="pg"}', values: 0x10 100x10}
     alert_rule_test:

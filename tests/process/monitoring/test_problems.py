@@ -148,7 +148,7 @@ def test_the_advice_for_settings_helps():
         cure(c, "east", "protection-paused")
         c.ctl("east", "pause", "pg", "south")
         cure(c, "east", "paused")
-        c.ctl("east", "group", "set", "pg", "--quota", "4MiB")
+        c.ctl("east", "group", "set", "pg", "--quota", "4MiB", "--on-full", "enospc")
         assert not c.try_io("east", "write -P 3 0 16M")
         cure(c, "east", "quota-reached")
         c.ctl("east", "group", "set", "pg", "--bandwidth", "16KiB/s", "--rpo", "3s")

@@ -124,6 +124,7 @@ class Story:
 
     def fill(self, site, group="pg"):
         self.c.ctl(site, "volume", "create", f"{group}/filler", "--size", "80MiB")
+        self.c.ctl(site, "group", "set", group, "--on-full", "enospc")
         self.c.try_io(site, "write -P 3 0 80M", volume=f"{group}/filler")
 
     def crowd(self, site):

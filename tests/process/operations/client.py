@@ -2,6 +2,7 @@
 """A pipelining NBD client whose blocks are tags: a block repeats one 64-bit number, and zeroes are tag 0."""
 import errno
 import os
+import select
 import socket
 import struct
 
@@ -12,13 +13,18 @@ BLOCK = 4096
 READ, WRITE, FLUSH, TRIM, WRITE_ZEROES = 0, 1, 3, 4, 6
 NO_HOLE = 2
 FUA = 1
-OPT_GO, REP_ACK, REP_INFO = 7, 1, 3
+OPT_INFO, OPT_GO, REP_ACK, REP_INFO = 6, 7, 1, 3
+INFO_RESUME, INFO_WAITING = b"\x54\x54", b"\x54\x59"
 REQUEST_BLOCKS_MAX = 256
 PATIENCE_S = int(os.environ.get("TS_PATIENCE_S", "120"))  # the deadline of every wait
 
 
 class Disconnected(Exception):
     """The site refused the export or closed the connection."""
+
+
+class WaitsForSpace(Disconnected):
+    """The client has given up on writes that wait for space, and the site has dropped them."""
 
 
 def block_of(tag):
@@ -28,20 +34,19 @@ def block_of(tag):
 
 
 class Client:
-    def __init__(self, path, export, resumes=False):
+    def __init__(self, path, export, resumes=False, option=OPT_GO):
+        self.path, self.export, self.waiting = path, export, False
         self.name, self.blocks = f"{export} at {path}", 0
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.settimeout(PATIENCE_S)
-        self.stream = self.sock.makefile("rb")
         try:
             self._call(self.sock.connect, path)
-            self._negotiate(export.encode(), resumes)
+            self._negotiate(export.encode(), option, INFO_WAITING if option == OPT_INFO else INFO_RESUME * resumes)
         except BaseException:
             self.close()
             raise
 
     def close(self):
-        self.stream.close()
         self.sock.close()
 
     def _call(self, function, argument):
@@ -53,15 +58,31 @@ class Client:
             raise Disconnected(f"{self.name}: {e}") from e
 
     def _receive(self, count):
-        data = self._call(self.stream.read, count)
-        if len(data) < count:
-            raise Disconnected(f"{self.name}: closed")
-        return data
+        data = bytearray()
+        while len(data) < count:
+            if not (part := self._call(self.sock.recv, count - len(data))):
+                raise Disconnected(f"{self.name}: closed")
+            data += part
+        return bytes(data)
 
-    def _negotiate(self, export, resumes):
+    def give_up_if_waiting(self, after_s):
+        """Call before `reply`. Ends the connection if nothing arrives while writes of the volume wait for space."""
+        for _ in range(int(PATIENCE_S / after_s)):
+            if select.select([self.sock], [], [], after_s)[0]:
+                return
+            probe = Client(self.path, self.export, option=OPT_INFO)
+            probe.close()
+            if probe.waiting:
+                self._call(self.sock.shutdown, socket.SHUT_WR)
+                while self._call(self.sock.recv, BLOCK):  # the site closes once each request is done or dropped
+                    pass
+                raise WaitsForSpace(f"{self.name}: writes wait for space")
+        raise Failed(f"{self.name}: no answer in {PATIENCE_S} s")
+
+    def _negotiate(self, export, option, infos):
         self._receive(18)
-        option = struct.pack(">I", len(export)) + export + (b"\0\1\x54\x54" if resumes else b"\0\0")
-        self._call(self.sock.sendall, struct.pack(">I8sII", 3, b"IHAVEOPT", OPT_GO, len(option)) + option)
+        data = struct.pack(">I", len(export)) + export + struct.pack(">H", len(infos) // 2) + infos
+        self._call(self.sock.sendall, struct.pack(">I8sII", 3, b"IHAVEOPT", option, len(data)) + data)
         while True:
             kind, length = struct.unpack(">12xII", self._receive(20))
             body = self._receive(length)
@@ -69,6 +90,7 @@ class Client:
                 return
             if kind != REP_INFO:
                 raise Disconnected(f"{self.name}: {body.decode(errors='replace')}")
+            self.waiting |= body[:2] == INFO_WAITING
             if body[:2] == b"\0\0":
                 self.blocks = struct.unpack_from(">Q", body, 2)[0] // BLOCK
 

@@ -12,7 +12,7 @@ import time
 
 from cluster import Failed, wait_for
 
-from .client import FUA, NO_HOLE, PATIENCE_S, TRIM, WRITE, WRITE_ZEROES, Client, Disconnected
+from .client import FUA, NO_HOLE, PATIENCE_S, TRIM, WRITE, WRITE_ZEROES, Client, Disconnected, WaitsForSpace
 from .model import copy_of, expect_equal
 
 TAGS = itertools.count(1)
@@ -74,6 +74,7 @@ class Load:
                     self._verify(member, clients)
                     return
             except Disconnected as e:
+                self.run.counts["waits for space that a client gave up"] += isinstance(e, WaitsForSpace)
                 self.refusals[member] = str(e)
                 time.sleep(0.02)
 
@@ -101,16 +102,19 @@ class Load:
             self.batch = {}
             if self.history is not None:
                 self.history.append(self.batch)
-        keys, written, partial = {}, [], False
+        keys, commands, written, partial = {}, {}, [], False
         for first in rng.sample(starts, min(depth, len(starts))):
-            command = rng.choices((WRITE, TRIM, WRITE_ZEROES), (30, 1, 1))[0]
+            command = commands[first] = rng.choices((WRITE, TRIM, WRITE_ZEROES), (30, 1, 1))[0]
             tags = [COMMON_TAGS.get(tag % 64, tag) for tag in itertools.islice(TAGS, count)] if command == WRITE else []
             keys[first] = [(volume, block) for block in range(first, first + count)]
             self.unanswered.update(zip(keys[first], tags or itertools.repeat(0)))
             flags = FUA if rng.random() < 0.1 else NO_HOLE if command == WRITE_ZEROES and rng.random() < 0.5 else 0
             client.send(command, first, count, tags, flags)
         for _ in keys:
+            client.give_up_if_waiting(after_s=1)
             first, ok = client.reply(tolerated=errno.ENOSPC)
+            if not ok and commands[first] != TRIM and not self.run.uses_enospc:
+                raise Failed(f"{client.name}: a write got ENOSPC with default settings")
             self.run.counts["writes" if ok else "writes refused for space"] += 1
             if not ok and first // PIECE_BLOCKS != (first + count - 1) // PIECE_BLOCKS:
                 partial = True

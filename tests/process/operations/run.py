@@ -22,6 +22,7 @@ class Run:
         self.cluster, self.rng = cluster, random.Random(seed)
         self.groups, self.chains, self.backups = {}, [], {}
         self.counts = collections.Counter()
+        self.uses_enospc = False
         self.failures, self.over = [], False
         self.faults, self.steps_done = None, 0
         self.empty_bytes = {site: cluster.wait_admin(site)["store"]["used"] for site in cluster.sites}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Operations on space: thick volumes, quotas, resyncs in place and `df`."""
+"""Operations on space: thick volumes, quotas, --on-full, resyncs in place and `df`."""
 from cluster import Failed
 
 from .commands import operation, pick
@@ -17,6 +17,13 @@ def volume_reserve(run, group):
 @operation(1)
 def group_quota(run, group):
     run.command(group, "group", "set", group.name, "--quota", run.rng.choice(("4MiB", "16MiB", "off")))
+
+
+@operation(1)
+def group_on_full(run, group):
+    word = run.rng.choice(("stop", "enospc"))
+    run.uses_enospc |= word == "enospc"
+    run.command(group, "group", "set", group.name, "--on-full", word, refusals={"version"})
 
 
 @operation(1)

@@ -5,7 +5,7 @@ import errno
 
 from cluster import Failed
 
-from .client import BLOCK, WRITE, Client, Disconnected
+from .client import BLOCK, WRITE, Client, Disconnected, WaitsForSpace
 from .commands import group_delete, move_primary, pick, replicas
 from .model import Group
 
@@ -29,6 +29,10 @@ def write(run, group, volume, tags):
     def action(client):
         for block, tag in tags.items():
             client.send(WRITE, block, 1, [tag])
+            try:
+                client.give_up_if_waiting(after_s=1)
+            except WaitsForSpace:
+                return False
             if not client.reply(tolerated=errno.ENOSPC)[1]:
                 return False
         client.flush()

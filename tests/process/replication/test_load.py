@@ -142,6 +142,7 @@ def test_a_limited_volume_leaves_buffers_to_the_others(cluster):
 def test_a_split_write_that_finds_no_space_changes_nothing(cluster):
     c = cluster(size="64MiB", stores=1, rate="100mbit")
     c.create("256MiB")
+    c.ctl("east", "group", "set", "pg", "--on-full", "enospc")
     data, handle = volume_data(MIB), nbd.NBD()
     handle.connect_uri(c.uri("east"))
     with pytest.raises(nbd.Error) as refusal:

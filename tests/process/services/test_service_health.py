@@ -256,7 +256,7 @@ def test_the_units_start_and_stop_with_the_address_unless_it_is_last(bed, option
 
 @pytest.mark.full
 def test_a_write_that_waits_for_space_is_no_failed_check(bed):
-    bed.ok("group", "set", "pg", "--on-full", "stop", "--quota", "2MiB")
+    bed.ok("group", "set", "pg", "--quota", "2MiB")
     write = f"qemu-io -f raw -c 'write 1M 6M' 'nbd+unix:///?socket={SOCKET}' && touch /run/grown"
     east, _ = start(bed, "--check", f"test ! -e /run/grow || {{ {write}; }}")
     east.write("/run/grow", "")

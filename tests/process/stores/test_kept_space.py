@@ -46,6 +46,7 @@ def test_a_reservation_waits_until_its_secondary_has_reported_a_new_entry(deleti
 def test_a_write_to_a_full_store_takes_the_space_of_an_entry_that_has_just_arrived():
     with pair() as bed:
         old, group = bed.new_group("east", "--sync", "west", prefix="old"), bed.new_group("west")
+        bed.ctl("west", "group", "set", group, "--on-full", "enospc")
         bed.fill("east", f"{old}/db", bed.share(62))
         bed.settle("east", old)
         bed.ctl("west", "volume", "create", f"{group}/db", "--size", f"{bed.capacity}MiB")

@@ -170,6 +170,7 @@ def test_snapshots_of_many_volumes_fill_the_store():
     rng = random.Random(1)
     with Large(size="1GiB", memory="512MiB", south="pair", stores=1) as c, contextlib.ExitStack() as stack:
         c.create_local("2MiB")
+        c.ctl("east", "group", "set", "pg", "--on-full", "enospc")
         handles, writable = [], []
         for i in range(CLONES):
             c.ctl("east", "volume", "create", f"pg/v{i}", "--size", "2MiB")
@@ -209,6 +210,7 @@ def test_scattered_writes_replicate_to_and_from_the_release():
 def fill_both_stores(store, volume_gib):
     with Large(size=store, memory="512MiB", stores=1) as c:
         c.create(f"{volume_gib}GiB")
+        c.ctl("east", "group", "set", "pg", "--on-full", "enospc")
         fio = subprocess.run(["fio", "--name=w", "--ioengine=nbd", f"--uri={c.uri('east')}", f"--size={volume_gib}G",
                               "--bs=4k", "--rw=randwrite", "--norandommap", "--iodepth=32"],
                              capture_output=True, text=True, timeout=600, check=False)
@@ -254,6 +256,7 @@ def test_stalled_destaging_is_reported_and_spares_other_groups():
         wait_for("an event names the group", 30,
                  lambda: "cannot destage group pg" in c.sh([c.bin("twinshore"), "--admin", c.path("east", "admin"),
                                                             "events"]))
+        c.ctl("east", "group", "set", "pg", "--on-full", "enospc")
         expect("the group is refused journal at some point", not c.try_io("east", *["write -P 2 0 8M"] * 8))
         c.ctl("east", "group", "create", "other")
         c.ctl("east", "volume", "create", "other/db", "--size", "8MiB")

@@ -36,6 +36,8 @@ class Store(Sites):
     def fio(self, site, size, *options, volume="pg/db", fails=False):
         """Write new random data, sequentially unless the options say otherwise."""
         self.seed += 1
+        if fails:
+            self.ctl(site, "group", "set", volume.partition("/")[0], "--on-full", "enospc")
         p = subprocess.run(["fio", "--name=w", "--ioengine=nbd", f"--uri={self.uri(site, volume)}", f"--size={size}",
                             "--rw=write", "--bs=1M", "--iodepth=8", "--randrepeat=0", f"--randseed={self.seed}",
                             *options], capture_output=True, text=True, timeout=PATIENCE * 3, check=False)

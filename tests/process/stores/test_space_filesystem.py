@@ -51,6 +51,7 @@ def test_ext4_deletes_trims_and_carries_on():
     data = os.urandom(4 * MIB)
     with Sites("256MiB") as c:
         c.create()
+        c.ctl("east", "group", "set", "pg", "--on-full", "enospc")
         with ext4(c) as mount:
             with contextlib.suppress(OSError):
                 for count in range(200):

@@ -3,10 +3,11 @@
 #ifndef TS_APP_SLOTS_H
 #define TS_APP_SLOTS_H
 
+#include "proto/protect.h"
 #include "tools/cmd/app/group.h"
 #include "tools/lib/backup/reader.h"
 
-#define SLOTS_VOLUME "app-objects"
+#define SLOTS_VOLUME PROTECT_OBJECTS_VOLUME
 
 /* The capture in a snapshot, or for "" the primary's current one.  "not_found" if there is none. */
 json_t *slots_read(struct app_group *g, struct storage_site *site, const char *snapshot,

@@ -141,7 +141,7 @@ static int assess_site(struct invocation *v, void *arg)
 
 	for (size_t i = 0; rc >= 0 && i < v->views.count; i++) {
 		s->targets.view = &v->views.items[i];
-		rc = drill_owns_group(s->targets.view->name)
+		rc = protect_is_drill_copy(s->targets.view->name)
 			     ? 0
 			     : assess_one(s->targets, s->plan, s->groups, &v->error);
 		s->misses += rc > 0;

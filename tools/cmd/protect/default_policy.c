@@ -150,7 +150,7 @@ static void offer_changes(const struct pass *pass, const Adm__Setting *s, json_t
 	for (size_t i = 0; i < pass->views->count; i++) {
 		const struct group_view *g = &pass->views->items[i];
 		bool wanted =
-			json_object_get(selected, g->id) != NULL && !drill_owns_group(g->name);
+			json_object_get(selected, g->id) != NULL && !protect_is_drill_copy(g->name);
 		uint64_t version = inherited_version(g->labels, name);
 		bool is_own =
 			version == 0 && label_text(g->labels, PROTECT_POLICY, name)[0] != '\0';

@@ -24,7 +24,6 @@
 #include "tools/lib/common/rehearsal.h"
 
 #define CLONE_PREFIX PROTECT_DRILL_PREFIX
-#define NONCE_BYTES 8u
 #define POLL_NS (20 * MS_NS)
 #define POLLS_PER_REQUEST 25
 #define WAIT_NS (30 * SEC_NS) /* for the snapshot, and for the copy to be served */
@@ -39,13 +38,6 @@ struct drill {
 	struct outcome measured;
 	bool requested, arrived; /* the fresh snapshot */
 };
-
-bool drill_owns_group(const char *name)
-{
-	return starts_with(name, CLONE_PREFIX) &&
-	       strlen(name) == strlen(CLONE_PREFIX) + 2 * NONCE_BYTES &&
-	       strspn(name + strlen(CLONE_PREFIX), "0123456789abcdef") == 2 * NONCE_BYTES;
-}
 
 static void fresh_name(const struct drill *d, char ret[NAME_BYTES])
 {
@@ -340,7 +332,7 @@ int drill_run(const struct context *c, const struct drill_plan *plan, struct out
 			  plan,
 			  plan->group,
 			  CLONE_PREFIX};
-	uint8_t nonce[NONCE_BYTES];
+	uint8_t nonce[PROTECT_DRILL_NONCE_BYTES];
 
 	COPY(o->target, plan->from);
 	d.measured = *o;
@@ -374,7 +366,7 @@ static int cleanup_job(const struct context *c, const struct job *job, struct ts
 
 static bool is_abandoned(const struct context *c, const char *clone)
 {
-	int lock = drill_owns_group(clone) ? lock_note(c, clone) : -1;
+	int lock = protect_is_drill_copy(clone) ? lock_note(c, clone) : -1;
 
 	return lock >= 0 && close(lock) == 0;
 }

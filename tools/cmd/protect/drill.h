@@ -21,6 +21,5 @@ MUST_CHECK int drill_run(const struct context *c, const struct drill_plan *plan,
 			 struct ts_error *error);
 /* Remove what killed drills have left behind. */
 void drill_offer_cleanups(struct jobs *j);
-bool drill_owns_group(const char *name);
 
 #endif

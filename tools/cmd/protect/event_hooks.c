@@ -166,7 +166,7 @@ static void survey_group(const struct survey *s, const Adm__Group *g)
 static int survey_part(void *arg, const Adm__Response *response, struct ts_error *error)
 {
 	for (size_t i = 0; i < response->status->n_groups; i++)
-		if (!drill_owns_group(response->status->groups[i]->name))
+		if (!protect_is_drill_copy(response->status->groups[i]->name))
 			survey_group(arg, response->status->groups[i]);
 	return 0;
 }

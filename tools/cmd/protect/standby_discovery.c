@@ -54,7 +54,7 @@ static int pair_group(struct discovery *d, const struct group_view *g, bool has_
 	struct ownership record;
 	struct policy p;
 
-	if (!g->current || s.state.target[0] != '\0' || drill_owns_group(g->name))
+	if (!g->current || s.state.target[0] != '\0' || protect_is_drill_copy(g->name))
 		return 0;
 	if (has_record && ownership_read(d->repo, g->name, &record, error) < 0)
 		return -1;

@@ -34,6 +34,7 @@ struct group_options group_options_of(const Adm__Group *g)
 		o.config.bandwidth_to_min = (uint16_t)g->peers[i]->bandwidth_to_min;
 	}
 	options_from_status(&group_option_table, &g->base, &o);
+	o.config.on_full = g->on_full_stop ? VG_FULL_STOP : VG_FULL_ENOSPC;
 	return o;
 }
 

@@ -99,7 +99,7 @@ static void volume_json(struct json *j, const char *group, const Adm__Volume *v)
 	json_object(j, NULL);
 	if (group != NULL)
 		json_text(j, "group", group);
-	json_fields(j, &v->base, "name size used clients block_size uuid");
+	json_fields(j, &v->base, "name size used clients block_size uuid waiting_for_space");
 	options_from_status(&volume_option_table, &v->base, &options);
 	options_json(j, &volume_option_table, &options);
 	json_close_object(j);
