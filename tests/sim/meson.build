@@ -62,6 +62,10 @@ sim_silence = executable('sim_silence', 'sim_silence.c', 'cluster_run.c', 'runne
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-silence', sim_silence, args: ['--seeds', '1..2'], suite: ['sim', 'ci'], timeout: 240)
 test('sim-silence-2', sim_silence, args: ['--seeds', '3..30', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
+sim_waiting = executable('sim_waiting', 'sim_waiting.c', 'cluster_run.c', 'runner.c', link_with: simsite,
+                         dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-waiting', sim_waiting, args: ['--seeds', '1..4'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-waiting-2', sim_waiting, args: ['--seeds', '5..60', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
 sim_wan = executable('sim_wan', 'sim_wan.c', 'wan_run.c', 'runner.c', link_with: simsite,
                      dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-wan', sim_wan, args: ['--seeds', '1..6'], suite: ['sim', 'ci'], timeout: 600)

@@ -343,6 +343,7 @@ def test_zeroes_without_holes_are_reserved_or_refused():
     size = mib(64)
     with Store(256, south="pair") as c:
         c.create_local(str(mib(1024)))
+        c.ctl("east", "group", "set", "pg", "--on-full", "enospc")
         zeroes = [f"write -z {at} {min(mib(1024), 1 << 30)}" for at in range(0, mib(1024), 1 << 30)]
         expect("more than the store holds is refused", not c.try_io("east", *zeroes))
         c.fio("east", mib(1024), "--rw=trim", "--bs=64M")
