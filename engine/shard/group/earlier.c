@@ -111,8 +111,7 @@ int earlier_look(struct group *g, const struct uuid *snapshot)
 		const struct earlier_ask a = {.group = g->uuid, .from = e->look.from};
 
 		e->look.ask_at.v = now + ASK_MS * MS_NS;
-		if (earlier_ask_send(g, g->view.primary, &a) == -ERR_UNSUPPORTED)
-			rc = -ERR_UNSUPPORTED;
+		(void)!earlier_ask_send(g, g->view.primary, &a); /* repeated at ask_at */
 	}
 	return rc;
 }

@@ -73,7 +73,7 @@ uint32_t earlier_stalled_site(const struct group *g);
 uint32_t earlier_lagging_site(const struct group *g);
 void earlier_forget_removed_sites(struct group *g);
 /* At a secondary: has the primary that snapshot?  Asked anew until it has answered.  0: no; -ERR_EXISTS: yes; -ERR_AGAIN: not known
- * yet; -ERR_BUSY: another one is looked for; -ERR_UNSUPPORTED. */
+ * yet; -ERR_BUSY: another one is looked for. */
 MUST_CHECK int earlier_look(struct group *g, const struct uuid *snapshot);
 void earlier_link(struct conductor *c, const struct link_msg *m);
 

@@ -3,9 +3,6 @@
  * engine/shard/ops/options.c
  * Purpose.     'volume set': a note in the journal says what the clients of a volume are allowed; every replica keeps it, so
  *              it holds at whichever site is primary next.
- * Failure.     A site of an older version passes over the note, and would not have the options after its update: refused while
- *              a member is older.
- * Limits.      More than FRAME_OPTIONS_OLD_MAX volumes with options need sites that can receive them in a full copy.
  */
 #include <string.h>
 
@@ -14,20 +11,6 @@
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/request_volume.h"
-#include "proto/repl.h"
-
-/* Can an earlier version receive the options of one more volume? */
-static bool options_have_room(const struct group *g, const struct volume *but)
-{
-	uint32_t n = 0;
-
-	LIST_FOR_EACH(l, &g->catalog.volumes) {
-		const struct volume *v = container_of(l, struct volume, link);
-
-		n += v != but && !v->gone && volume_options_set(&v->options);
-	}
-	return n < FRAME_OPTIONS_OLD_MAX;
-}
 
 static int options_append(struct conductor_request *r, struct group *g, const struct volume *v,
 			  const struct volume_options *want)
@@ -59,9 +42,7 @@ static int request_volume_set(struct conductor_request *r)
 	options_copy(&volume_option_table, volume_args(r)->given, &want, &volume_args(r)->options);
 	if (options_differing(&volume_option_table, &want, &v->options) == 0)
 		return 0;
-	if (want.reserve || (volume_options_set(&want) && !options_have_room(g, v)))
-		rc = request_extend_group(r, g);
-	if (rc == 0 && want.reserve && !v->options.reserve)
+	if (want.reserve && !v->options.reserve)
 		rc = room_check_volume(r, g);
 	return rc < 0 ? rc : options_append(r, g, v, &want);
 }

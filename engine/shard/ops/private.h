@@ -81,17 +81,12 @@ MUST_CHECK int request_check_quorum_site(struct conductor_request *r, const char
 
 /* request_promote.c */
 MUST_CHECK int request_promote(struct conductor_request *r);
-/* 0, or the refusal that names a site of an older version. */
-MUST_CHECK int request_needs_handover(struct conductor_request *r, const struct group *g);
 /* Refuse the switchover of a demoted group while a third site could promote itself unseen. */
 MUST_CHECK int request_check_move(struct conductor_request *r, const struct group *g, uint32_t to);
 /* The refusal of any other change to a demoted group. */
 MUST_CHECK int request_refuse_demoted(struct conductor_request *r, const struct group *g);
 
 /* request_rename.c */
-/* Refuse to do `action` while a site of the group could not follow a rename. */
-MUST_CHECK int rename_check_sites(struct conductor_request *r, const struct group *g,
-				  const char *action);
 /* Propose the name when that is due, and enter REQ_ASKED.  -ERR_AGAIN or a refusal. */
 MUST_CHECK int rename_propose(struct conductor_request *r, const struct group *g, const char *to);
 

@@ -2,9 +2,7 @@
 /*
  * Building and appending journal records with extensions.
  *
- * A record gets an extension only if it needs one, so a group that uses none of these features stays
- * readable by earlier versions.  The first extension is refused while a site of the group is known to
- * run such a version.  A site that turns up with one later is not replicated to until it is upgraded.
+ * A record gets an extension only if it needs one.
  */
 #include "engine/base/err.h"
 #include "engine/shard/ops/request_object.h"
@@ -99,13 +97,6 @@ int draft_append(struct conductor_request *r, struct group *g, struct record_dra
 
 int draft_submit(struct conductor_request *r, struct group *g, struct record_draft *d)
 {
-	for (uint32_t i = 0; i < g->view.site_count && d->extended && !group_is_extended(g); i++)
-		if (site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_LABELS))
-			return request_fail(
-				r, -ERR_VERSION,
-				"cannot change group %s: site %s runs an older version that "
-				"does not support this; upgrade it first",
-				g->name, conductor_site_name(g->c, g->view.site[i].id));
 	op_wake(&g->op);
 	request_state(r)->epoch = g->open_epoch;
 	return draft_append(r, g, d, &request_state(r)->end);
@@ -121,14 +112,4 @@ int draft_finish(struct conductor_request *r, struct group *g, struct record_dra
 	request_state(r)->phase = phase;
 	r->text[0] = '\0';
 	return -ERR_AGAIN;
-}
-
-int request_extend_group(struct conductor_request *r, struct group *g)
-{
-	struct record_draft d;
-
-	if (group_is_extended(g))
-		return 0;
-	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
-	return draft_finish(r, g, &d, REQ_NEW);
 }

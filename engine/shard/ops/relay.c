@@ -20,22 +20,6 @@
 
 #define RESULTS_PER_SITE_MAX 32u
 
-/* An unattended change must not make the group unreadable for a site that is not upgraded yet. */
-static bool may_use_labels(const struct group *g)
-{
-	for (uint32_t i = 0; replica_labels(group_replica(g))->count == 0 && i < g->view.site_count;
-	     i++) {
-		uint32_t site = g->view.site[i].id;
-		struct repl_peer_status peer;
-
-		if (site != g->c->o.site &&
-		    (g->c->repl == NULL || group_link_status(g, site, &peer) < 0 ||
-		     (peer.features & REPL_FEATURE_LABELS) == 0))
-			return false;
-	}
-	return true;
-}
-
 static bool draft_result(const struct group *g, const char *site, const struct relay_request *r,
 			 struct record_draft *d)
 {
@@ -46,7 +30,7 @@ static bool draft_result(const struct group *g, const char *site, const struct r
 	const char *old;
 
 	snprintf(key + used, sizeof(key) - used, "%s", r->name);
-	if (!label_key_is_valid(key) || !label_value_is_valid(r->value) || !may_use_labels(g))
+	if (!label_key_is_valid(key) || !label_value_is_valid(r->value))
 		return false;
 	old = label_set_get(set, NULL, key);
 	if (strcmp(old != NULL ? old : "", r->value) == 0 ||

@@ -110,14 +110,6 @@ static int check_sharing(struct conductor_request *r, const struct volume *v)
 			r, -ERR_FULL,
 			"cannot add a holder to %s/%s: the group's labels and holders exceed %u MiB",
 			r->group, r->name, GROUP_LABEL_BYTES_MAX >> 20);
-	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if (replica_label(group_replica(g), NULL, LABEL_SHARED) == NULL &&
-		    site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_HOLDERS))
-			return request_fail(
-				r, -ERR_VERSION,
-				"cannot add a holder to %s/%s: site %s runs an older version that "
-				"supports only one; upgrade it first",
-				r->group, r->name, conductor_site_name(g->c, g->view.site[i].id));
 	return 0;
 }
 

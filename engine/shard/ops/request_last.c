@@ -41,12 +41,6 @@ static int ask_primary(struct conductor_request *r, struct group *g, const struc
 	rc = earlier_look(g, snapshot);
 	if (rc == -ERR_EXISTS)
 		return refuse_elsewhere(r, g);
-	if (rc == -ERR_UNSUPPORTED)
-		return request_fail(
-			r, rc,
-			"%s runs an older version that cannot report whether it has snapshot "
-			"%s@%s; upgrade it first",
-			conductor_site_name(g->c, g->view.primary), g->name, r->name);
 	return rc;
 }
 

@@ -36,8 +36,6 @@ MUST_CHECK int draft_submit(struct conductor_request *r, struct group *g, struct
 /* The same, for a request that then only waits: it enters `phase`, and the result is -ERR_AGAIN. */
 MUST_CHECK int draft_finish(struct conductor_request *r, struct group *g, struct record_draft *d,
 			    enum request_phase phase);
-/* 0 once the group is extended, for a change that only such sites can replicate. */
-MUST_CHECK int request_extend_group(struct conductor_request *r, struct group *g);
 
 /* --- request_holder.c --- */
 

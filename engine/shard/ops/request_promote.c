@@ -81,8 +81,6 @@ static int request_demote(struct conductor_request *r)
 	struct vg_view v;
 
 	if (rc == 0)
-		rc = request_needs_handover(r, g);
-	if (rc == 0)
 		rc = check_unpaused(r, g);
 	if (rc < 0)
 		return rc;
@@ -110,20 +108,6 @@ static int request_demote(struct conductor_request *r)
 	v.flags = (v.flags & ~VG_FLAGS_DEMOTION) | VG_FLAG_DEMOTED;
 	handover_propose(g, &v);
 	return -ERR_AGAIN;
-}
-
-int request_needs_handover(struct conductor_request *r, const struct group *g)
-{
-	struct repl_peer_status peer;
-
-	for (uint32_t i = 0; i < g->view.site_count && r->c->repl != NULL; i++)
-		if (group_link_status(g, g->view.site[i].id, &peer) == 0 && peer.incarnation != 0 &&
-		    (peer.features & REPL_FEATURE_HANDOVER) == 0)
-			return request_fail(
-				r, -ERR_VERSION,
-				"cannot demote group %s: %s runs an older version; upgrade it first",
-				g->name, conductor_site_name(r->c, g->view.site[i].id));
-	return 0;
 }
 
 static uint32_t fenced_sites(const struct conductor_request *r, const struct group *g)

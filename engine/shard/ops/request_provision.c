@@ -29,14 +29,6 @@ static void origin_format(const struct origin_spec *o, char ret[ORIGIN_TEXT_BYTE
 		 o->volume, o->snapshot[0] != '\0' ? "@" : "", o->snapshot);
 }
 
-static bool has_site_without_xxh3(const struct group *g)
-{
-	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if (site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_XXH3))
-			return true;
-	return false;
-}
-
 static int clone_fail(struct conductor_request *r, int rc, const char *cause)
 {
 	char origin[ORIGIN_TEXT_BYTES];
@@ -171,11 +163,6 @@ int provision_prepare(struct conductor_request *r, struct group *g)
 		return clone_fail(
 			r, -ERR_NOT_FOUND,
 			"its group has no data at the primary of the target group; create that group with --near");
-	if (source != g && replica_checksum(group_replica(source)) == CHECKSUM_XXH3 &&
-	    has_site_without_xxh3(g))
-		return clone_fail(r, -ERR_VERSION,
-				  "a site of the target group runs an older version that cannot "
-				  "read its checksums; upgrade that site first");
 	if (s->held == NULL)
 		return origin_open(r, source);
 	rc = member_find(group_replica(source), &s->snapshot, o->volume, &origin);

@@ -92,18 +92,6 @@ static int check_unused(struct conductor_request *r, struct group *g, const stru
 		r->hint = "Detach the clients, rename it, and attach them under the new name.";
 		return refuse(r, -ERR_IN_USE, text);
 	}
-	snprintf(text, sizeof(text), "rename %s to %s", rename_args(r)->from, rename_args(r)->to);
-	return rename_check_sites(r, g, text);
-}
-
-int rename_check_sites(struct conductor_request *r, const struct group *g, const char *action)
-{
-	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if (site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_RENAME))
-			return request_fail(
-				r, -ERR_VERSION,
-				"cannot %s: site %s runs an older version that does not support this; upgrade it first",
-				action, conductor_site_name(g->c, g->view.site[i].id));
 	return 0;
 }
 

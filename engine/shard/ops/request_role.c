@@ -98,9 +98,7 @@ static int switch_check(struct conductor_request *r, struct group *g, uint32_t t
 	    !authority_may_decide(c->site.authority, &g->uuid))
 		return request_fail(r, -ERR_AGAIN,
 				    "cannot change the primary of group %s: no quorum", g->name);
-	rc = needs_handover(g, to) ? request_needs_handover(r, g) : 0;
-	if (rc == 0 && !wished(g))
-		rc = request_check_move(r, g, to);
+	rc = wished(g) ? 0 : request_check_move(r, g, to);
 	return rc < 0 ? rc : 1;
 }
 

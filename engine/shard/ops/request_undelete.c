@@ -50,7 +50,7 @@ static int snapshot_volume(struct conductor_request *r, struct group *g, const s
 	d.extension.members[v->slot / 8] |= (uint8_t)(1u << v->slot % 8);
 	draft_label(&d, LABEL_DEFERRED, "");
 	rc = draft_submit(r, g, &d);
-	r->hint = rc == -ERR_FULL || rc == -ERR_VERSION ? PURGE_HINT : NULL;
+	r->hint = rc == -ERR_FULL ? PURGE_HINT : NULL;
 	if (rc < 0)
 		return rc;
 	room_note_reclaimable(r->c);
@@ -324,9 +324,8 @@ int request_keep_group(struct conductor_request *r, struct group *g)
 		return 0;
 	}
 	if (s->phase == REQ_NEW) {
-		rc = rename_check_sites(r, g, "keep the deleted group");
-		rc = rc < 0 ? rc : label_group(r, g);
-		r->hint = rc == -ERR_VERSION || rc == -ERR_READONLY ? PURGE_HINT : NULL;
+		rc = label_group(r, g);
+		r->hint = rc == -ERR_READONLY ? PURGE_HINT : NULL;
 		return rc;
 	}
 	rc = request_committed(r, g, SEE);
@@ -386,32 +385,13 @@ bool command_group_undelete(struct conductor_request *r, const Adm__GroupUndelet
 	return m->to[0] == '\0' || request_take_name(r, "group", m->to, a->to);
 }
 
-/* A primary of an older version would delete for good, without a warning. */
-static int set_period(struct conductor_request *r)
-{
-	const struct group *g = request_group(r);
-	struct label_term term;
-	bool keeps = label_terms_next(&r->terms, &(uint32_t){0}, &term) && term.kind == TERM_SET &&
-		     strcmp(term.value, "0") != 0;
-
-	for (uint32_t i = 0; keeps && g != NULL && i < g->view.site_count; i++)
-		if (site_lacks_feature(r->c, g->view.site[i].id, REPL_FEATURE_UNDELETE))
-			return request_fail(
-				r, -ERR_VERSION,
-				"cannot set --keep-deleted of group %s: site %s runs an older version that does not support this; upgrade it first",
-				g->name, conductor_site_name(r->c, g->view.site[i].id));
-	return REQUEST_LABEL->run(r);
-}
-
-static REQUEST_KIND(REQUEST_KEEP_DELETED, "", set_period, .writes_record = true);
-
 /* The label is the engine's own, so it takes the path of `label set` without its check of keys. */
 bool command_keep_deleted(struct conductor_request *r, const Adm__KeepDeleted *m)
 {
 	char text[16];
 
 	snprintf(text, sizeof(text), "%" PRIu32, m->seconds);
-	return request_take_object(request_of_kind(r, REQUEST_KEEP_DELETED), OBJECT_GROUP, "") &&
+	return request_take_object(request_of_kind(r, REQUEST_LABEL), OBJECT_GROUP, "") &&
 	       request_require(r, m->seconds <= KEEP_DELETED_MAX_S,
 			       "--keep-deleted is limited to 3650 days") &&
 	       request_take_term(r, m->use_default ? TERM_REMOVE : TERM_SET, LABEL_KEEP_DELETED,
