@@ -174,14 +174,6 @@ bool policy_keeps_last_copy(const struct group *g, const struct uuid *snapshot)
 	return false;
 }
 
-/* A primary of 0.6.0 answers no request for a purge. */
-static bool primary_purges(const struct group *g)
-{
-	const struct peer_site *primary = conductor_peer(g->c, g->view.primary);
-
-	return primary != NULL && (primary->features & REPL_FEATURE_PURGE) != 0;
-}
-
 bool policy_wants_shipped(const struct group *g, const struct snapshot_info *s, uint32_t site)
 {
 	const struct replica *r = group_replica(g);
@@ -208,9 +200,8 @@ bool policy_expiry_find(const struct group *g, struct snapshot_info *ret)
 
 		if (!policy_of(ret, policy) || snapshot_is_needed(ret) || !has_expired(r, ret))
 			continue;
-		if (is_last_copy(g, i, ret, policy)
-			    ? is_short && !primary_purges(g)
-			    : is_short || !is_backup_base(g, i, ret, policy))
+		if (!is_last_copy(g, i, ret, policy) &&
+		    (is_short || !is_backup_base(g, i, ret, policy)))
 			return true;
 	}
 	return false;

@@ -108,20 +108,13 @@ static bool has_replica(const struct group *g)
 	return g != NULL && g->known.view_seen && !g->known.dropped && group_replica(g) != NULL;
 }
 
-static bool site_purges(const struct group *g, uint32_t site)
-{
-	const struct peer_site *s = conductor_peer(g->c, site);
-
-	return s != NULL && (s->features & REPL_FEATURE_PURGE) != 0;
-}
-
 static bool primary_can_purge(const struct group *g)
 {
 	const struct conductor_peer *p = group_peer(g, g->view.primary);
 
 	if (g->view.primary == g->c->o.site || g->open_epoch != 0)
 		return sweep_may_write(g);
-	return p != NULL && p->up && site_purges(g, p->site) && !vg_is_demoted(&g->view) &&
+	return p != NULL && p->up && !vg_is_demoted(&g->view) &&
 	       vg_site_index(&g->view, g->c->o.site) >= 0;
 }
 
@@ -485,29 +478,15 @@ static void victim_progress(struct conductor *c)
 	}
 }
 
-/* A site of 0.6.0 does not ask, and relies on the primary to notice that it is full. */
-static bool has_full_older_peer(const struct group *g)
-{
-	FOR_EACH_SYNC_PEER(p, g) {
-		const struct peer_space *s = peer_space_of(g, p->site, true);
-
-		if (s != NULL && s->writable_bytes < FULL_BYTES && vg_in_isr(&g->view, p->site) &&
-		    !site_purges(g, p->site))
-			return g->open_epoch != 0;
-	}
-	return false;
-}
-
 /* The entry of this store that yields first, and its group; NULL if none can. */
-static const struct group *find_oldest(const struct conductor *c, bool for_older_peer,
-				       struct kept *ret)
+static const struct group *find_oldest(const struct conductor *c, struct kept *ret)
 {
 	const struct kept_table *t = &c->reclaim->table;
 
 	for (uint32_t i = 0; i < t->count; i++) {
 		const struct group *g = find_row(c->reclaim, &t->rows[i], ret);
 
-		if (g != NULL && can_yield(g, ret) && (!for_older_peer || has_full_older_peer(g)))
+		if (g != NULL && can_yield(g, ret))
 			return g;
 	}
 	return NULL;
@@ -651,7 +630,7 @@ static bool answer_claim(struct conductor *c, enum claim_kind kind, uint64_t byt
 	if (!kept_table_plan(&x->table, c, bytes, kind == CLAIM_SPARING)) {
 		if (kind != CLAIM_URGENT || now_ns(c) < x->claimed_since.v + URGENT_NS)
 			return false;
-		g = find_oldest(c, false, &k);
+		g = find_oldest(c, &k);
 		if (g == NULL)
 			return false;
 		choose_victim(g, &k);
@@ -703,7 +682,7 @@ static void make_room_for_snapshot(struct group *g, const struct uuid *snapshot,
 	if (is_entry && kind == CLAIM_SPARING)
 		return;
 	if (g->open_epoch != 0 || !is_entry ||
-	    (bytes <= g->c->room.reclaimable_bytes && find_oldest(g->c, false, &oldest) != NULL &&
+	    (bytes <= g->c->room.reclaimable_bytes && find_oldest(g->c, &oldest) != NULL &&
 	     kept_yields_before(&oldest.order, &wanted.order))) {
 		if (!group_is_deleted(g) && answer_claim(g->c, kind, bytes))
 			earlier_retry_soon(g);
@@ -736,10 +715,8 @@ bool reclaim_progress(struct group *g)
 {
 	const struct group_reclaim *s = has_replica(g) ? survey_group(g) : NULL;
 	struct conductor *c = g->c;
-	const struct group *owner;
 	struct uuid snapshot;
 	uint64_t missing;
-	struct kept k;
 
 	if (s == NULL)
 		return false;
@@ -747,17 +724,7 @@ bool reclaim_progress(struct group *g)
 	missing = c->reclaim->has_entries ? earlier_missing_bytes(g, &snapshot) : 0;
 	if (missing != 0)
 		make_room_for_snapshot(g, &snapshot, missing);
-	if (!s->has_entries)
-		return false;
-	if (g->open_epoch == 0 && vg_in_isr(&g->view, c->o.site) &&
-	    !site_purges(g, g->view.primary))
-		room_note_reclaimable(c); /* that primary purges when this store is full */
-	if (s->can_yield && has_full_older_peer(g) && may_begin_round(c) &&
-	    (owner = find_oldest(c, true, &k)) != NULL) {
-		round_begin(c, CLAIM_URGENT);
-		choose_victim(owner, &k);
-	}
-	return sweep_may_write(g) && purge_expired(g);
+	return s->has_entries && sweep_may_write(g) && purge_expired(g);
 }
 
 /* --- messages --- */
@@ -817,14 +784,11 @@ static const char *obstacle_text(const struct group *g, const struct kept *k)
 					    [KEPT_BRANCH] = "its branch is deleted",
 					    [KEPT_CLONED] = "its clones are deleted",
 					    [KEPT_IN_USE] = "it is no longer being read"};
-	const struct conductor_peer *p = group_peer(g, g->view.primary);
 
 	if (k->obstacle != KEPT_FREE)
 		return texts[k->obstacle];
 	if (vg_is_demoted(&g->view))
 		return "its group is promoted";
-	if (p != NULL && p->up && !site_purges(g, p->site))
-		return "its primary is upgraded";
 	return primary_can_purge(g) ? "its primary's purges reach this site"
 				    : "a reachable primary serves its group";
 }

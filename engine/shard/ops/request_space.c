@@ -326,7 +326,7 @@ static bool limits_restore(const struct group *g, uint32_t site, bool spares)
 	       (spares && g->view.site[vg_site_index(&g->view, site)].mode == VG_SITE_ASYNC);
 }
 
-/* Until a site answers, its last report stands in.  A site of 0.7.0 never does, and is not asked to purge. */
+/* Until a site answers, its last report stands in. */
 static bool get_offer(struct conductor_request *r, const struct group *g, uint32_t site,
 		      uint64_t claimed_bytes, struct restore_offer *ret)
 {
