@@ -6,9 +6,8 @@
  * marked as lifted before it is removed, in records of their own, because the removal can fill one.  The mark
  * has no effect while the entry exists, so an interrupted request does no harm.
  *
- * An older primary would admit sessions without listing them, and a newer one would then refuse them.  So
- * nothing is recorded while a site of the group is known to be older.  An entry from that time is inherited,
- * and every volume counts as written during its fence.
+ * An entry that an earlier release added without a serial is inherited, and every volume counts as written
+ * during its fence.
  */
 #include "engine/shard/ops/fence_record.h"
 
@@ -21,14 +20,6 @@
 
 #define SERIAL_BYTES 12U
 #define MARK_BYTES (LABEL_OVERHEAD_BYTES + LABEL_KEY_BYTES_MAX + SERIAL_BYTES)
-
-static bool sites_are_upgraded(const struct group *g)
-{
-	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if (site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_FENCE_HISTORY))
-			return false;
-	return true;
-}
 
 static uint32_t count_keys(const struct label_set *set, const char *prefix)
 {
@@ -101,7 +92,7 @@ int fence_record_terms(struct conductor_request *r, struct group *g, struct reco
 	const struct label_set *set = replica_labels(group_replica(g));
 	struct record_draft first;
 
-	if (d->kind != OBJECT_GROUP || !sites_are_upgraded(g))
+	if (d->kind != OBJECT_GROUP)
 		return 0;
 	draft_begin(&first, RECORD_LABEL, OBJECT_GROUP, NULL);
 	if (fence_serial_get(set).number == 0 && count_keys(set, LABEL_DENY) != 0)
@@ -121,7 +112,7 @@ void fence_record_holder(struct record_draft *d, const struct volume *v,
 	struct fence_sessions sessions;
 
 	holders_put_only(&d->cursor, set, &v->uuid, holder);
-	if (holder != NULL || !sites_are_upgraded(v->g))
+	if (holder != NULL)
 		return;
 	fence_sessions_get(set, &v->uuid, &sessions);
 	sessions.was_held = true;

@@ -7,14 +7,13 @@
  * overwrite newer data.  So each change of the writer is recorded in a label of the volume
  * (proto/writer_label.h), and the new writer's handshake is answered only when that record is committed.
  * Every later primary therefore knows it, and refuses the replaced sessions for good.  A client that was
- * admitted before the volume became exclusive, or before all sites were upgraded, is recorded as soon as
- * that happens.
+ * admitted before the volume became exclusive is recorded as soon as that happens.
  *
  * A promotion ends every connection, and a waiting client could then replace a healthy writer merely by
  * reconnecting faster.  The volume is therefore reserved for its writer for BDEV_RESERVATION_NS.  The same
  * applies when the writer loses its connection in a way that suggests that it will return.
  *
- * A primary before 0.6.0 admits clients without recording them.  Each primary therefore stamps the label
+ * A primary before 0.6.0 admitted clients without recording them.  Each primary therefore stamps the label
  * with its epoch, and a label whose stamp has missed an epoch may not name the latest writer.  It still
  * refuses the sessions that it lists as replaced, but no others.
  */
@@ -50,23 +49,6 @@ static const char *label_of(const struct volume *v, const char *key)
 	return r != NULL ? replica_label(r, &v->uuid, key) : NULL;
 }
 
-/*
- * An older primary would admit writers without recording them.  A site that has not connected yet may be
- * too old to replicate a group's first label.
- */
-static bool sites_are_upgraded(const struct group *g)
-{
-	const struct conductor *c = g->c;
-	const struct replica *r = group_replica(g);
-	bool reads_labels = replica_labels(r)->count > 0 || replica_checksum(r) == CHECKSUM_XXH3;
-
-	for (const struct peer_site *p = c->peers; p < c->peers + c->peer_count; p++)
-		if (vg_site_index(&g->view, p->site) >= 0 &&
-		    (p->features != 0 ? (p->features & REPL_FEATURE_WRITER) == 0 : !reads_labels))
-			return false;
-	return true;
-}
-
 /* Whether every primary since the label was written has maintained it.  Version 0.6.0 writes no stamp. */
 static bool is_maintained(const struct volume *v)
 {
@@ -74,7 +56,7 @@ static bool is_maintained(const struct volume *v)
 	uint64_t epoch;
 
 	if (stamp == NULL)
-		return sites_are_upgraded(v->g);
+		return true;
 	epoch = strtoull(stamp, NULL, 10);
 	return epoch == v->g->open_epoch || epoch == v->g->io.writers.previous_epoch;
 }
@@ -238,25 +220,13 @@ int writer_append_labels(struct group *g, const uint8_t *labels, const struct cu
 
 static int record_admission(struct volume *v, const struct volume_session *session)
 {
-	char earlier[LABEL_VALUE_BYTES_MAX + 1], value[LABEL_VALUE_BYTES_MAX + 1];
+	char value[LABEL_VALUE_BYTES_MAX + 1];
 	const char *old = label_of(v, LABEL_WRITER);
 	uint8_t labels[RECORD_LABEL_BYTES_MAX];
 	struct cursor out;
 	bool changes;
 	int rc;
 
-	if (old == NULL && !v->options.exclusive)
-		v->writer.unrecorded = false;
-	if (old == NULL && v->options.exclusive && !sites_are_upgraded(v->g)) {
-		v->writer.unrecorded = v->g->io.writers.due = true;
-		v->writer.session = session->uuid;
-		op_wake(&v->g->op);
-		return 0;
-	}
-	if (old == NULL && v->writer.unrecorded &&
-	    !uuid_equal(&v->writer.session, &session->uuid) &&
-	    writer_label_next(NULL, &v->writer.session, true, earlier))
-		old = earlier;
 	changes = writer_label_next(old, &session->uuid, v->options.exclusive, value);
 	if (!changes && (!writer_label_is_known(old) || is_maintained(v)))
 		return 0;
@@ -317,8 +287,6 @@ static const struct uuid *sole_writer(const struct volume *v)
 			return NULL;
 		found = &client->session.uuid;
 	}
-	if (found == NULL && v->writer.unrecorded && label_of(v, LABEL_WRITER) == NULL)
-		return &v->writer.session;
 	return found;
 }
 
@@ -329,9 +297,7 @@ static bool put_update(struct cursor *out, const struct volume *v, const char *s
 	const char *label = label_of(v, LABEL_WRITER), *old_stamp = label_of(v, LABEL_WRITER_EPOCH);
 	char value[LABEL_VALUE_BYTES_MAX + 1];
 
-	if (writer != NULL && label == NULL && !sites_are_upgraded(v->g)) {
-		v->g->io.writers.awaits_upgrade = true;
-	} else if (writer != NULL && writer_label_next(label, writer, true, value)) {
+	if (writer != NULL && writer_label_next(label, writer, true, value)) {
 		put_labels(out, v, value);
 		return true;
 	} else if (writer_label_is_known(label) && is_maintained(v) &&
@@ -351,7 +317,6 @@ static void update_labels(struct group *g)
 
 	format_stamp(g, stamp);
 	cursor_init(&out, labels, sizeof(labels));
-	g->io.writers.awaits_upgrade = false;
 	LIST_FOR_EACH(n, &g->catalog.volumes) {
 		struct volume *v = container_of(n, struct volume, link);
 
@@ -389,8 +354,7 @@ void writer_progress(struct group *g)
 		return;
 	if (g->suspension.suspended_since.v != 0)
 		w->suspended_at = clock_now(g->c->env->clock);
-	if ((w->due || w->checked_catalog.v != g->catalog.volumes_last.v ||
-	     (w->awaits_upgrade && sites_are_upgraded(g))) &&
+	if ((w->due || w->checked_catalog.v != g->catalog.volumes_last.v) &&
 	    writer_may_record(g) && !group_is_shut(g))
 		update_labels(g);
 }
