@@ -100,18 +100,6 @@ void switchover_of_a_demoted_group_excludes_c(struct sim *s)
 	must(s, primary, REQUEST_SWITCHOVER);
 }
 
-void older_site_is_recalled(struct sim *s)
-{
-	struct sim_site *c = &s->sites[SIM_THIRD];
-
-	s->features_off[SIM_THIRD] = REPL_FEATURE_RECALL;
-	sim_site_crash(c, WORLD_CRASH_KILL, FOREVER);
-	sim_site_boot(c);
-	sim_run(s, 5 * SEC_NS, NULL);
-	promote_and_cut(s, demote(s), 0);
-	promote_and_cut(s, 1 - demote(s), 0);
-}
-
 void demoted_group_acknowledges_nothing(struct sim *s)
 {
 	uint32_t primary = demote(s);

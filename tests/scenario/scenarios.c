@@ -706,7 +706,6 @@ static const struct scenario scenarios[] = {
 	{"cold-start-after-a-takeover", cold_start_after_a_takeover, .third = true, .own = true,
 	 .ends_at_c = true},
 	{"cold-start-without-the-distant-site", cold_start_without_the_distant_site, .third = true},
-	{"older-site-is-recalled", older_site_is_recalled, .third = true, .own = true},
 	{"clone-runs-beside-its-original", clone_runs_beside_its_original, .own = true},
 	{"clone-stands-in-for-a-paused-site", clone_stands_in_for_a_paused_site, .own = true},
 	{"demoted-group-acknowledges-nothing", demoted_group_acknowledges_nothing, false},

@@ -63,8 +63,7 @@ bool membership_predecessor_ended(const struct membership_facts *f, uint64_t old
 {
 	if (old_lineage != 0 && old_lineage == new_lineage)
 		return true;
-	return closed_session &&
-	       (old_lineage == 0 || f->peer_wait_reboot_ms != MEMBERSHIP_WAIT_FOREVER);
+	return closed_session && f->peer_wait_reboot_ms != MEMBERSHIP_WAIT_FOREVER;
 }
 
 struct lsn membership_known_commit(const struct membership_facts *f,

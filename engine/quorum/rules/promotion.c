@@ -62,8 +62,7 @@ static bool promotes_itself(const struct promotion_facts *f)
 /* A replica asks only its own kind before it promotes itself, so every other site must recall it. */
 static uint32_t sites_to_recall(const struct promotion_facts *f)
 {
-	if (promotes_itself(f) || f->primary_is_older ||
-	    SEEDED_BUG(f->mutant, RULES_MUTANT_PROMOTE_UNRECALLED))
+	if (promotes_itself(f) || SEEDED_BUG(f->mutant, RULES_MUTANT_PROMOTE_UNRECALLED))
 		return 0;
 	return candidates(f) & drained_sites(f->view);
 }

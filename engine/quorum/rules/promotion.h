@@ -12,7 +12,6 @@ struct promotion_facts {
 	bool whole; /* this process has served the group, or has followed it up to the head */
 	bool lacks_writes;     /* its watermark or the quorum shows that */
 	bool intact;	       /* it has an undamaged replica, on the disk that the view names */
-	bool primary_is_older; /* its version would undo a recall at once */
 	uint32_t bypassing;    /* sites that can promote themselves without the quorum */
 	uint32_t connected;
 	uint32_t informed;  /* sites that have this view on disk, or a later one of its epoch */

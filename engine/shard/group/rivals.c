@@ -26,31 +26,14 @@ static uint64_t now_of(const struct group *g)
 	return clock_now(g->c->env->clock).v;
 }
 
-static bool is_older_version(const struct group *g, uint32_t site)
-{
-	struct repl_peer_status peer;
-
-	return site != g->c->o.site && g->c->repl != NULL &&
-	       group_link_status(g, site, &peer) == 0 && peer.incarnation != 0 &&
-	       (peer.features & REPL_FEATURE_RECALL) == 0;
-}
-
-/*
- * An older version reports the view on its disk only to the primary, and only as an asynchronous site.
- * Otherwise its answer shows that it has received the view, which was sent before the question.
- */
 static bool has_stored_view(const struct group *g, uint32_t index)
 {
 	const struct vg_site *site = &g->view.site[index];
 	const struct rival_answer *answer = &g->features->rivals.answers[index];
 
-	if (!survey_has_answer(g, site->id) || survey_newest(g).epoch > g->view.epoch)
-		return false;
-	if (!is_older_version(g, site->id))
-		return answer->site == site->id && answer->epoch == g->view.epoch &&
-		       answer->cfg >= g->view.cfg;
-	return g->view.primary != g->c->o.site || site->mode == VG_SITE_SYNC ||
-	       handover_stored_cfg(g, index) == g->view.cfg;
+	return survey_has_answer(g, site->id) && survey_newest(g).epoch <= g->view.epoch &&
+	       answer->site == site->id && answer->epoch == g->view.epoch &&
+	       answer->cfg >= g->view.cfg;
 }
 
 struct promotion_facts rivals_facts(const struct group *g, uint32_t excluded)
@@ -63,7 +46,6 @@ struct promotion_facts rivals_facts(const struct group *g, uint32_t excluded)
 				    .intact =
 					    !vg_is_replaced(&g->view, c->o.site, &c->store_uuid) &&
 					    group_replica(g) != NULL && !damage_in_journal(g),
-				    .primary_is_older = is_older_version(g, g->view.primary),
 				    .fenced = excluded,
 				    .mutant = c->o.mutant};
 

@@ -61,16 +61,6 @@ static bool peer_is_up(const struct group *g, uint32_t site)
 	return p != NULL && p->up;
 }
 
-/* An earlier version calls its store stale if `joined` rises before it has streamed.  It has no third copy. */
-static bool peer_is_earlier_version(const struct group *g)
-{
-	struct repl_peer_status ps;
-
-	return vg_copies_max(&g->view) == 2 &&
-	       group_link_status(g, vg_peers(&g->view, g->c->o.site).ids[0], &ps) == 0 &&
-	       ps.incarnation != 0 && !ps.has_tenure;
-}
-
 static bool is_only_touched(const struct vg_view *was, const struct vg_view *next)
 {
 	uint8_t before[FSM_VIEW_BYTES_MAX], after[FSM_VIEW_BYTES_MAX];
@@ -93,10 +83,6 @@ void tenure_view(struct group *g, const struct vg_view *next)
 	if (next->cfg <= g->view.cfg)
 		return;
 	t->propose_at.v = 0;
-	/* Such a primary may not record the number that we reported. */
-	if ((g->claim.whole || g->follow.follower != NULL) && next->primary != g->c->o.site &&
-	    peer_is_earlier_version(g))
-		earn(g, next->cfg);
 	if (t->shared == 0 && is_primary(g) && !decides_alone(g) && is_only_touched(&g->view, next))
 		t->shared = g->view.cfg;
 }
@@ -148,8 +134,7 @@ void tenure_peer_restarted(struct group *g, struct sync_peer *p,
 	const struct membership_facts f = tenure_membership(g);
 
 	p->floor_cfg = 0;
-	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation) ||
-	    peer_is_earlier_version(g))
+	if (v == NULL || !vg_is_primary(v, g->c->o.site, g->c->incarnation))
 		return;
 	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_FOLLOW_EARLY))
 		return; /* advancing cfg here also enforces J12, and would hide that bug */
@@ -276,9 +261,8 @@ void tenure_facts(struct group *g, struct rules_facts *f)
 		await_other_journals(g, f);
 	for (struct rules_peer_facts *p = f->peers; p < f->peers + VG_PEERS_MAX; p++)
 		if (p->source_ready && !vg_in_isr(f->view, p->site) &&
-		    p->floor_cfg <= g->features->tenure.shared && !peer_is_earlier_version(g))
-			p->source_ready =
-				false; /* ADD would record a number that is not its alone */
+		    p->floor_cfg <= g->features->tenure.shared)
+			p->source_ready = false; /* ADD would record a number that is not its alone */
 }
 
 static bool is_due(struct group *g)
@@ -308,7 +292,7 @@ static bool peer_is_settled(const struct group *g, const struct sync_peer *p)
 
 static bool is_settled(const struct group *g)
 {
-	if (!is_primary(g) || peer_is_earlier_version(g))
+	if (!is_primary(g))
 		return true;
 	FOR_EACH_SYNC_PEER(p, g) {
 		if (!peer_is_settled(g, p))

@@ -30,7 +30,7 @@ struct tenure {
 /* What a primary knows about the peer's old process and the one that has replaced it. */
 struct tenure_restart {
 	bool closed;			   /* the old one closed its session */
-	uint64_t old_lineage, new_lineage; /* 0: an earlier version */
+	uint64_t old_lineage, new_lineage;
 };
 
 /* The facts for the rules of membership; they borrow the group's view. */
