@@ -187,6 +187,7 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.first_accepted = p->first_accepted,
 		.features = p->features,
 		.level = p->level,
+		.sharded = (p->features & REPL_FEATURE_SHARDED) != 0,
 		.too_old = rejection_is_too_old(p),
 		.store = p->store,
 		.incarnation = p->incarnation,

@@ -117,6 +117,7 @@ struct repl_peer_status {
 	uint64_t closed_by; /* the last incarnation to close its session and not return; 0: none */
 	uint64_t features;  /* REPL_FEATURE_* of the last handshake */
 	struct level level; /* of the last handshake; 0: there was none */
+	bool sharded;	    /* the same: the link leads to only some groups of its site */
 	const char *duplicate_from; /* address of a copy of it that is being refused; NULL: none */
 	bool calls_us_duplicate;
 	bool contests_us; /* it still has a session with another process of this site */

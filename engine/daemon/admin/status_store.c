@@ -78,11 +78,6 @@ static bool add_store(struct arena *a, const struct shard_summary *s, const stru
 	reply->stores[reply->n_stores++] = m;
 	if (s->problem[0] != '\0')
 		warning = arena_format(a, "store %s is out of service: %s", s->path, s->problem);
-	else if (s->unreachable_by_peer)
-		warning = arena_format(
-			a,
-			"store %s cannot replicate with a peer that runs an earlier version; upgrade all sites",
-			s->path);
 	else if (s->shadowed != 0)
 		warning = arena_format(
 			a,

@@ -40,8 +40,6 @@ static bool describe(struct shard_directory *d, uint32_t shard, struct shard_sum
 				      .answers = shard_answers(s),
 				      .draining = s->draining,
 				      .group_count = placement_count(s),
-				      .unreachable_by_peer =
-					      shard != 0 && set_of(d)->shards[0].has_older_peer,
 				      .shadowed = s->shadowed,
 				      .shadowed_names = s->shadowed_names};
 	if (s->stalled) {

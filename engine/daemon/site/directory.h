@@ -31,7 +31,6 @@ struct shard_summary {
 	const char *state;	  /* ok, failed, opening or unavailable */
 	const char *problem;	  /* "" if the state is ok */
 	bool answers;		  /* it is open, and its thread responds */
-	bool unreachable_by_peer; /* a peer's version replicates with the first store only */
 	bool draining;
 	uint32_t group_count;
 	uint32_t shadowed; /* replicas that are ignored because another store has their group */

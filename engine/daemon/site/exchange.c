@@ -135,7 +135,6 @@ static void synchronize(struct shard *s, bool thorough)
 	store_reopen_progress(s);
 	s->writable_bytes = store_writable_bytes(l->view.store);
 	s->draining = store_is_draining(l->view.store);
-	s->has_older_peer = conductor_has_older_peer(l->view.conductor);
 	conductor_exchange_rates(l->view.conductor, &set->reports);
 	if (l->repl != NULL)
 		repl_exchange_limits(l->repl, &set->uplinks);

@@ -132,9 +132,6 @@ static int check_target(struct shard_set *set, const struct room *room, struct c
 	if (!is_usable(to))
 		return block(c->status, -ERR_SUSPENDED, "store %s is %s", to->path,
 			     to->draining ? "being drained" : "out of service");
-	if (to->number != 0 && set->shards[0].has_older_peer)
-		return block(c->status, -ERR_VERSION,
-			     "a peer runs a version that reaches only the first store; upgrade it");
 	if (room->bytes[to->number] <= c->status->bytes)
 		return block(c->status, -ERR_FULL,
 			     "store %s has %s free for new groups, and it needs %s; add a store or "

@@ -179,8 +179,6 @@ struct shard *placement_choose(struct shard_set *set, const uint32_t *creating)
 
 		if (!shard_answers(s) || s->failed || s->draining)
 			continue;
-		if (s->has_older_peer)
-			return s;
 		if (best == NULL || space > most) {
 			best = s;
 			most = space;

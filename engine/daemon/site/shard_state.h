@@ -74,7 +74,7 @@ struct shard {
 	bool must_close, must_reopen, must_remove;
 	bool surveyed;	  /* the map has its groups */
 	bool must_rescan; /* for second copies */
-	bool failed, has_older_peer, draining;
+	bool failed, draining;
 	struct mono_ns lost_at; /* since when it is out of service; 0: it is not */
 	uint64_t writable_bytes, replicas_seen, event_seen, sites_seen;
 	struct mono_ns release_at; /* of the next placement_release */

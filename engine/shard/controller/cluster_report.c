@@ -391,7 +391,6 @@ bool cluster_refresh(struct conductor *c)
 	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++)
 		for (uint32_t shard = 0; shard < s->link_count; shard++)
 			recent = recent && (!s->links[shard].up ||
-					    (s->features & REPL_FEATURE_CLUSTER) == 0 ||
 					    offer_of(c, s, shard, RECENT_NS) != NULL);
 	if (!recent && now_ns(c) >= c->cluster->ask_at.v) {
 		c->cluster->ask_at.v = now_ns(c) + ASK_NS;
@@ -562,8 +561,7 @@ static void describe_peer(const struct conductor *c, const struct peer_site *s,
 	ret->reported &= !awaits_admission(c, s->site);
 	ret->connected = ret->store_count > 0;
 	ret->lost_ms = ret->connected ? 0 : (now_ns(c) - lost_at) / MS_NS;
-	ret->never_seen = !ret->connected && s->features == 0;
-	ret->older = s->features != 0 && (s->features & REPL_FEATURE_CLUSTER) == 0;
+	ret->never_seen = !ret->connected && !s->seen;
 	ret->accepts = best != NULL;
 	ret->unreliable = best != NULL && link_is_unreliable(c, best);
 	ret->writable_bytes = best != NULL ? offers[best - s->links].writable_bytes : 0;

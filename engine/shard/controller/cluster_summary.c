@@ -175,7 +175,7 @@ static uint32_t site_to_ask(const struct conductor *c, const struct vg_view *v)
 	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++)
 		if ((at_this_site ? !conductor_site_is_distant(c, s->site)
 				  : s->site == v->primary) &&
-		    peer_is_connected(s) && (s->features & REPL_FEATURE_SUMMARY) != 0)
+		    peer_is_connected(s))
 			return s->site;
 	return 0;
 }
@@ -308,14 +308,13 @@ static void send_answer(struct conductor *c, const struct uuid *group,
 			const struct group_summary *s, uint32_t link, bool wants_health)
 {
 	uint8_t flags = wants_health ? s->flags : s->flags & (uint8_t)~SUMMARY_HEALTH;
-	bool older = site_lacks_feature(c, link, REPL_FEATURE_INHERIT);
 	struct cursor out;
 
 	cluster_message_begin(c, CLUSTER_SUMMARY_ANSWER, &out);
 	put_bytes(&out, group->b, sizeof(group->b));
 	put_u64(&out, s->cfg);
 	put_u64(&out, s->bytes);
-	put_u8(&out, older ? flags & SUMMARY_BLOCKED : flags);
+	put_u8(&out, flags);
 	put_bytes(&out, s->text, strlen(s->text));
 	if ((flags & SUMMARY_HEALTH) != 0) {
 		put_u8(&out, 0);

@@ -110,8 +110,7 @@ static bool ask(struct conductor *c, struct search *s, struct mono_ns now)
 	struct cursor out;
 
 	FOR_EACH_LINK(p, c) {
-		if (!p->up || copy_report_of(&s->round, p->site) != NULL ||
-		    (conductor_peer(c, p->site)->features & REPL_FEATURE_COPIES) == 0)
+		if (!p->up || copy_report_of(&s->round, p->site) != NULL)
 			continue;
 		waiting = true;
 		if (!due)

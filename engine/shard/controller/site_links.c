@@ -67,13 +67,6 @@ bool site_links_include(const struct site_links *links, uint32_t site)
 	return false;
 }
 
-bool site_links_unsupported(struct conductor *c, uint32_t site)
-{
-	const struct peer_site *s = conductor_peer(c, site);
-
-	return s != NULL && peer_is_connected(s) && (s->features & REPL_FEATURE_LINKS) == 0;
-}
-
 bool site_links_refresh(struct conductor *c, struct mono_ns since)
 {
 	struct mono_ns now = clock_now(c->env->clock);
@@ -88,7 +81,7 @@ bool site_links_refresh(struct conductor *c, struct mono_ns since)
 	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
 		struct cursor out;
 
-		if (!peer_is_connected(s) || (s->features & REPL_FEATURE_LINKS) == 0 ||
+		if (!peer_is_connected(s) ||
 		    conductor_site_is_distant(c, s->site) || find(c, s->site, since) != NULL)
 			continue;
 		complete = false;

@@ -18,8 +18,6 @@ bool site_links_refresh(struct conductor *c, struct mono_ns since);
 bool site_links_of(const struct conductor *c, uint32_t site, struct mono_ns since,
 		   struct site_links *ret);
 bool site_links_include(const struct site_links *links, uint32_t site);
-/* The site is connected, but its version does not know the question. */
-bool site_links_unsupported(struct conductor *c, uint32_t site);
 
 void site_links_asked(struct conductor *c, const struct link_msg *m, struct cursor *in);
 void site_links_answered(struct conductor *c, const struct link_msg *m, struct cursor *in);

@@ -73,7 +73,6 @@ bool conductor_has_name(struct conductor *c, const char *group);
 /* Its groups are not confirmed yet, and that is worth waiting for. */
 bool conductor_is_starting(const struct conductor *c);
 /* A peer runs a version that replicates with the first store only. */
-bool conductor_has_older_peer(const struct conductor *c);
 /* Exchange the rates of busy volumes with the other stores of the site. */
 struct sched_reports;
 void conductor_exchange_rates(struct conductor *c, struct sched_reports *site);

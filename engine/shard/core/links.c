@@ -37,6 +37,8 @@ static void session_began(struct conductor *c, struct peer_site *s, struct condu
 {
 	if (p->incarnation != ps->incarnation) /* its groups get time to be found */
 		s->nowhere.lost_at = clock_now(c->env->clock);
+	s->seen = true;
+	s->sharded = ps->sharded;
 	s->features = ps->features;
 	s->level = ps->level;
 	p->flapping.returned_ms = clock_now(c->env->clock).v / MS_NS;

@@ -56,7 +56,7 @@ static void note_failed_pause(struct move_source *s)
 	if (s->failed_pauses >= FAILED_PAUSES_QUIET)
 		s->pause_problem =
 			s->pause == MOVE_PAUSE_ASKING
-				? "its primary does not agree to the pause; upgrade that site"
+				? "its primary does not agree to the pause"
 				: "the new store does not catch up within the pause; reduce the load";
 }
 

@@ -67,14 +67,6 @@ void conductor_exchange_rates(struct conductor *c, struct sched_reports *site)
 	sched_reports_exchange(site, &c->sched.reports, clock_now(c->env->clock));
 }
 
-bool conductor_has_older_peer(const struct conductor *c)
-{
-	for (uint32_t i = 0; i < c->peer_count; i++)
-		if (c->peers[i].features != 0 && (c->peers[i].features & REPL_FEATURE_ROUTES) == 0)
-			return true;
-	return false;
-}
-
 bool conductor_retain(struct conductor *c)
 {
 	c->attached += !c->stopping;

@@ -180,8 +180,6 @@ static const char *state_of(struct conductor *c, uint32_t peer)
 
 	if (!peer_is_connected(&c->peers[peer]))
 		return "down";
-	if ((c->peers[peer].features & REPL_FEATURE_SETTINGS) == 0)
-		return "older-version";
 	if (x == NULL || !is_known(c, peer))
 		return "unknown";
 	if ((x->peers[peer].said.flags & FLAG_FAILING) != 0)

@@ -19,12 +19,10 @@
 static void send_view(struct conductor *c, uint32_t site, const struct vg_view *v)
 {
 	struct link_msg m = {.kind = LINK_TAKEN};
-	struct repl_peer_status peer;
 
 	m.view_bytes = (uint32_t)fsm_view_encode(v, m.view);
 	FOR_EACH_LINK(p, c)
-		if (p->site == site && repl_peer_status(c->repl, p->link, &peer) == 0 &&
-		    (peer.features & REPL_FEATURE_HANDOVER) != 0)
+		if (p->site == site)
 			(void)!repl_link_send(c->repl, p->link, &m);
 }
 

@@ -261,7 +261,7 @@ bool route_awaits_offers(struct conductor *c, uint32_t site)
 	if (s == NULL || clock_now(c->env->clock).v >= s->nowhere.lost_at.v + OFFERS_NS)
 		return false;
 	if (!peer_is_sharded(s)) /* until it connects, assume that it is set up like this site */
-		return s->features == 0 && c->o.map != NULL;
+		return !s->seen && c->o.map != NULL;
 	for (const struct conductor_peer *p = s->links; p < s->links + s->shard_count; p++)
 		if (!p->up || p->offer_session != p->session)
 			return true;

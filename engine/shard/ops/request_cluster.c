@@ -468,8 +468,6 @@ static Adm__SiteState__Code state_of(const struct plan_site *s)
 {
 	if (!s->connected)
 		return SITE_STATE(DOWN);
-	if (s->older)
-		return SITE_STATE(OLDER_VERSION);
 	if (!s->in_quorum || s->async)
 		return SITE_STATE(ASYNC);
 	return !s->reported ? SITE_STATE(UNKNOWN)

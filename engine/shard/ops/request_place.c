@@ -204,7 +204,7 @@ static int check_site_reads(struct conductor_request *r, const struct peer_site 
 
 	if (level_at_least(s->level, LEVEL_NEWEST_COMMANDS))
 		return 0;
-	if (s->level.v != 0)
+	if (s->seen)
 		return request_fail(
 			r, -ERR_VERSION,
 			"site %s runs an older version that does not support this; upgrade it first",
@@ -257,7 +257,7 @@ int request_older(struct conductor_request *r, const struct vg_cmd *cmd)
 		return 0;
 	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
 		bool check = (!in_use && !conductor_site_is_distant(c, s->site)) ||
-			     (s->level.v != 0 && names_site(cmd, s->site));
+			     (s->seen && names_site(cmd, s->site));
 		int rc = check ? check_site_reads(r, s) : 0;
 
 		if (rc < 0)

@@ -21,7 +21,7 @@ REQUEST_ARGUMENTS(scrub_totals);
 struct verify_site {
 	char name[SITE_NAME_BYTES_MAX + 1];
 	char state
-		[16]; /* same | differs | damaged | lags | away | no answer | older version | failed */
+		[16]; /* same | differs | damaged | lags | away | no answer | failed */
 	bool known;
 	uint64_t digest;		   /* of the whole content */
 	char snapshot[NAME_BYTES_MAX + 1]; /* the point at which this site was compared */

@@ -7,8 +7,6 @@
  * cannot hear one of them, although another site can, refuses to answer.  So does one that hears no
  * in-sync site of an affected group.  The site to be stopped can always answer, because a peer that it
  * does not hear is of no use to its groups.
- *
- * A site of an earlier version cannot be asked.  It is taken to reach what this site reaches.
  */
 #include "engine/shard/ops/stop_check.h"
 
@@ -53,7 +51,7 @@ static bool has_answered(struct conductor *c, const struct stop_check *check, ui
 {
 	struct site_links links;
 
-	return site_links_of(c, site, check->asked, &links) || site_links_unsupported(c, site);
+	return site_links_of(c, site, check->asked, &links);
 }
 
 /* This site hears nothing from it, but another one has a session with it. */
@@ -137,12 +135,9 @@ static const struct vg_view *find_unheard_group(struct conductor *c, const struc
 	return NULL;
 }
 
-/* An earlier version reports a deleted store as missing. */
 static bool has_deleted_store(struct conductor *c, uint32_t site)
 {
-	return cluster_restart_fault(c, site) == (site_links_unsupported(c, site)
-							  ? RESTART_FAULT_STORE
-							  : RESTART_FAULT_STORE_DELETED);
+	return cluster_restart_fault(c, site) == RESTART_FAULT_STORE_DELETED;
 }
 
 int stop_check_await(struct conductor_request *r, struct stop_check *check)

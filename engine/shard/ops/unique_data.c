@@ -111,10 +111,9 @@ static void message_begin(struct conductor *c, enum cluster_message type, const 
 
 /* --- the site that asks --- */
 
-static bool can_answer(struct conductor *c, const struct conductor_peer *p)
+static bool can_answer(const struct conductor_peer *p)
 {
-	return p->up && !p->gone &&
-	       (conductor_peer(c, p->site)->features & REPL_FEATURE_UNIQUE) != 0;
+	return p->up && !p->gone;
 }
 
 static void ask(struct conductor *c, const struct header *h)
@@ -125,14 +124,14 @@ static void ask(struct conductor *c, const struct header *h)
 
 	message_begin(c, CLUSTER_UNIQUE_ASK, h, &out);
 	FOR_EACH_LINK(p, c)
-		if (can_answer(c, p) && (relayed ? relays++ < SITES_MAX : p->site == h->site))
+		if (can_answer(p) && (relayed ? relays++ < SITES_MAX : p->site == h->site))
 			cluster_message_send(c, &out, p->link);
 }
 
 static bool is_expected(struct conductor *c, uint32_t site, uint32_t shard, struct mono_ns since)
 {
 	if (site != c->o.site)
-		return conductor_peer(c, site) != NULL && can_answer(c, link_of(c, site, shard));
+		return conductor_peer(c, site) != NULL && can_answer(link_of(c, site, shard));
 	return shard == c->o.shard || (c->o.map != NULL && !uuid_is_nil(&c->o.map->stores[shard]) &&
 				       clock_now(c->env->clock).v < since.v + RELAY_NS);
 }

@@ -28,9 +28,7 @@ static uint32_t silent_site(const struct group *g, const struct copy_reports *re
 			continue;
 		if (!peer_is_connected(s))
 			return s->site;
-		if ((s->features & REPL_FEATURE_COPIES) == 0
-			    ? !forgotten_is_said(g, s->site)
-			    : reports != NULL && copy_report_of(reports, s->site) == NULL)
+		if (reports != NULL && copy_report_of(reports, s->site) == NULL)
 			return s->site;
 	}
 	return 0;
@@ -118,10 +116,7 @@ static enum unregistered silence_of(struct conductor *c, uint32_t site)
 
 	if (peer == NULL)
 		return UNREGISTERED_SITE_UNLISTED;
-	if (!peer_is_connected(peer))
-		return UNREGISTERED_SITE_SILENT;
-	return (peer->features & REPL_FEATURE_COPIES) == 0 ? UNREGISTERED_SITE_OLDER
-							   : UNREGISTERED_STORE_CLOSED;
+	return peer_is_connected(peer) ? UNREGISTERED_STORE_CLOSED : UNREGISTERED_SITE_SILENT;
 }
 
 static enum registration obstacle_of(struct group *g, uint32_t *ret_site)

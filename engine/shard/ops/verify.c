@@ -304,7 +304,7 @@ static void site_state(struct verifies *x, const char *state)
 
 static const char *no_answer(int rc)
 {
-	return rc == -ERR_UNSUPPORTED ? "older version" : rc == -ERR_TIMEOUT ? "no answer" : "away";
+	return rc == -ERR_TIMEOUT ? "no answer" : "away";
 }
 
 static void walk_begin(struct verifies *x);
@@ -342,14 +342,9 @@ static const char *root_verdict(struct verifies *x)
 {
 	const struct group *g = conductor_group(x->c, &x->group);
 	struct snapshot_info info;
-	bool connected;
 
 	if (x->told.known != 0)
 		replica_set_unverified(group_replica(g), true);
-	if (x->deep && !verify_site_hashes(g, x->ids[x->site], &connected)) {
-		x->result.sites[x->site].known = false;
-		return no_answer(connected ? -ERR_UNSUPPORTED : -ERR_CLOSED);
-	}
 	if (replica_snapshot_by_uuid(group_replica(g), &x->snapshots[x->site], &info) == 0)
 		x->total_bytes += info.used_bytes;
 	if (x->told.digests[0] != x->query.row.digests[0])

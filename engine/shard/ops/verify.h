@@ -73,7 +73,6 @@ uint64_t verify_row_differs(const struct verify_row *a, const struct verify_row 
 int verify_hash_step(struct verify_query *q, uint32_t wait_bit);
 
 /* verify_upgrade.c */
-bool verify_site_hashes(const struct group *g, uint32_t site, bool *ret_connected);
 bool verify_difference_is_kept(const struct replica *r);
 bool verify_upgrade_is_pending(const struct group *g);
 bool verify_upgrade_is_due(struct group *g);

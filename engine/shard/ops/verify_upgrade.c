@@ -4,7 +4,7 @@
  *
  * A resync by an earlier version could leave an outdated block whose checksum is right.  The store marks
  * each replica that such a version wrote as unverified, and only a deep comparison in which all sites
- * match clears that.  It starts once every site can take part.  After a difference it waits until the
+ * match clears that.  It starts once every site is connected.  After a difference it waits until the
  * operator has deleted the snapshot with both versions, and then checks the result.
  */
 #include "engine/shard/ops/verify.h"
@@ -13,15 +13,6 @@
 
 #define SETTLE_NS (10 * SEC_NS)
 #define BACKOFF_SHIFT_MAX 13u /* about a day */
-
-bool verify_site_hashes(const struct group *g, uint32_t site, bool *ret_connected)
-{
-	struct repl_peer_status peer;
-
-	*ret_connected = g->c->repl != NULL &&
-			 repl_peer_status(g->c->repl, group_link(g, site), &peer) == 0 && peer.up;
-	return *ret_connected && (peer.features & REPL_FEATURE_VERIFY_DEEP) != 0;
-}
 
 bool verify_difference_is_kept(const struct replica *r)
 {
@@ -42,11 +33,11 @@ static bool site_is_ready(const struct group *g, const struct vg_site *site)
 {
 	struct repl_source *source = group_source(g, site->id);
 	struct repl_source_status status = {0};
-	bool connected;
+	struct repl_peer_status link;
 
 	if (source != NULL)
 		repl_source_status(source, &status);
-	return verify_site_hashes(g, site->id, &connected) &&
+	return group_link_status(g, site->id, &link) == 0 && link.up &&
 	       (site->mode == VG_SITE_SNAPSHOT || status.state == REPL_STREAMING ||
 		status.state == REPL_CATCHING_UP);
 }

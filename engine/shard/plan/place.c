@@ -155,8 +155,6 @@ enum plan_verdict plan_judge(const struct plan_cluster *c, const struct plan_nee
 		return PLAN_MARKED_ASYNC;
 	if (!s->connected)
 		return PLAN_UNREACHABLE;
-	if (s->older)
-		return PLAN_OLDER_VERSION;
 	if (!s->reported)
 		return PLAN_NO_REPORT;
 	if (s->mode != SITE_MODE_NORMAL)

@@ -62,7 +62,6 @@ struct plan_site {
 	bool connected;
 	bool never_seen; /* by this process */
 	bool unreliable; /* sick or flapping, so it is the last choice */
-	bool older;	 /* its release does not support placement */
 	bool reported;	 /* the next two are current */
 	bool accepts;	 /* a working store has room for another group */
 	uint64_t writable_bytes;
@@ -89,7 +88,6 @@ enum plan_verdict {
 	PLAN_NOT_IN_QUORUM,
 	PLAN_MARKED_ASYNC,
 	PLAN_UNREACHABLE,
-	PLAN_OLDER_VERSION,
 	PLAN_NO_REPORT,
 	PLAN_IN_MAINTENANCE,
 	PLAN_DRAINING,

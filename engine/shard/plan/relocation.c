@@ -133,12 +133,11 @@ static enum site_mode mode_of(const struct context *x, uint32_t site)
 	return s != NULL ? s->mode : SITE_MODE_NORMAL;
 }
 
-/* An older release has no modes, and does not report. */
 static bool is_known_normal(const struct context *x, uint32_t site)
 {
 	const struct plan_site *s = plan_site(x->cluster, site);
 
-	return s != NULL && (s->reported || s->older) && s->mode == SITE_MODE_NORMAL;
+	return s != NULL && s->reported && s->mode == SITE_MODE_NORMAL;
 }
 
 static bool is_in_sync(const struct context *x, uint32_t site)

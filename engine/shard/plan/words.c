@@ -68,7 +68,6 @@ void plan_describe_refusal(const struct plan_cluster *c, const struct plan_need 
 		[PLAN_NOT_IN_QUORUM] = "is not in the quorum",
 		[PLAN_MARKED_ASYNC] = "is marked async",
 		[PLAN_UNREACHABLE] = "is unreachable",
-		[PLAN_OLDER_VERSION] = "runs an older version",
 		[PLAN_NO_REPORT] = "has not reported its space",
 		[PLAN_IN_MAINTENANCE] = "is in maintenance",
 		[PLAN_DRAINING] = "is being drained",

@@ -12,7 +12,7 @@
 
 bool peer_is_sharded(const struct peer_site *s)
 {
-	return (s->features & REPL_FEATURE_SHARDED) != 0;
+	return s->sharded;
 }
 
 bool peer_is_connected(const struct peer_site *s)
@@ -115,6 +115,6 @@ int group_link_status(const struct group *g, uint32_t site, struct repl_peer_sta
 	if (s == NULL || g->c->repl == NULL)
 		return -ERR_NOT_FOUND;
 	if (repl_peer_status(g->c->repl, group_link(g, site), ret) < 0)
-		*ret = (struct repl_peer_status){.features = s->features, .level = s->level};
+		*ret = (struct repl_peer_status){.sharded = s->sharded, .level = s->level};
 	return 0;
 }

@@ -154,7 +154,8 @@ START_TEST(a_refusal_gives_the_reason_of_each_site)
 
 	make_cluster("aa----------");
 	sites[3].in_quorum = sites[4].connected = sites[6].reported = sites[9].accepts = false;
-	sites[5].older = sites[11].async = true;
+	sites[5].connected = false;
+	sites[11].async = true;
 	sites[7].mode = SITE_MODE_MAINTENANCE;
 	sites[8].mode = SITE_MODE_DRAIN;
 	sites[10].writable_bytes = GIB - 1;
@@ -164,7 +165,7 @@ START_TEST(a_refusal_gives_the_reason_of_each_site)
 	ck_assert_ptr_nonnull(strstr(
 		text,
 		"s1 holds another copy, s2 is in zone a with s1, s3 is not in the quorum, s4 is "
-		"unreachable, s5 runs an older version, s6 has not reported its space, s7 is in "
+		"unreachable, s5 is unreachable, s6 has not reported its space, s7 is in "
 		"maintenance, s8 is being drained, s9 has no working store with room for another "
 		"group, s10 has "));
 	ck_assert_ptr_nonnull(strstr(text, "needed, s11 is marked async, s12 has declined"));
