@@ -301,9 +301,9 @@ static void conductor_attaches(struct conductor *c)
 	}
 }
 
-static void tail_told(struct conductor *c, struct group *g, const struct link_msg *m)
+static void tail_told(struct group *g, const struct link_msg *m)
 {
-	if (repairs_tail_told(c, m->tail) || g == NULL)
+	if (g == NULL)
 		return;
 	survey_told(g, m);
 	tail_query_told(g, m);
@@ -330,7 +330,7 @@ static void conductor_links(struct conductor *c)
 				tail_query_asked(g, m);
 			break;
 		case LINK_TAIL_TOLD:
-			tail_told(c, g, m);
+			tail_told(g, m);
 			break;
 		case LINK_FAILED:
 		case LINK_GOODBYE:

@@ -76,7 +76,6 @@ MUST_CHECK int repairs_open(struct conductor *c);
 void repairs_close(struct conductor *c); /* conductor_close: what is asked ends; memory stays */
 void repairs_tell(struct conductor *c);
 /* Returns true if this TAIL_TOLD answers a question of a repair. */
-bool repairs_tail_told(struct conductor *c, const struct link_tail *tail);
 
 /* taken.c: groups taken without the quorum */
 void taken_progress(struct conductor *c);

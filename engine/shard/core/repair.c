@@ -22,6 +22,7 @@
 
 #define ASKS 4u
 #define ROUNDS 2u
+#define REPAIR_COMMIT_PAUSE_NS (60 * MS_NS) /* a follower learns of a commit within 20 ms */
 
 enum { BIT_ANSWER = 1, BIT_PAUSE = 2 };
 
@@ -80,7 +81,7 @@ int repairs_open(struct conductor *c)
 	list_init(&x->waiting);
 	for (uint32_t i = 0; i < ASKS; i++) {
 		x->asks[i].c = c;
-		block_fetch_init(&x->asks[i].out, c, i);
+		block_fetch_init(&x->asks[i].out, c);
 		op_init(&x->asks[i].op, c->env->ready, ask_step);
 	}
 	c->repairs = x;
@@ -108,14 +109,6 @@ void repairs_close(struct conductor *c)
 	while ((link = list_pop_front(&x->waiting)) != NULL)
 		completion_fire(&container_of(link, struct repair_request, link)->done,
 				-ERR_CLOSED);
-}
-
-bool repairs_tail_told(struct conductor *c, const struct link_tail *tail)
-{
-	for (uint32_t i = 0; i < ASKS; i++)
-		if (block_fetch_tail_told(&c->repairs->asks[i].out, tail))
-			return true;
-	return false;
 }
 
 static bool may_have_replica(const struct group *g, uint32_t site)
