@@ -4,7 +4,7 @@
  *
  * An extension follows the fixed body of a VOLUME or SNAP record and is the whole body of a LABEL
  * record.  It takes effect atomically with its record.  Earlier versions cannot read such records;
- * STORE_INCOMPAT_LABELS and REPL_FEATURE_LABELS keep them away.
+ * STORE_INCOMPAT_LABELS keeps them away.
  */
 #ifndef TS_PROTO_RECORD_EXTENSION_H
 #define TS_PROTO_RECORD_EXTENSION_H

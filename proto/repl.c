@@ -212,9 +212,8 @@ int frame_hello_decode(const uint8_t *in, uint32_t bytes, struct frame_hello *re
 
 struct level frame_hello_level(const struct frame_hello *m)
 {
-	/* 0.8.0 clears these two bits, depending on its configuration. */
-	const uint64_t required =
-		REPL_FEATURES_0_8 & ~(REPL_FEATURE_REPAIR | REPL_FEATURE_XXH3_START);
+	/* 0.8.0 clears bit 0 if it has no store to repair from, and bit 51 with `xxh3: false`. */
+	const uint64_t required = REPL_FEATURES_0_8 & ~(UINT64_C(1) << 0 | UINT64_C(1) << 51);
 
 	if (m->version_max == 1 && (m->features & required) != required)
 		return (struct level){0};

@@ -63,7 +63,7 @@ enum frame_kind {
 		37, /* follower: what is there?  BASE frames answer a question for blocks, too */
 	FRAME_COMPARE_TOLD = 38, /* source: its answer, or (blocks) the end of it */
 
-	/* To a site with REPL_FEATURE_SHIP: a snapshot, in the place of a base (engine/repl/ship.c) */
+	/* A snapshot, in the place of a base (engine/repl/ship.c) */
 	FRAME_SHIP = 39, /* source, before FULL: which LSN of the follower it can begin from */
 	FRAME_PACK = 40, /* source: some of what differs, compressed */
 
@@ -107,57 +107,9 @@ const char *frame_kind_name(enum frame_kind kind);
  * or -ERR_PROTOCOL.  Text comes out terminated and printable.
  */
 
-/* Bits of frame_hello.features: what is not set by the other side is not sent to it. */
-#define REPL_FEATURE_REPAIR 1ull
-#define REPL_FEATURE_COMPARE 2ull /* knows COMPARE and COMPARE_ASK */
-#define REPL_FEATURE_SHIP 4ull	  /* knows SHIP and PACK */
-#define REPL_FEATURE_TAKEN 16ull  /* link message TAKEN */
-#define REPL_FEATURE_ROOM 32ull	  /* link messages ROOM and ROOM_NEEDED */
-#define REPL_FEATURE_VERIFY 64ull /* link messages VERIFY_ASK and VERIFY_TOLD */
-#define REPL_FEATURE_EARLIER \
-	512ull /* ATTACH for a snapshot; link messages SNAPS_ASK and SNAPS_TOLD */
-#define REPL_FEATURE_VIEWS 256ull      /* link messages VIEW and VIEW_ASK */
-#define REPL_FEATURE_TENURE 8192ull    /* the cfg of a PONG may become `joined` before it streams */
-#define REPL_FEATURE_OPTIONS 1024ull   /* FULL with options of volumes */
-#define REPL_FEATURE_HANDOVER 16384ull /* honors the view flags of engine/quorum/rules/move.h */
-#define REPL_FEATURE_TOMBSTONES 4096ull	  /* SNAPS_DELETED; a follower lists and sends snapshots */
-#define REPL_FEATURE_RESERVE (1ull << 19) /* RESERVE, and reserved blocks in COMPARE_TOLD */
+/* Flags in frame_hello.features. */
 #define REPL_FEATURE_PROBE (1ull << 22) /* this HELLO only asks whether its sender is a duplicate */
-#define REPL_FEATURE_ROUTES (1ull << 24)  /* link message ROUTES; connects to every shard */
 #define REPL_FEATURE_SHARDED (1ull << 25) /* the sender has only some groups of its site */
-#define REPL_FEATURE_RECALL (1ull << 26)  /* TAIL_TOLD has the stored view; honors recalled marks */
-#define REPL_FEATURE_RENAME (1ull << 29) /* honors LABEL_NAME, and stores the new name of a group */
-#define REPL_FEATURE_RELAY (1ull << 30)	 /* link message RELAY */
-#define REPL_FEATURE_COMPRESS (1ull << 31)  /* accepts compressed payloads */
-#define REPL_FEATURE_QUIET (1ull << 32)	    /* sends little on an idle link to a distant site */
-#define REPL_FEATURE_CLUSTER (1ull << 36)   /* link message CLUSTER; reads views of placed groups */
-#define REPL_FEATURE_SETTINGS (1ull << 61)  /* link message SETTINGS */
-#define REPL_FEATURE_ENDPOINTS (1ull << 45) /* link message ENDPOINTS */
-#define REPL_FEATURE_DORMANT (1ull << 47)   /* slows its keepalives on an unused link */
-#define REPL_FEATURE_SUMMARY (1ull << 48)   /* answers and relays questions about its groups */
-#define REPL_FEATURE_LINKS (1ull << 49)	    /* answers a question about its links */
-#define REPL_FEATURE_XXH3 (1ull << 50)	    /* reads blocks with XXH3 checksums */
-#define REPL_FEATURE_XXH3_START (1ull << 51)	/* lets groups start to use them */
-#define REPL_FEATURE_BLOCK_VERSION (1ull << 52) /* REPAIR_TOLD with the block's version */
-#define REPL_FEATURE_COPIES (1ull << 53)	/* answers a search for the copies of a group */
-#define REPL_FEATURE_STAMP_FLOOR (1ull << 56)	/* COMPARE_TOLD omits no change since an LSN */
-#define REPL_FEATURE_UNREADABLE (1ull << 57)	/* accepts placeholders for unreadable blocks */
-#define REPL_FEATURE_VERIFY_DEEP (1ull << 58)	/* VERIFY_ASK for hashes of the data */
-#define REPL_FEATURE_INHERIT (1ull << 54)	/* link message TOMBSTONES; flags in a summary */
-#define REPL_FEATURE_UNIQUE (1ull << 55)	/* lists the data that only its store has */
-#define REPL_FEATURE_RECEIPTS (1ull << 59)	/* sends and takes RECEIPT */
-#define REPL_FEATURE_HEALTH (1ull << 60)	/* sends and takes HEALTH */
-#define REPL_FEATURE_THREE_COPIES (1ull << 62)	/* views of FSM version 8, and rules T1 to T7 */
-#define REPL_FEATURE_UNDELETE (1ull << 44)	/* honors --keep-deleted (proto/deleted.h) */
-#define REPL_FEATURE_ROUNDS (1ull << 38)	/* honors proto/round.h; ATTACH can name a base */
-#define REPL_FEATURE_PURGE (1ull << 43)		/* purges kept data when asked, and asks */
-#define REPL_FEATURE_SERVICES (1ull << 42)	/* answers the runners of services */
-#define REPL_FEATURE_SERVICE_MAINTENANCE (1ull << 63) /* keeps and reports that of a service */
-#define REPL_FEATURE_HOLDERS (1ull << 40)	      /* honors several holders of a volume */
-#define REPL_FEATURE_ATTACH_TIME (1ull << 34)	      /* reads frame_attach.newest */
-#define REPL_FEATURE_WRITER (1ull << 41) /* records and honors the writer of an exclusive volume */
-#define REPL_FEATURE_FENCE_HISTORY (1ull << 37) /* maintains and honors proto/fence_labels.h */
-#define REPL_FEATURE_LABELS (1ull << 15) /* LABELS, record extensions, options for all volumes */
 
 /* The bits that 0.8.0 sends.  It does not replicate to a site that lacks them. */
 #define REPL_FEATURES_0_8 0xffffbf75e508f777ull
@@ -174,7 +126,7 @@ struct frame_hello {
 	uint64_t incarnation;
 	uint64_t session;
 	char name[SITE_NAME_BYTES_MAX + 1];
-	uint64_t lineage; /* 0: the sender is an earlier version */
+	uint64_t lineage; /* 0: the sender is too old to be accepted */
 };
 uint32_t frame_hello_encode(uint8_t out[FRAME_HELLO_BYTES], const struct frame_hello *m);
 MUST_CHECK int frame_hello_decode(const uint8_t *in, uint32_t bytes, struct frame_hello *ret);
@@ -236,11 +188,10 @@ struct frame_volume {
 	uint64_t bytes, used_bytes;
 	uint32_t block_bytes;
 	char name[NAME_BYTES_MAX + 1];
-	struct volume_options options; /* to a site with REPL_FEATURE_OPTIONS */
+	struct volume_options options;
 };
 #define FRAME_VOLUME_BYTES 108u
 #define FRAME_OPTIONS_MAX VOLUMES_MAX /* volumes of a group that have some */
-#define FRAME_OPTIONS_OLD_MAX 64u     /* the same, without REPL_FEATURE_LABELS */
 
 /* frame_header.lsn of FULL is the LSN of the base. */
 #define FRAME_FULL_BYTES_MAX                                                                  \
@@ -263,7 +214,7 @@ _Static_assert(FRAME_FULL_BYTES_MAX <= FRAME_HEAD_BYTES_MAX, "a FULL fits a head
 uint32_t frame_full_encode(uint8_t out[FRAME_FULL_BYTES_MAX], const struct frame_full *m);
 MUST_CHECK int frame_full_decode(const uint8_t *in, uint32_t bytes, struct frame_full *ret);
 
-/* The lsn field in the header of an ACK: backpressure.  Older sites send 0 and ignore it. */
+/* The lsn field in the header of an ACK: backpressure. */
 #define FRAME_ACK_DELAY_US_MASK 0xffffull
 #define FRAME_ACK_JOURNAL_FULL 0x10000ull
 #define FRAME_TIMESTAMP_SHIFT 17u      /* also in the flags of a RECEIPT */
@@ -385,7 +336,7 @@ struct frame_compare_told {
 	uint64_t digests[FRAME_COMPARE_CHILDREN]; /* of those known */
 	/* SUMS; see replica_sums */
 	uint64_t data[LEAF_BLOCKS / 64];
-	uint64_t reserved[LEAF_BLOCKS / 64]; /* only to a site with REPL_FEATURE_RESERVE */
+	uint64_t reserved[LEAF_BLOCKS / 64];
 	uint32_t changed_chunks;
 	uint32_t crcs[LEAF_BLOCKS]; /* of those with data */
 	/* HASH: CRC64 over the blocks in order.  BLOCKS: how many were sent */

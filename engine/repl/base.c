@@ -265,7 +265,7 @@ static bool base_send_reserved(struct base_copy *b)
 	uint8_t head[FRAME_RESERVE_BYTES];
 	struct frame_header h;
 
-	if (s->member.peer == NULL || (s->member.peer->features & REPL_FEATURE_RESERVE) == 0)
+	if (s->member.peer == NULL)
 		return true;
 	for (; b->reserved_at < b->allocated.count; b->reserved_at += m.count) {
 		m.block = b->leaf + b->reserved_at;
@@ -356,7 +356,7 @@ static bool base_read_run(struct base_copy *b, struct base_slot *slot, uint32_t 
 	slot->read.count = count;
 	slot->read.data = slot->buf->data;
 	slot->read.crcs = slot->crcs;
-	slot->read.placeholders = peer_takes_placeholders(b->source->member.peer);
+	slot->read.placeholders = true;
 	slot->state = SLOT_READING;
 	b->at = first + count;
 	b->reading_bytes += (uint64_t)count * BLOCK_BYTES;

@@ -397,7 +397,7 @@ static bool slot_next(struct compare *c, struct compare_slot *slot)
 					   .count = n,
 					   .data = slot->buf->data,
 					   .crcs = slot->crcs};
-	slot->read.placeholders = peer_takes_placeholders(c->source->member.peer);
+	slot->read.placeholders = true;
 	slot->next += n;
 	c->read_blocks += slot->ask.kind == COMPARE_BLOCKS ? n : 0;
 	source_copy_started(c->source, (uint64_t)n * BLOCK_BYTES);
@@ -516,7 +516,6 @@ static bool slot_end(struct compare *c, struct compare_slot *slot)
 
 static void slot_answer(struct compare *c, const struct compare_slot *slot)
 {
-	const struct repl_peer *peer = c->source->member.peer;
 	struct frame_compare_told *t = &c->told;
 
 	*t = (struct frame_compare_told){
@@ -529,8 +528,7 @@ static void slot_answer(struct compare *c, const struct compare_slot *slot)
 		memcpy(t->digests, slot->page.digests, sizeof(t->digests));
 	} else if (slot->rc == 0 && t->kind == COMPARE_SUMS) {
 		memcpy(t->data, slot->sums.data, sizeof(t->data));
-		if (c->source->to == NULL && peer != NULL &&
-		    (peer->features & REPL_FEATURE_RESERVE) != 0)
+		if (c->source->to == NULL)
 			memcpy(t->reserved, slot->sums.reserved, sizeof(t->reserved));
 		t->changed_chunks = slot->sums.changed;
 		memcpy(t->crcs, slot->sums.crcs, sizeof(t->crcs));

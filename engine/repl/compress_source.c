@@ -13,8 +13,7 @@ bool source_compresses(const struct repl_source *s)
 {
 	const struct repl_peer *p = s->member.peer;
 
-	return ((s->at_commit && !s->joins_pair) || s->to != NULL) && !p->opts.uncompressed &&
-	       (p->features & ~s->repl->opts.features_off & REPL_FEATURE_COMPRESS) != 0;
+	return ((s->at_commit && !s->joins_pair) || s->to != NULL) && !p->opts.uncompressed;
 }
 
 static void account(void *peer, const struct frame_header *h, uint32_t link_bytes)

@@ -49,8 +49,7 @@ bool dormant_is_quiet(const struct repl_peer *p)
 static bool may_be_quiet(const struct repl_peer *p)
 {
 	return p->opts.timeout_ms * MS_NS >= 2 * KEEPALIVE_NS &&
-	       p->repl->opts.drop_ms * MS_NS <= KEEPALIVE_NS &&
-	       (p->features & ~p->repl->opts.features_off & REPL_FEATURE_QUIET) != 0;
+	       p->repl->opts.drop_ms * MS_NS <= KEEPALIVE_NS;
 }
 
 uint64_t dormant_interval_ns(const struct repl_peer *p)
@@ -138,8 +137,7 @@ void dormant_tick(struct repl_peer *p)
 		d->woken.v = now_ns(p);
 		d->announce = true;
 	}
-	if ((p->repl->site_count <= SMALL_CLUSTER_SITES && !d->quiet) ||
-	    (p->features & REPL_FEATURE_DORMANT) == 0)
+	if (p->repl->site_count <= SMALL_CLUSTER_SITES && !d->quiet)
 		return;
 	d->announce |= !d->sparse;
 	d->sparse = true;

@@ -68,8 +68,6 @@ int repl_follow(struct repl *r, const struct repl_follow_spec *spec, struct stor
 
 	if (p == NULL || p->state != PEER_UP)
 		return -ERR_CLOSED;
-	if (spec->purpose == REPL_EARLIER && (p->features & REPL_FEATURE_EARLIER) == 0)
-		return -ERR_UNSUPPORTED;
 	f = calloc(1, sizeof(*f));
 	if (f == NULL)
 		return -ERR_NOMEM;
@@ -89,7 +87,7 @@ int repl_follow(struct repl *r, const struct repl_follow_spec *spec, struct stor
 	f->earlier = spec->earlier;
 	f->earlier_lsn = spec->earlier_lsn;
 	f->like = spec->like;
-	f->like_is_base = spec->like_is_base && (p->features & REPL_FEATURE_ROUNDS) != 0;
+	f->like_is_base = spec->like_is_base;
 	f->mutant = r->opts.mutant;
 	memcpy(f->name, spec->name, sizeof(f->name));
 	memcpy(f->peer_name, p->opts.name, sizeof(f->peer_name));
@@ -348,9 +346,7 @@ static void follower_attach(struct repl_follower *f)
 		m.commit = st.commit;
 		m.fold = st.fold;
 		m.tail_chain = st.tail_chain;
-		if (f->member.peer != NULL &&
-		    (f->member.peer->features & REPL_FEATURE_ATTACH_TIME) != 0)
-			m.newest = st.newest;
+		m.newest = st.newest;
 		m.epoch_count = replica_epochs(f->replica, epochs, EPOCHS_MAX);
 		for (uint32_t i = 0; i < m.epoch_count; i++)
 			m.epochs[i] = (struct frame_epoch){.epoch = epochs[i].epoch,

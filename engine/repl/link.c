@@ -127,32 +127,6 @@ static void get_group(struct cursor *c, struct link_group *g)
 	g->role = get_u32(c);
 }
 
-uint64_t link_feature(enum link_kind kind)
-{
-	if (kind == LINK_ROUTES)
-		return REPL_FEATURE_ROUTES;
-	if (kind == LINK_CLUSTER)
-		return REPL_FEATURE_CLUSTER;
-	if (kind == LINK_RELAY)
-		return REPL_FEATURE_RELAY;
-	if (kind == LINK_SETTINGS)
-		return REPL_FEATURE_SETTINGS;
-	if (kind == LINK_ENDPOINTS)
-		return REPL_FEATURE_ENDPOINTS;
-	if (kind == LINK_TAKEN)
-		return REPL_FEATURE_TAKEN;
-	if (kind == LINK_VERIFY_ASK || kind == LINK_VERIFY_TOLD)
-		return REPL_FEATURE_VERIFY;
-	if (kind == LINK_SNAPS_ASK || kind == LINK_SNAPS_TOLD)
-		return REPL_FEATURE_EARLIER;
-	if (kind == LINK_TOMBSTONES)
-		return REPL_FEATURE_INHERIT;
-	if (kind == LINK_SNAPS_DELETED)
-		return REPL_FEATURE_TOMBSTONES;
-	return kind == LINK_ROOM || kind == LINK_ROOM_NEEDED ? REPL_FEATURE_ROOM
-							     : REPL_FEATURE_VIEWS;
-}
-
 static void put_room(struct cursor *c, const struct link_room *r)
 {
 	put_bytes(c, r->group.b, sizeof(r->group.b));

@@ -14,7 +14,6 @@
 uint32_t link_encode(uint8_t out[LINK_BYTES_MAX], const struct link_msg *msg);
 
 /* What the other side must have to know messages of this kind, from VIEW on. */
-uint64_t link_feature(enum link_kind kind);
 
 /* Fills *ret and, when the message carries one, *tail (then ret->tail == tail, else NULL).
  * -ERR_PROTOCOL. */

@@ -144,7 +144,6 @@ static void send_health(struct repl_peer *p, uint64_t health)
 	struct frame_header h = {.kind = FRAME_HEALTH, .session = p->session, .epoch = health};
 
 	if (p->state == PEER_UP && health != p->path.sent_health &&
-	    (p->features & ~p->repl->opts.features_off & REPL_FEATURE_HEALTH) != 0 &&
 	    conn_send(p->conns[FRAME_CONN_LINK], &h, NULL, 0) == 0)
 		p->path.sent_health = health;
 }

@@ -313,7 +313,7 @@ static bool peer_shake_one(struct repl_peer *p, uint32_t k)
 	p->store = hello.store;
 	p->incarnation = hello.incarnation;
 	p->lineage = hello.lineage;
-	p->features = hello.features;
+	p->sharded = (hello.features & REPL_FEATURE_SHARDED) != 0;
 	peer_limit_handshake(p, HANDSHAKE_NS); /* the path is not cut, but may lose packets */
 	p->reached = clock_now(p->env->clock);
 	p->shaken[k] = true;
@@ -413,7 +413,7 @@ void peer_take_hello(struct repl_peer *p, struct conn **c, const struct frame_he
 		p->lineage = hello->lineage;
 		memset(p->shaken, 0, sizeof(p->shaken));
 	}
-	p->features = hello->features;
+	p->sharded = (hello->features & REPL_FEATURE_SHARDED) != 0;
 	p->level = frame_hello_level(hello);
 	repl_hello(p, hello->conn, hello->session, &answer);
 	answer.version_min = answer.version_max = p->level.v;
@@ -684,7 +684,6 @@ static int peer_attach(struct repl_peer *p, const struct conn_frame *f)
 		.tail = a->body.tail,
 		.commit = a->body.commit,
 		.newest = a->body.newest,
-		.can_ship = (p->features & REPL_FEATURE_SHIP) != 0,
 		.snapshot = a->body.snapshot,
 	};
 	list_push_back(attach_bucket(p, &a->attach.group), &a->bucket);

@@ -105,6 +105,7 @@ struct repl_peer {
 	uint64_t incarnation;
 	uint64_t lineage;
 	struct level level;
+	bool sharded;
 	uint64_t closed_by; /* see repl_peer_status */
 	char error[128];
 	struct mono_ns lost_at; /* probe.c: since when there is no session */
@@ -121,7 +122,6 @@ struct repl_peer {
 	uint32_t attach_count;
 
 	/* repair.c */
-	uint64_t features;  /* of the other side */
 	uint64_t questions; /* asked in this boot */
 	struct list asked;  /* repl_repair.link */
 	uint32_t question_count;
@@ -284,10 +284,5 @@ void source_session_ended(struct repl_member *m);
 void follower_session_ended(struct repl_member *m);
 void source_abandon_all(struct repl *r);
 void follower_abandon_all(struct repl *r);
-
-static inline bool peer_takes_placeholders(const struct repl_peer *p)
-{
-	return p != NULL && (p->features & REPL_FEATURE_UNREADABLE) != 0;
-}
 
 #endif

@@ -48,8 +48,9 @@ static void forget_site(struct repl_peer *p)
 {
 	probe_end(p);
 	p->store = (struct uuid){{0}};
-	p->features = p->incarnation = p->lineage = p->closed_by = 0;
+	p->incarnation = p->lineage = p->closed_by = 0;
 	p->level.v = 0;
+	p->sharded = false;
 	p->duplicates = (struct duplicate_guard){0};
 	p->calls_us_duplicate = p->asked_to_call = p->call_failed = false;
 	p->uplink = (struct uplink){0};

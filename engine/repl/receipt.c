@@ -23,8 +23,6 @@ static void send_receipt(struct repl_peer *p, uint64_t flags)
 	struct frame_header h = {.kind = FRAME_RECEIPT, .session = p->session, .epoch = flags};
 
 	assert(r->taken_bytes >= r->importing_bytes);
-	if ((p->features & ~p->repl->opts.features_off & REPL_FEATURE_RECEIPTS) == 0)
-		return;
 	h.epoch |= (uint64_t)sched_timestamp(clock_now(p->env->clock)) << FRAME_TIMESTAMP_SHIFT;
 	h.lsn.v = r->taken_bytes - r->importing_bytes;
 	if (sched_has_interactive_volume(p->schedule.budget.contention, clock_now(p->env->clock)))

@@ -39,8 +39,6 @@ int repl_repair_ask(struct repl *r, uint32_t site, struct repl_repair *q)
 	assert(completion_armed(&q->done));
 	if (p == NULL || p->state != PEER_UP)
 		return -ERR_CLOSED;
-	if ((p->features & REPL_FEATURE_REPAIR) == 0)
-		return -ERR_UNSUPPORTED;
 	if (p->question_count == REPL_REPAIRS_MAX)
 		return -ERR_BUSY;
 	m.question = ++p->questions;
@@ -220,8 +218,7 @@ static bool serve_states_version(struct repair_serve *s)
 	const struct repl_opts *opts = &s->peer->repl->opts;
 	struct replica *r = replica_find(opts->local, &s->group);
 
-	return (s->peer->features & ~opts->features_off & REPL_FEATURE_BLOCK_VERSION) != 0 &&
-	       s->snap == NULL && r != NULL &&
+	return !(opts->test.few_block_versions && s->question % 3 != 0) && s->snap == NULL && r != NULL &&
 	       replica_block_version_extend(r, s->read.volume, s->read.block, &s->version);
 }
 

@@ -185,9 +185,8 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 		.reached = p->reached,
 		.ping_transit_ns = p->transit.ping_ns,
 		.first_accepted = p->first_accepted,
-		.features = p->features,
 		.level = p->level,
-		.sharded = (p->features & REPL_FEATURE_SHARDED) != 0,
+		.sharded = p->sharded,
 		.too_old = rejection_is_too_old(p),
 		.store = p->store,
 		.incarnation = p->incarnation,
@@ -198,7 +197,6 @@ int repl_peer_status(const struct repl *r, uint32_t site, struct repl_peer_statu
 					  : NULL,
 		.calls_us_duplicate = p->calls_us_duplicate,
 		.contests_us = clock_now(r->env->clock).v < p->contested_until.v,
-		.has_tenure = (p->features & REPL_FEATURE_TENURE) != 0,
 	};
 	ret->rejected =
 		ret->too_old || (!ret->up && clock_now(r->env->clock).v < p->rejection.until.v);
@@ -216,11 +214,6 @@ int repl_link_send(struct repl *r, uint32_t site, const struct link_msg *msg)
 
 	if (p == NULL || p->state != PEER_UP)
 		return -ERR_CLOSED;
-	if (msg->kind >= LINK_VIEW && (p->features & link_feature(msg->kind)) == 0)
-		return -ERR_UNSUPPORTED;
-	if ((msg->kind == LINK_VIEW || msg->kind == LINK_TAKEN) &&
-	    msg->view_bytes > LINK_VIEW_BYTES_MAX && (p->features & REPL_FEATURE_THREE_COPIES) == 0)
-		return -ERR_UNSUPPORTED;
 	dormant_note_message(p, msg);
 	h.session = p->session;
 	if (dormant_is_quiet(p) &&
@@ -262,7 +255,8 @@ bool repl_link_take(struct repl *r, struct link_msg *ret_msg)
 		transit_note(&p->transit, ret_msg, clock_now(r->env->clock));
 		dormant_note_message(p, ret_msg);
 		list_push_back(&r->link_messages, &p->waiting);
-		return true;
+		if ((r->opts.test.lost_link_kinds >> ret_msg->kind & 1) == 0)
+			return true;
 	}
 	return false;
 }
@@ -293,9 +287,6 @@ void repl_hello(const struct repl_peer *p, enum frame_conn conn, uint64_t sessio
 	};
 	if (r->opts.shard_count != NULL)
 		ret->features |= REPL_FEATURE_SHARDED;
-	if (r->opts.local == NULL)
-		ret->features &= ~REPL_FEATURE_REPAIR;
-	ret->features &= ~r->opts.features_off;
 	memcpy(ret->name, r->opts.name, sizeof(ret->name));
 }
 

@@ -51,6 +51,13 @@ struct repl_peer_opts {
 	bool uncompressed;   /* send it nothing compressed */
 };
 
+/* For tests, to reach what is otherwise rare; all zero in products. */
+struct repl_test_switches {
+	bool full_copies;	  /* followers never compare */
+	bool few_block_versions;  /* two of three repairs are answered as if a write had met the read */
+	uint64_t lost_link_kinds; /* a bit for each enum link_kind that is discarded on arrival */
+};
+
 struct repl_opts {
 	uint32_t site;
 	char name[SITE_NAME_BYTES_MAX + 1];
@@ -69,7 +76,7 @@ struct repl_opts {
 	struct sched_store *sched; /* of the store that the sources read; may be NULL */
 	uint32_t mutant;       /* enum repl_mutant, for followers; 0 in products */
 	enum replica_pin_for pin_for; /* of its sources */
-	uint64_t features_off; /* REPL_FEATURE_*: for tests, as an older version; 0 in products */
+	struct repl_test_switches test;
 };
 
 /* -ERR_INVALID, -ERR_IN_USE, -ERR_NOMEM.  Connects and reconnects by itself (100 ms to 1 s). */
@@ -113,15 +120,13 @@ struct repl_peer_status {
 	uint64_t ping_transit_ns;  /* for how long its last ping may have traveled */
 	struct uuid store;	   /* as told in the last handshake */
 	uint64_t incarnation;
-	uint64_t lineage;   /* watermark_lineage of its store; 0: it is an earlier version */
+	uint64_t lineage;   /* watermark_lineage of its store */
 	uint64_t closed_by; /* the last incarnation to close its session and not return; 0: none */
-	uint64_t features;  /* REPL_FEATURE_* of the last handshake */
 	struct level level; /* of the last handshake; 0: there was none */
 	bool sharded;	    /* the same: the link leads to only some groups of its site */
 	const char *duplicate_from; /* address of a copy of it that is being refused; NULL: none */
 	bool calls_us_duplicate;
 	bool contests_us; /* it still has a session with another process of this site */
-	bool has_tenure; /* REPL_FEATURE_TENURE, as of the last handshake */
 	bool rejected; /* it runs, but one end has refused the last handshake */
 	bool too_old;  /* the reason for that: it has no level in common with this site */
 	char error[128]; /* why it is not up, in words; "" when up */
@@ -171,7 +176,7 @@ enum link_kind {
 };
 
 #define LINK_VIEW_BYTES_MAX 512u
-#define LINK_LARGE_VIEW_BYTES_MAX 752u /* only views, with REPL_FEATURE_THREE_COPIES */
+#define LINK_LARGE_VIEW_BYTES_MAX 752u /* only views */
 
 #define LINK_GROUPS_MAX 32u /* groups in one ping; more groups: more pings */
 
@@ -228,8 +233,7 @@ struct link_msg {
 	struct link_tail *tail;
 };
 
-/* 0; -ERR_CLOSED (not up), -ERR_BUSY (queue full: it is dropped, which is always allowed), -ERR_UNSUPPORTED (the
- * other side is of a version that does not know this kind). */
+/* 0; -ERR_CLOSED (not up), -ERR_BUSY (queue full: it is dropped, which is always allowed). */
 int repl_link_send(struct repl *r, uint32_t site, const struct link_msg *msg);
 bool repl_link_take(struct repl *r, struct link_msg *ret_msg); /* false: none */
 
@@ -348,7 +352,6 @@ struct repl_attach {
 	struct epoch last_epoch;
 	struct wall_ns newest; /* of its last committed record; 0: unknown */
 	struct lsn tail, commit;
-	bool can_ship;	      /* it knows what a shipped snapshot is */
 	struct uuid snapshot; /* EARLIER: which */
 };
 
@@ -498,8 +501,7 @@ struct repl_repair {
 	uint64_t question;
 	struct mono_ns deadline;
 };
-/* Now, without effect and with done still armed: -ERR_CLOSED (not up), -ERR_UNSUPPORTED (an older
- * version there), -ERR_BUSY (REPL_REPAIRS_MAX), -ERR_NOMEM. */
+/* Now, without effect and with done still armed: -ERR_CLOSED (not up), -ERR_BUSY (REPL_REPAIRS_MAX), -ERR_NOMEM. */
 MUST_CHECK int repl_repair_ask(struct repl *r, uint32_t site, struct repl_repair *q);
 /* Asked or not: nothing of it is used any more, and done does not fire. */
 void repl_repair_cancel(struct repl_repair *q);

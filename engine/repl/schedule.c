@@ -293,7 +293,7 @@ uint64_t source_copy_window_bytes(const struct repl_source *s)
 {
 	const struct repl_peer *p = s->member.peer;
 
-	if (p == NULL || (p->features & REPL_FEATURE_RECEIPTS) == 0)
+	if (p == NULL)
 		return SCHED_COPY_BYTES_MIN; /* the budget does not see this copy */
 	return sched_window_copy_bytes(&p->schedule.budget.window);
 }
@@ -321,7 +321,7 @@ void source_copy_sent(struct repl_source *s, uint32_t payload_bytes)
 	struct sched_stream *copies = &s->member.peer->schedule.copies;
 
 	source_sent(s, payload_bytes);
-	if (payload_bytes == 0 || (s->member.peer->features & REPL_FEATURE_RECEIPTS) == 0)
+	if (payload_bytes == 0)
 		return;
 	s->schedule.copy_in_flight_bytes = source_copy_in_flight_bytes(s) + payload_bytes;
 	s->schedule.copy_end = copies->end + payload_bytes;

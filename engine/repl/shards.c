@@ -37,7 +37,7 @@ uint64_t repl_shard_incarnation(const struct repl *r, uint32_t link)
 {
 	const struct repl_peer *p = repl_find_peer(r, link);
 
-	return p != NULL && (p->features & REPL_FEATURE_SHARDED) != 0 ? p->incarnation : 0;
+	return p != NULL && p->sharded ? p->incarnation : 0;
 }
 
 void repl_adopt(struct repl *r, struct net_conn **net, const struct frame_hello *hello)
@@ -83,7 +83,7 @@ void shards_connected(struct repl_peer *p)
 {
 	struct repl *r = p->repl;
 
-	if ((p->features & REPL_FEATURE_SHARDED) == 0)
+	if (!p->sharded)
 		repl_set_shards(r, p->opts.site, 1);
 	for (uint32_t i = 0; i < r->peer_count; i++)
 		if (r->peers[i].opts.site == p->opts.site && r->peers[i].state == PEER_IDLE)

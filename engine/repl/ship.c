@@ -392,7 +392,7 @@ static void slot_read(struct ship_slot *slot)
 						    .count = run->count,
 						    .data = slot->data + (size_t)at * BLOCK_BYTES,
 						    .crcs = &slot->pack.crcs[at]};
-			rd->placeholders = peer_takes_placeholders(slot->ship->source->member.peer);
+			rd->placeholders = true;
 			completion_arm(&rd->done, &slot->op, 1u << slot->read_count);
 			slot->read_count++;
 			at += run->count;

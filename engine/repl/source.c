@@ -486,16 +486,12 @@ void source_fill_full(struct repl_source *s, const struct replica_status *st)
 	free(v);
 }
 
-/* False while the connection has no space for the rest, or if the source has failed. */
+/* False while the connection has no space for the rest. */
 static bool source_send_labels(struct repl_source *s)
 {
 	uint8_t head[LABEL_CHUNK_BYTES];
 	struct frame_header h;
 
-	if (s->labels.count > 0 && (s->member.peer->features & REPL_FEATURE_LABELS) == 0) {
-		source_fail(s, -ERR_VERSION, "sending labels to an older version");
-		return false;
-	}
 	while (s->labels_sent < s->labels.count) {
 		uint32_t next = s->labels_sent;
 		uint32_t bytes = label_set_encode(&s->labels, &next, head, sizeof(head));
@@ -520,9 +516,6 @@ void source_send_full(struct repl_source *s, uint64_t chain)
 	s->full->chain = chain;
 	if (!source_send_labels(s))
 		return;
-	for (uint32_t i = 0; i < s->full->volume_count; i++)
-		if ((s->member.peer->features & REPL_FEATURE_OPTIONS) == 0)
-			s->full->volumes[i].options = (struct volume_options){0};
 	head = malloc(FRAME_FULL_BYTES_MAX);
 	if (head == NULL) {
 		source_fail(s, -ERR_NOMEM, "sending FULL");

@@ -152,8 +152,6 @@ static struct lsn stage_since(const struct repl_follower *f)
 	if (f->replica == NULL || f->purpose == REPL_EARLIER)
 		return (struct lsn){0};
 	replica_status(f->replica, &st);
-	if (f->member.peer == NULL || (f->member.peer->features & REPL_FEATURE_STAMP_FLOOR) == 0)
-		return (struct lsn){0}; /* an older source can report a changed block as unchanged */
 	if (f->rebuild)
 		return (struct lsn){0}; /* what is here is doubted: nothing is equal for certain */
 	if ((!m->common_known && !f->agreed) || st.content_generation != m->content_generation ||
@@ -180,9 +178,7 @@ static bool stage_compares(const struct repl_follower *f)
 	bool comparable = stage_can_resume(f) ||
 			  (f->replica != NULL && !replica_trees_are_bad(f->replica) && !f->dense);
 
-	return comparable && f->member.peer != NULL &&
-	       (f->member.peer->features & REPL_FEATURE_COMPARE) != 0 &&
-	       (f->repl->opts.features_off & REPL_FEATURE_COMPARE) == 0;
+	return comparable && f->member.peer != NULL && !f->repl->opts.test.full_copies;
 }
 
 /* The source has offered the delta from the snapshot with which the staging replica begins. */

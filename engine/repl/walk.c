@@ -372,11 +372,6 @@ static bool page_run(struct walk *w)
 	if (!walk_ask(w, &w->page_question, &m) || !w->page_question.told || w->page_op.waits != 0)
 		return false; /* wait: both pages */
 	w->page_phase = PAGE_NONE;
-	if (w->page_question.rc == -ERR_INVALID && m.level == FRAME_COMPARE_LEVELS_MAX &&
-	    m.index > 0) {
-		w->page_question.rc = 0; /* an older source holds nothing beyond 128 PiB */
-		w->page_told = (struct frame_compare_told){0};
-	}
 	if (rc == -ERR_NOT_FOUND || w->page_question.rc == -ERR_NOT_FOUND)
 		volume_skip(w);
 	else if (rc == -ERR_NOMEM)

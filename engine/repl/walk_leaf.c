@@ -106,8 +106,7 @@ static bool sums_run(struct walk *w, struct walk_leaf *l)
 /* Where the source has no data, reserve what it has reserved and release the rest. */
 static void reservations_compare(const struct walk *w, struct walk_leaf *l)
 {
-	const struct repl_peer *peer = w->f->member.peer;
-	bool told = !w->f->ships && peer != NULL && (peer->features & REPL_FEATURE_RESERVE) != 0;
+	bool told = !w->f->ships && w->f->member.peer != NULL;
 
 	for (uint32_t i = 0; i < MASK_WORDS; i++) {
 		uint64_t differing = told ? (l->reserve[i] ^ l->own.reserved[i]) & ~l->data[i] : 0;

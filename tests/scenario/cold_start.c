@@ -59,7 +59,7 @@ void cold_start_after_a_takeover(struct sim *s)
 	take_over_at_c(s);
 	s->third_ms = round_trip_ms;
 	for (uint32_t i = 0; i < SIM_SITES; i++) {
-		s->features_off[i] = s->w->seed % 3 == 0 ? REPL_FEATURE_TAKEN : 0;
+		s->repl_test[i].lost_link_kinds = s->w->seed % 3 == 0 ? 1u << LINK_TAKEN : 0;
 		world_link_set(s->sites[i].node, s->sites[SIM_THIRD].node,
 			       round_trip_ms * MS_NS / 2, MS_NS);
 	}

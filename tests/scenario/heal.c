@@ -361,9 +361,9 @@ void last_copy_is_deleted_by_hand(struct sim *s)
 	if (!s->failed)
 		sim_snapshot_ask(s, &s->sites[0], false, "gone");
 	sim_run(s, 40 * SEC_NS, NULL);
-	s->features_off[1] =
-		REPL_FEATURE_TOMBSTONES; /* an older version gets no proof of the deletion */
+	s->repl_test[1].lost_link_kinds = 1u << LINK_SNAPS_DELETED; /* the proof of the deletion */
 	sim_site_boot(&s->sites[1]);
+	sim_run(s, 10 * SEC_NS, NULL); /* a waits so long for b to apply it */
 	expect(s, 10 * SEC_NS, sim_is_in_sync, "b is in sync again");
 	sim_run(s, 3 * SEC_NS, NULL);
 	if (s->failed)

@@ -123,8 +123,9 @@ void rolled_back_to_what_b_lacks(struct sim *s)
 	if (s->failed)
 		return;
 	sim_site_crash(b, WORLD_CRASH_POWER, LONG_NS);
-	sim_run(s, 3 * SEC_NS, NULL);		   /* a goes on alone */
-	s->features_off[1] = REPL_FEATURE_EARLIER; /* of a large one it would take hours to come */
+	sim_run(s, 3 * SEC_NS, NULL); /* a goes on alone */
+	/* Of a large one it would take hours to come. */
+	s->repl_test[1].lost_link_kinds = 1u << LINK_SNAPS_ASK | 1u << LINK_SNAPS_TOLD;
 	put_back(b, empty);
 	expect(s, 60 * SEC_NS, sim_is_in_sync, "filled again");
 	if (s->failed)

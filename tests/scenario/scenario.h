@@ -5,14 +5,16 @@
 
 #include <stdbool.h>
 
+#include "engine/repl/repl.h"
+
 struct sim;
 
 struct scenario {
 	const char *name;
 	void (*act)(struct sim *s);
-	bool alone;	     /* one site stays out: an operator must decide */
-	bool ends_at_c;	     /* the group does not return to the pair */
-	bool older;	     /* a's version has neither comparisons nor block versions */
+	bool alone;			/* one site stays out: an operator must decide */
+	bool ends_at_c;			/* the group does not return to the pair */
+	struct repl_test_switches repl; /* at b */
 	bool third, ships;   /* c is there, distant and async; it gets snapshots, one a second */
 	bool silent;	     /* d is in the configurations, and never starts */
 	bool tight;	     /* stores without the room that these snapshots may take */

@@ -321,12 +321,12 @@ static void resync_under_load(struct sim *s)
 	expect(s, 1300 * MS_NS, b_is_open, "b takes over");
 }
 
-/* The source is an older version: it sends everything. */
+/* Comparisons are turned off, so the source sends everything. */
 static void full_copy_under_load(struct sim *s)
 {
 	resync_under_load(s);
 	if (!s->failed && s->sites[1].engine->env.counters->v[CTR_REPL_COMPARES] != 0)
-		sim_fail(s, "b compared with a, which cannot");
+		sim_fail(s, "b compared with a");
 }
 
 static bool b_is_resyncing(struct sim *s)
@@ -585,7 +585,7 @@ static const struct scenario scenarios[] = {
 	{"failover-there-and-back", failover_there_and_back, false},
 	{"clean-stop-hands-over", clean_stop_hands_over, false},
 	{"resync-under-load", resync_under_load, false},
-	{"full-copy-under-load", full_copy_under_load, false, .older = true},
+	{"full-copy-under-load", full_copy_under_load, false, .repl.full_copies = true},
 	{"target-is-lost-in-mid-resync", target_is_lost_in_mid_resync, false},
 	{"source-is-lost-in-mid-resync", source_is_lost_in_mid_resync, false},
 	{"link-flaps-during-resync", link_flaps_during_resync, false},
@@ -599,8 +599,8 @@ static const struct scenario scenarios[] = {
 	{"disks-lose-writes", disks_lose_writes, false},
 	{"only-a-lagging-site-has-the-block", only_a_lagging_site_has_the_block, .third = true,
 	 .crc32c = true},
-	{"lagging-site-states-no-block-version", only_a_lagging_site_has_the_block,
-	 .third = true, .crc32c = true, .older = true},
+	{"peer-states-few-block-versions", only_a_lagging_site_has_the_block,
+	 .third = true, .crc32c = true, .repl.few_block_versions = true},
 	{"async-site-streams", async_site_streams, .third = true},
 	{"async-site-is-away", async_site_is_away, .third = true},
 	{"async-site-is-away-for-long", async_site_is_away_for_long, .third = true},
@@ -758,7 +758,7 @@ static bool run_one(const struct scenario *x, uint64_t seed, uint32_t mutant)
 	s->solo = x->solo;
 	s->waits = stops_on_peer_loss(x, seed);
 	s->has_etcd = x->varied && seed % 3 == 0;
-	s->features_off[0] = x->older ? REPL_FEATURE_COMPARE | REPL_FEATURE_BLOCK_VERSION : 0;
+	s->repl_test[1] = x->repl;
 	if (x->third)
 		sim_third_choose(s, seed);
 	s->has_third = x->third;

@@ -181,7 +181,7 @@ struct sim {
 	uint32_t client_count;
 	struct prng prng;
 	uint32_t rules_mutant, repl_mutant, store_mutant, member_mutant;
-	uint64_t features_off[SIM_NODES]; /* of replication: an older version at that site */
+	struct repl_test_switches repl_test[SIM_NODES]; /* at that site, from its next boot on */
 	struct store_opts store_opts;
 	bool keep_crc32c; /* at each site that boots from now on */
 	uint64_t peer_wait_ms; /* timers.peer_wait of each site that boots from now on */

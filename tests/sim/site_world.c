@@ -133,7 +133,7 @@ static void boot_site(struct sim_site *x, struct mailbox *inbox, struct mailbox 
 		.outbox = outbox,
 		.rules_mutant = x->sim->rules_mutant,
 		.repl_mutant = x->sim->repl_mutant,
-		.repl_features_off = x->sim->features_off[x - x->sim->sites]};
+		.repl_test = x->sim->repl_test[x - x->sim->sites]};
 	int rc;
 
 	if (x->sim->has_silent)

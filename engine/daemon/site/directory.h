@@ -28,9 +28,9 @@ struct shard_view {
 
 struct shard_summary {
 	const char *path;
-	const char *state;	  /* ok, failed, opening or unavailable */
-	const char *problem;	  /* "" if the state is ok */
-	bool answers;		  /* it is open, and its thread responds */
+	const char *state;   /* ok, failed, opening or unavailable */
+	const char *problem; /* "" if the state is ok */
+	bool answers;	     /* it is open, and its thread responds */
 	bool draining;
 	uint32_t group_count;
 	uint32_t shadowed; /* replicas that are ignored because another store has their group */

@@ -136,8 +136,7 @@ static int open_repl(struct shard *s)
 			       .peer_count = l->opts.peer_count,
 			       .groups_max = groups_max(&l->opts),
 			       .mutant = l->opts.repl_mutant,
-			       .features_off = l->opts.repl_features_off |
-					       (l->opts.keep_crc32c ? REPL_FEATURE_XXH3_START : 0),
+			       .test = l->opts.repl_test,
 			       .shard = s->number,
 			       .shard_count = l->opts.sharded ? &l->map.shard_count : NULL,
 			       .local = l->view.store,

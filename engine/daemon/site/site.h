@@ -57,7 +57,7 @@ struct site_opts {
 	bool own_format;
 	uint32_t owner_uid;		    /* the user that runs the daemon */
 	uint32_t rules_mutant, repl_mutant; /* tests only */
-	uint64_t repl_features_off;	    /* tests only: an older version */
+	struct repl_test_switches repl_test;
 };
 
 enum site_state { SITE_OPENING, SITE_SERVING, SITE_FAILED, SITE_STOPPING, SITE_STOPPED };

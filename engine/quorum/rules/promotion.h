@@ -10,9 +10,9 @@ struct promotion_facts {
 	const struct vg_view *view;
 	uint32_t self;
 	bool whole; /* this process has served the group, or has followed it up to the head */
-	bool lacks_writes;     /* its watermark or the quorum shows that */
-	bool intact;	       /* it has an undamaged replica, on the disk that the view names */
-	uint32_t bypassing;    /* sites that can promote themselves without the quorum */
+	bool lacks_writes;  /* its watermark or the quorum shows that */
+	bool intact;	    /* it has an undamaged replica, on the disk that the view names */
+	uint32_t bypassing; /* sites that can promote themselves without the quorum */
 	uint32_t connected;
 	uint32_t informed;  /* sites that have this view on disk, or a later one of its epoch */
 	uint32_t promoting; /* sites that have announced a promotion of their own */

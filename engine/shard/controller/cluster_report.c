@@ -22,7 +22,6 @@
 #include "engine/shard/controller/unreliable.h"
 #include "engine/shard/state/move_record.h"
 #include "engine/store/admission.h"
-#include "proto/repl.h"
 
 #define REPORT_NS SEC_NS
 #define DORMANT_REPORT_NS (10 * SEC_NS)
@@ -390,8 +389,8 @@ bool cluster_refresh(struct conductor *c)
 
 	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++)
 		for (uint32_t shard = 0; shard < s->link_count; shard++)
-			recent = recent && (!s->links[shard].up ||
-					    offer_of(c, s, shard, RECENT_NS) != NULL);
+			recent = recent &&
+				 (!s->links[shard].up || offer_of(c, s, shard, RECENT_NS) != NULL);
 	if (!recent && now_ns(c) >= c->cluster->ask_at.v) {
 		c->cluster->ask_at.v = now_ns(c) + ASK_NS;
 		ask_for_reports(c);

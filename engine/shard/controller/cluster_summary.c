@@ -15,7 +15,6 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/diagnosis/diagnosis.h"
-#include "proto/repl.h"
 
 #define OUTSTANDING_MAX 16U
 #define OLDEST_BYTES 12U

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 
 #include "engine/shard/controller/group_recovery.h"
-#include "proto/repl.h"
 
 #define RUNNING_MAX 16U
 #define ASK_NS (250 * MS_NS)

@@ -11,8 +11,6 @@
 
 #include <stdlib.h>
 
-#include "proto/repl.h"
-
 #define ASK_NS (200 * MS_NS)
 
 struct site_links_table {
@@ -81,8 +79,8 @@ bool site_links_refresh(struct conductor *c, struct mono_ns since)
 	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++) {
 		struct cursor out;
 
-		if (!peer_is_connected(s) ||
-		    conductor_site_is_distant(c, s->site) || find(c, s->site, since) != NULL)
+		if (!peer_is_connected(s) || conductor_site_is_distant(c, s->site) ||
+		    find(c, s->site, since) != NULL)
 			continue;
 		complete = false;
 		for (uint32_t shard = 0; due && shard < s->link_count; shard++) {

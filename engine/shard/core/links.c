@@ -6,7 +6,6 @@
  * routed over it.  Events describe the site as a whole: it is up while any of its links is.
  */
 #include "engine/shard/core/private.h"
-#include "proto/repl.h"
 
 void links_init(struct conductor *c, uint32_t slot, uint32_t site)
 {
@@ -39,7 +38,6 @@ static void session_began(struct conductor *c, struct peer_site *s, struct condu
 		s->nowhere.lost_at = clock_now(c->env->clock);
 	s->seen = true;
 	s->sharded = ps->sharded;
-	s->features = ps->features;
 	s->level = ps->level;
 	p->flapping.returned_ms = clock_now(c->env->clock).v / MS_NS;
 	p->wants_views = false;

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "engine/shard/core/private.h"
-#include "proto/repl.h"
 
 bool shard_owns(const struct conductor *c, const struct uuid *group)
 {

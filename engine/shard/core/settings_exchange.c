@@ -16,7 +16,6 @@
 #include "engine/base/saturate.h"
 #include "engine/shard/core/bulletin.h"
 #include "engine/shard/core/private.h"
-#include "proto/repl.h"
 
 #define PIECE_BYTES 480U
 #define WINDOW_BYTES (8 * PIECE_BYTES)

@@ -14,7 +14,6 @@
 
 #include "engine/quorum/fsm/fsm.h"
 #include "engine/shard/core/private.h"
-#include "proto/repl.h"
 
 static void send_view(struct conductor *c, uint32_t site, const struct vg_view *v)
 {

@@ -348,8 +348,6 @@ static void check_registration(const struct group_context *x)
 	REPORT_IF(x, why == UNREGISTERED_NAME_CONTESTED, CAUSE_UNREGISTERED_CONFLICT, .site = site);
 	REPORT_IF(x, why == UNREGISTERED_SITE_SILENT || why == UNREGISTERED_SITE_UNLISTED,
 		  CAUSE_UNREGISTERED_WAITING, .site = site);
-	REPORT_IF(x, why == UNREGISTERED_SITE_OLDER, CAUSE_UNREGISTERED_WAITING, .site = site,
-		  .detail = "which must be upgraded first");
 	REPORT_IF(x, why == UNREGISTERED_STORE_CLOSED, CAUSE_UNREGISTERED_WAITING, .site = site,
 		  .detail = "one of whose stores is not open");
 	REPORT_IF(x, why == UNREGISTERED_NO_REPLICA, CAUSE_UNREGISTERED,

@@ -111,11 +111,6 @@ void group_rebuild(struct group *g, bool asked);
 void tail_query_told(struct group *g, const struct link_msg *m);
 void tail_query_asked(struct group *g, const struct link_msg *question);
 void group_attach(struct group *g, const struct repl_attach *a);
-bool group_is_extended(const struct group *g); /* it has records with labels */
-bool site_lacks_feature(const struct conductor *c, uint32_t site,
-			uint64_t feature); /* as last seen */
-/* The group has extended records, and the site runs a version that cannot read them. */
-bool group_excludes_version(const struct group *g, uint32_t site);
 
 /* session.c */
 /* Ask now.  The views are current as of this call once the authority's session reaches the result. */

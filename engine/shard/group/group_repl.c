@@ -17,7 +17,6 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/shard/group/features.h"
-#include "proto/repl.h"
 #include "proto/holders.h"
 
 #define W_CLOSE 4u
@@ -210,9 +209,6 @@ void group_fetch(struct group *g, uint32_t site)
 
 static bool group_may_source(const struct group *g, const struct repl_attach *a, const char **why)
 {
-	*why = "the group uses features that the requesting site's version lacks; upgrade that site";
-	if (group_excludes_version(g, a->site))
-		return false;
 	if (a->purpose == REPL_FETCH) {
 		*why = "this site is the primary";
 		return g->open_epoch == 0;
@@ -390,34 +386,4 @@ static void group_follower_progress(struct group *g)
 		shortage_begin(g, &fs);
 	group_close_follower(g);
 	g->follow.follower_fetches = false;
-}
-
-bool group_is_extended(const struct group *g)
-{
-	const struct replica *replica = group_replica(g);
-
-	return replica != NULL && replica_labels(replica)->count > 0;
-}
-
-bool site_lacks_feature(const struct conductor *c, uint32_t site, uint64_t feature)
-{
-	struct repl_peer_status peer;
-
-	return c->repl != NULL && repl_peer_status(c->repl, site, &peer) == 0 &&
-	       peer.incarnation != 0 && (peer.features & feature) == 0;
-}
-
-bool group_excludes_version(const struct group *g, uint32_t site)
-{
-	if (g->view.config.three_copies && site_lacks_feature(g->c, site, REPL_FEATURE_THREE_COPIES))
-		return true;
-	if (site_lacks_feature(g->c, site, REPL_FEATURE_XXH3) && group_replica(g) != NULL &&
-	    replica_checksum(group_replica(g)) == CHECKSUM_XXH3)
-		return true;
-	return group_is_extended(g) &&
-	       (site_lacks_feature(g->c, site, REPL_FEATURE_LABELS) ||
-		(site_lacks_feature(g->c, site, REPL_FEATURE_HOLDERS) &&
-		 replica_label(group_replica(g), NULL, LABEL_SHARED) != NULL) ||
-		(site_lacks_feature(g->c, site, REPL_FEATURE_RENAME) &&
-		 replica_label(group_replica(g), NULL, LABEL_RENAMED) != NULL));
 }

@@ -4,8 +4,8 @@
  *
  * A synchronous peer grants leases, so every ping lists its groups.  An asynchronous peer only learns
  * the primary's position, which does not change while a group is idle.  The primary offers to omit
- * such a group, and does so once the peer has accepted in the current session; older releases never
- * accept.  The group is then listed once after each of its steps.  Anything that changes the
+ * such a group, and does so once the peer has accepted in the current session.
+ * The group is then listed once after each of its steps.  Anything that changes the
  * position causes a step, and so does a timer every second.
  *
  * Between two entries, the peer takes any traffic on the link as a sign that the primary still serves

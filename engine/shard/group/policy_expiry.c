@@ -23,7 +23,6 @@
 #include "engine/shard/group/ship.h"
 #include "proto/protect.h"
 #include "proto/record_snap.h"
-#include "proto/repl.h"
 
 static const char *policy_label(const struct replica *r, const char *prefix, const char *policy)
 {

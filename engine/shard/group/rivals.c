@@ -16,7 +16,6 @@
 #include "engine/shard/group/rivals.h"
 
 #include "engine/shard/group/features.h"
-#include "proto/repl.h"
 
 #define INTENT_NS SEC_NS	/* after the last step of the command */
 #define RESTORE_NS (5 * SEC_NS) /* until the primary undoes a recall that led to no promotion */

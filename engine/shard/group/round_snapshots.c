@@ -14,7 +14,6 @@
 #include "engine/shard/group/features.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot_catalog.h"
-#include "proto/repl.h"
 #include "proto/round.h"
 
 static bool must_yield(const struct group *g)
@@ -56,9 +55,6 @@ const char *round_obstacle(const struct group *g, bool another)
 {
 	enum snapshot_limit limit;
 
-	for (uint32_t i = 0; i < g->view.site_count; i++)
-		if (site_lacks_feature(g->c, g->view.site[i].id, REPL_FEATURE_ROUNDS))
-			return "a site of the group runs an older version";
 	if (must_yield(g))
 		return "the primary's store is short of space";
 	if (!another)

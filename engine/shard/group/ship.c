@@ -173,13 +173,6 @@ bool ships_attach(struct group *g, const struct repl_attach *a)
 
 	if (a->purpose != REPL_STREAM || !ships_serve(g, a->site))
 		return false;
-	if (!a->can_ship) {
-		repl_attach_refuse(
-			g->c->repl, a,
-			"the requesting site runs an older version that does not support "
-			"snapshot mode");
-		return true;
-	}
 	s = ship_place(g, a->site);
 	s->attach = *a;
 	group_source_end(g, a->site);

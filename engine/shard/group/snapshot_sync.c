@@ -24,7 +24,6 @@
 #include "engine/shard/group/features.h"
 #include "engine/shard/plan/plan.h"
 #include "engine/store/snapshot_catalog.h"
-#include "proto/repl.h"
 #include "proto/round.h"
 
 #define WAIT_FLUSH (1u << 20) /* of the group */
@@ -36,7 +35,6 @@
 #define ANSWER_MS 1000u
 #define FIRST_PASS_MS 10000u /* longest delay of a join or a command */
 #define QUEUE_MAX 256u
-#define FEATURES (REPL_FEATURE_EARLIER | REPL_FEATURE_TOMBSTONES)
 
 static uint64_t now_ns(const struct group *g)
 {
@@ -61,7 +59,6 @@ bool snapshot_sync_is_partner(const struct group *g, uint32_t site)
 	struct repl_source *source = group_source(g, site);
 	int at = vg_site_index(&g->view, site);
 	struct repl_source_status ss;
-	struct repl_peer_status ps;
 
 	if (at < 0 || g->c->stopping || g->c->store_failed || g->known.dropped)
 		return false;
@@ -73,8 +70,7 @@ bool snapshot_sync_is_partner(const struct group *g, uint32_t site)
 	if (source == NULL || g->view.site[at].mode == VG_SITE_SNAPSHOT)
 		return false;
 	repl_source_status(source, &ss);
-	return ss.state == REPL_STREAMING && group_link_status(g, site, &ps) == 0 &&
-	       (ps.features & FEATURES) == FEATURES;
+	return ss.state == REPL_STREAMING;
 }
 
 /* PL11: if the target took over now, the snapshots that it lacks would stay behind. */
@@ -259,7 +255,6 @@ uint64_t snapshot_sync_next_ns(const struct group *g)
 static void scan_progress(struct group *g, struct snapshot_scan *s, uint32_t site)
 {
 	struct earlier_ask ask;
-	uint64_t wait_ms;
 
 	if (!snapshot_sync_is_partner(g, site) || (g->open_epoch == 0 && !group_streams(g))) {
 		s->epoch = 0;
@@ -282,8 +277,8 @@ static void scan_progress(struct group *g, struct snapshot_scan *s, uint32_t sit
 		return;
 	ask = (struct earlier_ask){
 		.group = g->uuid, .from = s->cursor, .known = s->known, .lacks = s->last.lacks};
-	wait_ms = earlier_ask_send(g, site, &ask) == -ERR_UNSUPPORTED ? PAUSE_MAX_MS : ANSWER_MS;
-	s->ask_at.v = now_ns(g) + wait_ms * MS_NS;
+	(void)!earlier_ask_send(g, site, &ask); /* repeated at ask_at */
+	s->ask_at.v = now_ns(g) + ANSWER_MS * MS_NS;
 }
 
 void snapshot_sync_progress(struct group *g)

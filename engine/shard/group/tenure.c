@@ -262,7 +262,8 @@ void tenure_facts(struct group *g, struct rules_facts *f)
 	for (struct rules_peer_facts *p = f->peers; p < f->peers + VG_PEERS_MAX; p++)
 		if (p->source_ready && !vg_in_isr(f->view, p->site) &&
 		    p->floor_cfg <= g->features->tenure.shared)
-			p->source_ready = false; /* ADD would record a number that is not its alone */
+			p->source_ready =
+				false; /* ADD would record a number that is not its alone */
 }
 
 static bool is_due(struct group *g)

@@ -29,7 +29,7 @@ struct tenure {
 
 /* What a primary knows about the peer's old process and the one that has replaced it. */
 struct tenure_restart {
-	bool closed;			   /* the old one closed its session */
+	bool closed; /* the old one closed its session */
 	uint64_t old_lineage, new_lineage;
 };
 

@@ -72,7 +72,7 @@ void tombstone_fetch_progress(struct group *g, uint32_t site, struct tombstone_f
 	message_begin(g, QUESTION, f->index, &out);
 	put_u64(&out, commit.v);
 	put_u64(&out, f->index == 0 ? digest_of(group_replica(g), commit) : 0);
-	f->done = message_send(g, site, &out) == -ERR_UNSUPPORTED;
+	(void)!message_send(g, site, &out); /* repeated at ask_at */
 	f->ask_at.v = clock_now(g->c->env->clock).v + ASK_NS;
 }
 

@@ -16,7 +16,6 @@
 #include "engine/shard/volume/standby_lock.h"
 #include "proto/fence_labels.h"
 #include "proto/holders.h"
-#include "proto/repl.h"
 
 #define SERIAL_BYTES 12U
 #define MARK_BYTES (LABEL_OVERHEAD_BYTES + LABEL_KEY_BYTES_MAX + SERIAL_BYTES)

@@ -24,7 +24,6 @@
 #include "engine/store/headroom.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/protect.h"
-#include "proto/repl.h"
 
 #define SURVEY_NS (500 * MS_NS)
 #define REFRESH_NS (10 * MS_NS) /* between the surveys that refusals cause */

@@ -7,7 +7,6 @@
 #include "engine/base/err.h"
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/snapshot_admit.h"
-#include "proto/repl.h"
 
 #define LABELS_PER_OBJECT_MAX 256u
 

@@ -16,7 +16,6 @@
 #include "engine/base/size.h"
 #include "engine/shard/ops/request_object.h"
 #include "proto/protect.h"
-#include "proto/repl.h"
 
 #define RESULTS_PER_SITE_MAX 32u
 

@@ -19,7 +19,6 @@
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/volume/silence.h"
 #include "proto/holders.h"
-#include "proto/repl.h"
 
 static const struct label_set *labels_of(const struct volume *v)
 {
@@ -87,7 +86,6 @@ static int set_holder(struct conductor_request *r, struct volume *v, struct reco
 static int check_sharing(struct conductor_request *r, const struct volume *v)
 {
 	const char *prefix = label_args(r)->others_mode_prefix;
-	const struct group *g = v->g;
 	struct holder other;
 
 	for (uint32_t slot = 0; holders_next(labels_of(v), &v->uuid, &slot, &other);)

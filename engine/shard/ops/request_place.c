@@ -12,7 +12,6 @@
 #include "engine/shard/controller/cluster.h"
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/request_group.h"
-#include "proto/repl.h"
 
 #define REPORTS_NS (3 * SEC_NS)
 #define CONNECT_NS (3 * SEC_NS) /* after a start, for the other sites to connect */

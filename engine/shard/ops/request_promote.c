@@ -11,7 +11,6 @@
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/request_role.h"
-#include "proto/repl.h"
 
 #define NEWS_NS SEC_NS /* for a demotion that was just answered to arrive here */
 

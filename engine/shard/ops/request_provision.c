@@ -18,7 +18,6 @@
 #include "engine/shard/ops/request_volume.h"
 #include "engine/store/family.h"
 #include "engine/store/volume_create.h"
-#include "proto/repl.h"
 
 #define ORIGIN_TEXT_BYTES (3 * (NAME_BYTES_MAX + 1))
 #define WAIT_STORE 1u

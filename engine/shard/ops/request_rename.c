@@ -21,7 +21,6 @@
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/service.h"
 #include "proto/protect.h"
-#include "proto/repl.h"
 
 #define NAMES_PER_RECORD 12u
 

@@ -18,7 +18,6 @@
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/service.h"
 #include "engine/shard/volume/silence.h"
-#include "proto/repl.h"
 
 #define ACTION(name) ADM__SERVICE_REQUEST__ACTION__##name
 
@@ -184,16 +183,6 @@ static int check_volume(struct change *c, uint32_t index)
 		       : refuse(c, -ERR_IN_USE, "volume %s belongs to Kubernetes", name);
 }
 
-static int require_feature(struct change *c, uint64_t feature)
-{
-	for (uint32_t i = 0; i < c->g->view.site_count; i++)
-		if (site_lacks_feature(c->g->c, c->g->view.site[i].id, feature))
-			return refuse(c, -ERR_VERSION,
-				      "site %s runs an older version; upgrade it first",
-				      conductor_site_name(c->g->c, c->g->view.site[i].id));
-	return 0;
-}
-
 static int create(struct change *c)
 {
 	struct service_record *s = &c->service;
@@ -208,8 +197,7 @@ static int create(struct change *c)
 		return rc;
 	if (service_obstacle(c->g, s, obstacle))
 		return refuse(c, -ERR_IN_USE, "%s", obstacle);
-	rc = require_feature(c, REPL_FEATURE_SERVICES);
-	return rc < 0 ? rc : service_restart_clock(c->g, s, true);
+	return service_restart_clock(c->g, s, true);
 }
 
 static int add(struct change *c)
@@ -316,7 +304,7 @@ static int start(struct change *c)
 	return was_stopped && s->owner[0] == '\0' ? service_restart_clock(c->g, s, true) : 0;
 }
 
-/* An older site would drop the maintenance from the record, and an older runner would ignore it. */
+/* A runner from before 0.8.0 would ignore the maintenance. */
 static int maintain(struct change *c)
 {
 	struct service_record *s = &c->service;
@@ -339,9 +327,8 @@ static int maintain(struct change *c)
 				"the runner on %s has an older version; upgrade and restart it first",
 				runner->machine);
 	}
-	rc = require_feature(c, REPL_FEATURE_SERVICE_MAINTENANCE);
 	s->maintenance_due_s = clock_wall(c->g->c->env->clock).v / SEC_NS + c->args->maintenance_s;
-	return rc < 0 ? rc : announce(c, "is in maintenance");
+	return announce(c, "is in maintenance");
 }
 
 static int check_caller(struct change *c)

@@ -20,8 +20,7 @@ REQUEST_ARGUMENTS(scrub_totals);
 #define VERIFY_RANGES_MAX 16u
 struct verify_site {
 	char name[SITE_NAME_BYTES_MAX + 1];
-	char state
-		[16]; /* same | differs | damaged | lags | away | no answer | failed */
+	char state[16]; /* same | differs | damaged | lags | away | no answer | failed */
 	bool known;
 	uint64_t digest;		   /* of the whole content */
 	char snapshot[NAME_BYTES_MAX + 1]; /* the point at which this site was compared */

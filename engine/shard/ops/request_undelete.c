@@ -17,7 +17,6 @@
 #include "engine/shard/ops/request_label.h"
 #include "engine/shard/ops/request_snap.h"
 #include "engine/shard/ops/request_volume.h"
-#include "proto/repl.h"
 #include "proto/round.h"
 
 #define RESERVE_NS (2 * SEC_NS) /* for the peers to report their space, or a record to commit */

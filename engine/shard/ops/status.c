@@ -270,6 +270,7 @@ static void group_link_facts(const struct group *g, struct group_peer_status *p)
 	if (g->c->repl == NULL || repl_peer_status(g->c->repl, p->site, &link) < 0)
 		return;
 	p->rejected = link.rejected;
+	p->too_old = link.too_old;
 	snprintf(p->link_error, sizeof(p->link_error), "%s", link.error);
 }
 
@@ -291,7 +292,6 @@ static void group_peer_status(struct group *g, const struct vg_site *site,
 	limit_status(g, p);
 	p->ships = site->mode == VG_SITE_SNAPSHOT;
 	p->missing_bytes = shortage_missing(g, site->id);
-	p->too_old = group_excludes_version(g, site->id);
 	group_link_facts(g, p);
 	if (g->open_epoch != 0 && group_sync_peer(g, site->id) != NULL)
 		p->ack_p99_ns = group_sync_peer(g, site->id)->slow.remote_p99_ns;

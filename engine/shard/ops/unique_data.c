@@ -15,7 +15,6 @@
 #include "engine/base/err.h"
 #include "engine/shard/ops/former_copy.h"
 #include "engine/shard/ops/request.h"
-#include "proto/repl.h"
 
 #define ASK_NS (300 * MS_NS)
 #define RELAY_NS (2 * SEC_NS) /* a store of this site that stays silent for so long is not open */

@@ -14,7 +14,6 @@
 #include "engine/quorum/rules/registration.h"
 #include "engine/shard/controller/copy_search.h"
 #include "engine/shard/controller/group_recovery.h"
-#include "proto/repl.h"
 
 #define CONNECT_NS (3 * SEC_NS) /* that a former standalone site waits for the others */
 

@@ -9,7 +9,6 @@
  */
 #include "engine/shard/ops/verify.h"
 #include "engine/store/unverified.h"
-#include "proto/repl.h"
 
 #define SETTLE_NS (10 * SEC_NS)
 #define BACKOFF_SHIFT_MAX 13u /* about a day */

@@ -241,7 +241,6 @@ struct group_fence_history {
 struct group_writers {
 	bool clients_wait;	     /* for their admission */
 	bool due;		     /* a label may be outdated */
-	bool awaits_upgrade;	     /* a writer cannot be recorded yet */
 	struct lsn checked_catalog;  /* catalog.volumes_last when the labels were last checked */
 	uint64_t previous_epoch;     /* in the group's history; 0: none */
 	struct mono_ns suspended_at; /* when the group was last seen suspended */

@@ -8,7 +8,6 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/state/group.h"
-#include "proto/repl.h"
 
 bool peer_is_sharded(const struct peer_site *s)
 {

@@ -55,7 +55,6 @@ struct peer_site {
 	bool seen;	      /* one of its shards has had a session with this one */
 	bool sharded;	      /* as of the last such session */
 	struct level level;   /* the same */
-	uint64_t features;
 	uint32_t link_count;  /* those beyond were never connected */
 	uint32_t shard_count; /* as reported; 0: not yet */
 	struct conductor_peer links[SHARDS_MAX];

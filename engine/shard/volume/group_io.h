@@ -33,8 +33,6 @@ struct volume_demand {
 struct volume_writer {
 	bool reserved; /* for the recorded writer, which has no connection */
 	struct mono_ns reserved_at;
-	bool unrecorded; /* `session` was admitted while a site was too old for the label */
-	struct uuid session;
 };
 
 /* fence_history.c.  The serials are those of this epoch, and 0 before its first write. */

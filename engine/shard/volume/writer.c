@@ -32,7 +32,6 @@
 #include "engine/store/labels.h"
 #include "proto/nbd.h"
 #include "proto/record_extension.h"
-#include "proto/repl.h"
 #include "proto/writer_label.h"
 
 #define STAMP_BYTES 48U
@@ -354,7 +353,7 @@ void writer_progress(struct group *g)
 		return;
 	if (g->suspension.suspended_since.v != 0)
 		w->suspended_at = clock_now(g->c->env->clock);
-	if ((w->due || w->checked_catalog.v != g->catalog.volumes_last.v) &&
-	    writer_may_record(g) && !group_is_shut(g))
+	if ((w->due || w->checked_catalog.v != g->catalog.volumes_last.v) && writer_may_record(g) &&
+	    !group_is_shut(g))
 		update_labels(g);
 }

@@ -277,11 +277,11 @@ START_TEST(a_kept_copy_goes_when_the_journal_is_enough)
 }
 END_TEST
 
-START_TEST(an_older_source_sends_everything)
+START_TEST(without_a_comparison_the_source_sends_everything)
 {
 	struct duo d;
 
-	begin(&d, 6, &(struct duo_setup){.a_features_off = REPL_FEATURE_COMPARE});
+	begin(&d, 6, &(struct duo_setup){.full_copies = true});
 	(void)change(&d);
 	outlast(&d);
 	follow(&d);
@@ -628,25 +628,16 @@ static void begin_with_reservations(struct duo *d, const struct duo_setup *setup
 	commit(d);
 }
 
-START_TEST(a_resync_carries_reservations_to_a_site_that_knows_them)
+START_TEST(a_resync_carries_reservations)
 {
-	static const struct {
-		struct duo_setup setup;
-		uint64_t blocks;
-	} cases[] = {
-		{{0}, 1490},
-		{{.a_features_off = REPL_FEATURE_COMPARE}, 1490},
-		{{.a_features_off = REPL_FEATURE_RESERVE, .b_features_off = REPL_FEATURE_RESERVE}, 290},
-		{{.a_features_off = REPL_FEATURE_COMPARE, .b_features_off = REPL_FEATURE_RESERVE}, 0},
-	};
 	struct duo d;
 
-	begin_with_reservations(&d, &cases[_i].setup);
+	begin_with_reservations(&d, &(struct duo_setup){.full_copies = _i != 0});
 	follow(&d);
 	wait_streaming(&d);
 	check_equal(&d);
-	ck_assert_int_eq(status(&d).rung, _i % 2 == 0 ? REPL_RUNG_COMPARE : REPL_RUNG_FULL);
-	ck_assert_uint_eq(reserved_blocks(&d, &d.b), cases[_i].blocks);
+	ck_assert_int_eq(status(&d).rung, _i == 0 ? REPL_RUNG_COMPARE : REPL_RUNG_FULL);
+	ck_assert_uint_eq(reserved_blocks(&d, &d.b), 1490);
 	duo_close(&d);
 }
 END_TEST
@@ -655,8 +646,7 @@ START_TEST(writes_and_trims_during_a_resync_end_reservations)
 {
 	struct duo d;
 
-	begin_with_reservations(
-		&d, &(struct duo_setup){.a_features_off = _i == 0 ? 0 : REPL_FEATURE_COMPARE});
+	begin_with_reservations(&d, &(struct duo_setup){.full_copies = _i != 0});
 	for (uint64_t at = 2200; at < 3000; at += 200)
 		write_value(&d, at, 200, ++d.next_value);
 	settle(&d);
@@ -688,14 +678,14 @@ Suite *make_suite(SRunner *r)
 	tcase_add_loop_test(t, a_first_copy_continues_from_any_moment, 0, 6);
 	tcase_add_test(t, power_lost_at_b_at_any_moment_is_survived);
 	tcase_add_test(t, a_kept_copy_goes_when_the_journal_is_enough);
-	tcase_add_test(t, an_older_source_sends_everything);
+	tcase_add_test(t, without_a_comparison_the_source_sends_everything);
 	tcase_add_test(t, a_block_with_the_same_checksum_is_not_taken_for_the_same);
 	tcase_add_test(t, a_journal_that_is_damaged_is_compared_instead);
 	tcase_add_test(t, a_site_whose_own_journal_has_a_hole_is_copied_to);
 	tcase_add_test(t, an_own_map_that_cannot_be_read_is_copied_whole);
 	tcase_add_test(t, no_room_at_the_target_costs_nothing_else);
 	tcase_add_test(t, seeded_bugs_are_noticed);
-	tcase_add_loop_test(t, a_resync_carries_reservations_to_a_site_that_knows_them, 0, 4);
+	tcase_add_loop_test(t, a_resync_carries_reservations, 0, 2);
 	tcase_add_loop_test(t, writes_and_trims_during_a_resync_end_reservations, 0, 2);
 	suite_add_tcase(s, t);
 	return s;

@@ -191,16 +191,15 @@ static uint64_t counted(uint32_t counter)
 	return duo.a.env->counters->v[counter];
 }
 
-START_TEST(only_an_asynchronous_replica_of_this_version_gets_compressed_data)
+START_TEST(only_an_asynchronous_replica_gets_compressed_data)
 {
-	duo_open_with(&duo, 1,
-		      &(struct duo_setup){.b_features_off = _i == 1 ? REPL_FEATURE_COMPRESS : 0});
+	duo_open_with(&duo, 1, &(struct duo_setup){0});
 	duo.a.asynchronous = _i != 0;
 	follow(&duo);
 	wait_streaming(&duo);
 	writes(&duo, 200, MS_NS);
 	check_equal(&duo);
-	if (_i == 2)
+	if (_i != 0)
 		ck_assert_uint_gt(counted(CTR_REPL_SAVED_BYTES),
 				  counted(CTR_REPL_RECORD_BYTES) / 2);
 	else
@@ -271,8 +270,7 @@ Suite *make_suite(SRunner *runner)
 	suite_add_tcase(suite, codec);
 	tcase_set_timeout(use, 120);
 	tcase_add_loop_test(use, a_link_gets_the_faster_of_both_ways, 0, 4);
-	tcase_add_loop_test(use, only_an_asynchronous_replica_of_this_version_gets_compressed_data,
-			    0, 3);
+	tcase_add_loop_test(use, only_an_asynchronous_replica_gets_compressed_data, 0, 2);
 	tcase_add_test(use, a_bandwidth_limit_counts_the_bytes_on_the_link);
 	tcase_add_test(use, a_repeated_link_message_needs_a_filled_slot);
 	suite_add_tcase(suite, use);

@@ -48,7 +48,7 @@ void site_open_repl(struct duo *d, struct site *s)
 			      .peer_count = 1,
 			      .wake = &s->op,
 			      .mutant = d->setup.repl_mutant,
-			      .features_off = s->id == 1 ? d->setup.a_features_off : d->setup.b_features_off};
+			      .test.full_copies = d->setup.full_copies};
 
 	snprintf(o.name, sizeof(o.name), "%s", s->id == 1 ? "a" : "b");
 	snprintf(o.listen, sizeof(o.listen), "%s:7000", s->id == 1 ? "a" : "b");

@@ -13,7 +13,7 @@
 
 struct duo_setup {
 	uint32_t repl_mutant, store_mutant; /* of both sites */
-	uint64_t a_features_off, b_features_off;
+	bool full_copies;
 	uint64_t extra_bytes;  /* of the volume beyond BLOCKS, which the model does not cover */
 	uint64_t b_disk_bytes; /* 0: as a's */
 };

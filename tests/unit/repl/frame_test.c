@@ -143,7 +143,7 @@ START_TEST(questions_and_answers_of_a_comparison_are_read_as_written)
 		t.crcs[i] = i * 77;
 	}
 	used = frame_compare_told_encode(bytes, &t);
-	ck_assert_uint_eq(used, 2132); /* the most that a site without REPL_FEATURE_RESERVE reads */
+	ck_assert_uint_eq(used, 2132); /* without reserved blocks */
 	ck_assert_int_eq(frame_compare_told_decode(bytes, used, &u), 0);
 	ck_assert_int_eq(frame_compare_told_decode(bytes, used + 1, &u), -ERR_PROTOCOL);
 	t.reserved[7] = 5;

@@ -217,7 +217,7 @@ START_TEST(a_session_has_the_highest_common_level)
 	ck_assert_int_eq(frame_hello_decode(f->head, f->h.head_bytes, &answer), 0);
 	ck_assert_uint_eq(answer.version_min, cases[_i].level);
 	ck_assert_uint_eq(answer.version_max, cases[_i].level);
-	ck_assert_uint_eq(answer.features | 1, REPL_FEATURES_0_8);
+	ck_assert_uint_eq(answer.features, REPL_FEATURES_0_8);
 	ck_assert_uint_eq(raw_status(&r).level.v, cases[_i].level);
 	ck_assert(level_at_least(raw_status(&r).level, 2) == (cases[_i].level == 2));
 	raw_close(&r);

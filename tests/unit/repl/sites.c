@@ -41,7 +41,7 @@ static void site_open(struct pair *p, struct site *s, struct env *env, uint32_t 
 	struct repl_peer_opts peer = {.site = 3 - id};
 	struct repl_opts o = {.site = id, .incarnation = 7, .drop_ms = 600, .groups_max = 8};
 
-	o.features_off = REPL_FEATURE_COMPARE; /* the fake store has no trees */
+	o.test.full_copies = true; /* the fake store has no trees */
 	s->f = p->f;
 	s->env = env;
 	s->id = id;
