@@ -3,7 +3,7 @@
  * Space accounting and the admission of writes.
  *
  * A write cannot fail once it is in the journal, so the store decides beforehand whether it will be
- * able to destage it.  Writes that need no new space are always admitted.
+ * able to destage it.  Writes and trims that need no new space are always admitted.
  */
 #ifndef TS_STORE_ADMISSION_H
 #define TS_STORE_ADMISSION_H

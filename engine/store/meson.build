@@ -8,7 +8,7 @@ store_sources = files(
   'journal/journal_recover.c', 'journal/journal_rules.c', 'journal/journal_salvage.c', 'journal/journal_segment.c', 'journal/journal_write.c',
   'journal/journal_memory.c', 'journal/record.c', 'journal/write_cache.c',
   'map/map.c', 'map/map_addresses.c', 'map/map_cache.c', 'map/map_leaf.c', 'map/map_page.c',
-  'map/map_share.c',
+  'map/map_share.c', 'map/map_trim.c',
   'super/superblock.c',
   'state/beside.c', 'state/crowding.c',
   'state/dormant.c', 'state/replica_list.c', 'state/replica_read_job.c', 'state/replica_store.c', 'state/requests.c',

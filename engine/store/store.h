@@ -110,6 +110,8 @@ enum store_mutant {
 	STORE_MUTANT_AHEAD_SHARED,     /* a deletion reads ahead into pages that other maps share */
 	STORE_MUTANT_STEAL_UNGATED,    /* inner pages are written out while imports change their leaves */
 	STORE_MUTANT_GROWTH_UNGATED,   /* an import adds a level to a map that is being captured */
+	STORE_MUTANT_TRIM_UNCHARGED,   /* a trim is admitted without the pages that it copies */
+	STORE_MUTANT_TRIM_MARKED,      /* a trim during a copy leaves a map page for each 2 MiB */
 };
 
 /*

@@ -227,6 +227,7 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	struct io_piece pieces[IO_EXTENTS_MAX];
 	struct record_extent extents[IO_EXTENTS_MAX];
 	struct admit_request q = {.extents = extents, .extent_count = io_pieces(io, pieces)};
+	enum admit_result result;
 
 	for (uint32_t i = 0; i < q.extent_count; i++)
 		extents[i] = (struct record_extent){.volume = s->v->slot,
@@ -240,8 +241,13 @@ enum room_state room_admit(struct group *g, struct volume_io *io, bool behind, b
 	q.quota_bytes = room_quota_bytes(r);
 	q.since = s->admit_since;
 	q.split = split;
+	behind &= io->kind != VOLUME_TRIM;
 	q.limit_bytes = behind ? 0 : peer != NULL ? peer_space_credit(peer) : UINT64_MAX;
-	switch (replica_admit(r, &q)) {
+	result = replica_admit(r, &q);
+	if (io->kind == VOLUME_TRIM &&
+	    (result == ADMIT_FULL || (result == ADMIT_LIMIT && q.cost_bytes > peer->writable_bytes)))
+		return ROOM_FULL; /* nothing is purged for a trim, and it does not wait */
+	switch (result) {
 	case ADMIT_OK:
 		if (peer != NULL)
 			charge_peers(g, q.cost_bytes);

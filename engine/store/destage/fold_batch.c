@@ -686,15 +686,35 @@ static void leaf_release(struct batch_leaf *l)
 	l->leaf = NULL;
 }
 
+/* Trims and zeroes can leave a leaf as it is.  A shared one is then not copied. */
+static bool leaf_stays_shared(const struct fold_batch *b, const struct batch_leaf *l)
+{
+	if (l->has_data || b->staging || leaf_is_private(l->leaf))
+		return false;
+	for (uint32_t k = 0; k < LEAF_BLOCKS; k++) {
+		if (l->wins[k] == 0)
+			continue;
+		if (b->items[l->wins[k] - 1].kind == INDEX_DISCARD
+			    ? leaf_block_is_set(l->leaf, k)
+			    : leaf_place(l->leaf, k).kind == PLACE_HOME ||
+				      (l->reserves && !leaf_block_is_reserved(l->leaf, k)))
+			return false;
+	}
+	return true;
+}
+
 /* Places for everything, some leaves at a time: 1: go on in the next turn; or an error: nothing is taken. */
 static int plan(struct fold_batch *b)
 {
 	for (uint32_t i = 0; b->leaf_at < b->leaf_count; i++, b->leaf_at++) {
+		struct batch_leaf *l = &b->leaves[b->leaf_at];
 		int rc = 0;
 
 		if (i == LEAVES_PER_STEP)
 			return breathe(b);
-		if (b->leaves[b->leaf_at].leaf != NULL)
+		if (l->leaf != NULL && leaf_stays_shared(b, l))
+			leaf_release(l);
+		if (l->leaf != NULL)
 			rc = plan_leaf(b, b->leaf_at, &b->block_at);
 		if (rc < 0) {
 			plan_give(b);

@@ -681,13 +681,13 @@ void index_visit_leaves(const struct index *x, uint32_t volume, index_leaf_fn *v
 	}
 }
 
-void index_visit_data(const struct index *x, index_block_fn *visit, void *ctx)
+void index_visit_blocks(const struct index *x, index_block_fn *visit, void *ctx)
 {
 	struct index_item item;
 
 	for (uint32_t i = x->oldest; i != NIL; i = x->entries[i].newer) {
 		item_take(&x->entries[i], &item);
-		if (item.kind == INDEX_DATA)
+		if (item.grain != GRAIN_LEAF)
 			visit(ctx, item.volume, item.block);
 	}
 }

@@ -63,9 +63,9 @@ bool index_has_below(const struct index *x, uint32_t volume, uint64_t block, str
 typedef void index_leaf_fn(void *ctx, uint64_t leaf_no);
 /* Call `visit` with the leaf number of every data block of the volume.  Scans the whole index. */
 void index_visit_leaves(const struct index *x, uint32_t volume, index_leaf_fn *visit, void *ctx);
-/* Every block that has data, of all volumes. */
+/* The first block of every entry that covers only part of a leaf, of all volumes. */
 typedef void index_block_fn(void *ctx, uint32_t volume, uint64_t block);
-void index_visit_data(const struct index *x, index_block_fn *visit, void *ctx);
+void index_visit_blocks(const struct index *x, index_block_fn *visit, void *ctx);
 uint32_t index_count(const struct index *x);
 uint32_t index_max(const struct index *x);
 

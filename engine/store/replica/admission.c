@@ -7,12 +7,17 @@
  * we look each block up: it is free of charge if the volume alone holds it, or if an earlier write
  * has paid for it.  That is why a full store still accepts overwrites.
  *
+ * A trim takes no blocks, but it copies the shared map pages that it changes, and is charged for them.
+ * It may use a little of the margin, so that a full store can still trim next to a snapshot's blocks.
+ *
  * A write that does not fit waits while destaging can change the answer, and is refused otherwise.
  */
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/map/map_edit.h"
+#include "engine/store/map/map_trim.h"
 #include "engine/store/replica/charges.h"
 #include "engine/store/replica/journal_pool.h"
 #include "engine/store/replica/page_charge.h"
@@ -25,6 +30,7 @@
 #define GIVE_NS_MAX (5 * SEC_NS)     /* a reader may hold what was given up for longer */
 #define PLENTY_PART 8u		     /* of the free space can be charged without looking */
 #define GRACE_PART 4u		     /* of the margin is for all volumes, and of that for each */
+#define TRIM_PART 8u		     /* of the margin is for the pages of trims */
 #define LEAVES_LOADED_MAX 64u	     /* for one extent; others are assumed to need space */
 #define URGENT_NS (200 * MS_NS)	     /* destaging hurries for this long after a write waited */
 #define FREEING_WAIT_NS (2 * SEC_NS) /* for trims and deletions to take effect */
@@ -34,10 +40,11 @@ struct cost {
 	struct charge charge;
 	/* Paid for by a write that this one replaces, whose charge is settled before ours. */
 	struct charge prepaid;
-	uint64_t covered; /* of charge.blocks: by a reservation */
-	uint64_t infill;  /* of charge.blocks: holes in entries that have other blocks */
-	bool zeroes;	  /* it reserves blocks instead of allocating them */
-	bool unsure;	  /* it may be lower when a leaf is loaded or a record is destaged */
+	uint64_t covered;    /* of charge.blocks: by a reservation */
+	uint64_t infill;     /* of charge.blocks: holes in entries that have other blocks */
+	uint64_t trim_pages; /* of charge.pages: for trims of thin volumes */
+	bool zeroes;	     /* it reserves blocks instead of allocating them */
+	bool unsure;	     /* it may be lower when a leaf is loaded or a record is destaged */
 	struct record_extent missing; /* the first block whose leaf is not cached, if count is 1 */
 };
 
@@ -76,7 +83,7 @@ void ledger_recovered(struct replica *r)
 	struct recovered_pages pages = {r};
 
 	r->ledger.reshaped = r->ledger.trimmed = tail;
-	index_visit_data(r->index, charge_recovered, &pages);
+	index_visit_blocks(r->index, charge_recovered, &pages);
 	ledger_charge(r, (struct lsn){tail.v - 1}, &(struct charge){blocks, pages.count, blocks},
 		      NULL);
 }
@@ -191,31 +198,65 @@ static void extent_discount(struct replica *r, const struct record_extent *x, st
 	}
 }
 
+static struct cost trim_cost(struct replica *r, const struct record_extent *x, bool exact)
+{
+	const struct map *m = replica_map(r, x->volume);
+	struct cost c = {0};
+	uint64_t missing;
+
+	if (SEEDED_BUG(r->s->opts.mutant, STORE_MUTANT_TRIM_UNCHARGED))
+		return c;
+	if (exact && m != NULL && !r->staging) {
+		if (map_trim_pages(m, x->block, x->block + x->count, &c.charge.pages, &missing) ==
+		    0)
+			return c;
+		c.missing =
+			(struct record_extent){.volume = x->volume, .block = missing, .count = 1};
+		c.unsure = true;
+	}
+	c.charge.pages = page_charge_trim(r, x);
+	return c;
+}
+
+static struct cost write_cost(struct replica *r, const struct record_extent *x, bool exact)
+{
+	struct cost c = {.charge = {.blocks = x->count, .growth = x->count}};
+	struct map *m = replica_map(r, x->volume);
+
+	if (exact && m != NULL)
+		extent_discount(r, x, m, &c);
+	if (c.charge.blocks > 0)
+		c.charge.pages = page_charge(r, x, false);
+	else if (c.prepaid.blocks > 0)
+		c.prepaid.pages = page_charge(r, x, false);
+	c.zeroes = x->kind == EXTENT_ZERO;
+	return c;
+}
+
 static struct cost cost_of(struct replica *r, const struct admit_request *q, bool exact,
 			   struct slice_charge ret_slices[INDEX_SLICES])
 {
 	struct cost sum = {.unsure = !maps_are_current(r)};
 
+	exact &= maps_are_current(r);
 	memset(ret_slices, 0, INDEX_SLICES * sizeof(*ret_slices));
 	for (uint32_t i = 0; i < q->extent_count; i++) {
 		const struct record_extent *x = &q->extents[i];
-		struct cost c = {.charge = {.blocks = x->count, .growth = x->count}};
-		struct map *m = replica_map(r, x->volume);
-		bool thick = m != NULL && r->volumes[x->volume].v.options.reserve;
+		bool trims = x->kind == EXTENT_DISCARD;
+		struct cost c = trims ? trim_cost(r, x, exact) : write_cost(r, x, exact);
+		bool thick = replica_map(r, x->volume) != NULL &&
+			     r->volumes[x->volume].v.options.reserve;
 
-		if (x->kind == EXTENT_DISCARD)
-			continue;
-		if (exact && m != NULL && maps_are_current(r))
-			extent_discount(r, x, m, &c);
-		c.charge.pages = c.charge.blocks > 0 ? page_charge(r, x, false) : 0;
 		if (thick)
 			c.charge.growth = c.prepaid.growth = 0;
+		else if (trims)
+			sum.trim_pages += c.charge.pages;
 		charge_add(&sum.charge, &c.charge);
 		charge_add(&sum.prepaid, &c.prepaid);
 		charge_add(&c.prepaid, &c.charge);
 		ledger_attribute(r, x, &c.prepaid, ret_slices);
 		sum.covered += thick ? c.charge.blocks : c.covered;
-		sum.zeroes |= x->kind == EXTENT_ZERO;
+		sum.zeroes |= c.zeroes;
 		sum.infill += c.infill;
 		sum.unsure |= c.unsure;
 		sum.missing = sum.missing.count != 0 ? sum.missing : c.missing;
@@ -228,7 +269,7 @@ static struct cost cost_of(struct replica *r, const struct admit_request *q, boo
 static uint64_t unreserved_bytes(const struct cost *c)
 {
 	return c->covered == c->charge.blocks
-		       ? 0
+		       ? charge_bytes(0, c->trim_pages)
 		       : charge_bytes(c->charge.blocks - c->covered, c->charge.pages);
 }
 
@@ -237,7 +278,7 @@ static bool fits_eventually(const struct store *s, const struct cost *c, bool fo
 			    uint64_t pending)
 {
 	if (unreserved_bytes(c) == 0) /* a reservation holds even if metadata has eaten into it */
-		return pending + c->charge.blocks * BLOCK_BYTES <= usage_room_bytes(s, true);
+		return pending + c->charge.blocks * BLOCK_BYTES <= usage_reserved_room_bytes(s);
 	return pending + unreserved_bytes(c) <=
 	       sub_or_zero(usage_room_bytes(s, follower), s->ledger.reserved_bytes);
 }
@@ -248,10 +289,19 @@ static bool fits_now(const struct store *s, const struct cost *c, bool follower,
 	uint64_t own = charge_bytes(c->charge.blocks, c->charge.pages);
 	uint64_t all = (store_admitted_bytes(s) + own) * factor;
 
-	return c->charge.blocks == 0 ||
+	return own == 0 ||
 	       (fits_eventually(s, c, follower, all - own) &&
 		(c->zeroes || all <= space_free_bytes(s->space)) &&
 		(s->ledger.pages + c->charge.pages) * factor <= space_spare_pages(s->space));
+}
+
+/* Is it a trim that fits into its part of the margin, which lies before the part for holes? */
+static bool trim_fits(const struct store *s, const struct cost *c, uint64_t pending)
+{
+	uint64_t margin = usage_margin_bytes(s);
+
+	return c->charge.blocks == 0 &&
+	       fits_eventually(s, c, true, pending + margin / 2 - margin / TRIM_PART);
 }
 
 /*
@@ -263,6 +313,8 @@ static bool grace_take(struct replica *r, const struct admit_request *q, const s
 	struct map *m = replica_map(r, q->extents[0].volume);
 	uint64_t pool = usage_margin_bytes(r->s) / GRACE_PART, pending = store_admitted_bytes(r->s);
 
+	if (c->charge.blocks == 0)
+		return trim_fits(r->s, c, pending) && fits_now(r->s, c, true, 1);
 	if (m == NULL || c->infill < c->charge.blocks || fits_eventually(r->s, c, false, 0) ||
 	    (m->grace_blocks + c->charge.blocks) * BLOCK_BYTES > pool / GRACE_PART ||
 	    !fits_eventually(r->s, c, true, pending + pool) || !fits_now(r->s, c, true, 1))
@@ -315,12 +367,12 @@ static enum admit_result wait_for_space(struct replica *r, const struct admit_re
 {
 	struct store *s = r->s;
 	uint64_t bytes = charge_bytes(c->charge.blocks, c->charge.pages);
-	bool fits = fits_eventually(s, c, follower, 0);
+	bool fits = fits_eventually(s, c, follower, 0) || trim_fits(s, c, 0);
 
 	if (fits && !c->unsure && bytes > space_free_bytes(s->space))
 		journal_pool_reclaim(s);
 	return wait_or(ADMIT_FULL, r, q, fits || c->unsure || (!c->zeroes && store_history_give(s)),
-		       store_is_freeing(s));
+		       (follower || c->charge.blocks > 0) && store_is_freeing(s));
 }
 
 static bool has_data(const struct admit_request *q)
@@ -331,11 +383,17 @@ static bool has_data(const struct admit_request *q)
 	return false;
 }
 
+/* A record without extents, such as a deletion, always gets into the journal. */
+static bool must_stop(const struct replica *r, const struct admit_request *q)
+{
+	return q->extent_count > 0 && replica_must_stop_writing(r, has_data(q));
+}
+
 /* Does the write fit? */
 static enum admit_result judge(struct replica *r, struct admit_request *q, const struct cost *c,
 			       uint64_t quota, bool follower)
 {
-	if (replica_must_stop_writing(r) && has_data(q))
+	if (must_stop(r, q))
 		return wait_or(ADMIT_FULL, r, q, replica_destage_stall(r) == DESTAGE_RUNNING,
 			       false);
 	if (c->charge.growth > 0 && r->ledger.growth + c->charge.growth > quota)
@@ -360,8 +418,7 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 	journal_set_follower(r->journal, follower);
 	plenty = fits_now(r->s, &c, follower, PLENTY_PART) &&
 		 r->ledger.growth + c.charge.growth <= quota / PLENTY_PART &&
-		 unreserved_bytes(&c) <= q->limit_bytes / PLENTY_PART &&
-		 !replica_must_stop_writing(r);
+		 unreserved_bytes(&c) <= q->limit_bytes / PLENTY_PART && !must_stop(r, q);
 	if (!plenty)
 		c = cost_of(r, q, true, slices);
 	q->cost_bytes = unreserved_bytes(&c);
@@ -373,7 +430,7 @@ static enum admit_result admit(struct replica *r, struct admit_request *q, bool 
 	for (uint32_t i = 0; i < q->extent_count; i++) {
 		if (q->extents[i].kind == EXTENT_DISCARD)
 			r->ledger.trimmed.v = tail.v + 1;
-		else if (c.charge.pages > 0)
+		else if (c.charge.blocks > 0)
 			(void)page_charge(r, &q->extents[i], true);
 	}
 	charge_add(&c.charge, &c.prepaid);
@@ -393,15 +450,19 @@ enum admit_result replica_admit_record(struct replica *r, const struct record *r
 				       struct mono_ns since)
 {
 	struct record_extent extents[RECORD_EXTENTS_MAX];
-	struct admit_request q = {.extents = extents, .limit_bytes = UINT64_MAX, .since = since};
+	struct admit_request q = {.extents = extents,
+				  .extent_count = rec->view.extent_count,
+				  .limit_bytes = UINT64_MAX,
+				  .since = since};
 	enum admit_result result;
 
 	if (r->ledger.admitted_chain == rec->view.chain)
 		return ADMIT_OK;
 	for (uint32_t i = 0; i < rec->view.extent_count; i++) {
-		extents[q.extent_count] = record_extent_at(rec->head->data, &rec->view, i);
-		/* A reservation that does not fit here is no reason to stop replicating. */
-		q.extent_count += extents[q.extent_count].kind != EXTENT_ZERO;
+		extents[i] = record_extent_at(rec->head->data, &rec->view, i);
+		/* A reservation that does not fit here is left out, and then only a trim remains. */
+		if (extents[i].kind == EXTENT_ZERO)
+			extents[i].kind = EXTENT_DISCARD;
 	}
 	result = admit(r, &q, true);
 	if (result == ADMIT_OK)

@@ -49,7 +49,7 @@ static void entry_add(struct ledger_entry *e, struct lsn lsn, const struct charg
 	e->lsn = lsn;
 	charge_add(&e->charge, c);
 	for (uint32_t i = 0; slices != NULL && i < INDEX_SLICES; i++)
-		if (slices[i].blocks != 0 || slices[i].growth != 0)
+		if (slices[i].blocks != 0 || slices[i].pages != 0 || slices[i].growth != 0)
 			slice_add(&e->slices[i], charge_of(slices[i]));
 }
 
@@ -84,7 +84,7 @@ void ledger_charge(struct replica *r, struct lsn lsn, const struct charge *c,
 {
 	struct replica_ledger *l = &r->ledger;
 
-	if (c->blocks == 0 && c->growth == 0)
+	if (c->blocks == 0 && c->pages == 0 && c->growth == 0)
 		return;
 	/* Destaging advances to the commit LSN of a checkpoint, so entries follow checkpoints. */
 	if (l->count == 0 || l->checkpoint != checkpoint_capture_seq(&r->s->progress)) {

@@ -406,7 +406,7 @@ static int begin(struct replica_import *im)
 	    (!leaf_is_private(j->leaf) || (cpage_leaf(&j->leaf->page)->flags & LEAF_BY_BLOCK) == 0))
 		return 1;
 	if (changes)
-		rc = leaf_own(j->leaf); /* I4 */
+		rc = usage_import_leaf_own(im->r, j->leaf); /* I4 */
 	for (uint32_t i = 0; i < LEAF_CHUNKS && rc == 0; i++) {
 		struct leaf_plan *plan = &j->plans[i];
 

@@ -251,7 +251,7 @@ static int blocks_apply(struct import_share *sh)
 		if (has_bit(sh->matching, i))
 			entries[block_in_leaf(sh, i) / CHUNK_BLOCKS] |=
 				(uint16_t)(1u << block_in_leaf(sh, i) % CHUNK_BLOCKS);
-	rc = leaf_own(sh->own);
+	rc = usage_import_leaf_own(r, sh->own);
 	for (uint32_t e = 0; e < LEAF_CHUNKS; e++)
 		if (entries[e] != 0 &&
 		    (rc < 0 || leaf_share_blocks(sh->own, sh->theirs, e, entries[e], r->fold) < 0))

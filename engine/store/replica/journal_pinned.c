@@ -3,10 +3,10 @@
  * Journal segments that cannot be recovered.
  *
  * A replica whose primary has gone keeps its uncommitted records, and so their segments, until it
- * learns their fate.  That can take days.  Such segments are pinned: no destaging frees them.  If they
- * counted against the limit of all journals, a few idle replicas could stop the writes of every other
- * group in a nearly full store.  During a shortage we therefore raise the floor of the journals above
- * them, at the expense of the writable space.
+ * learns their fate.  That can take days.  Such segments are pinned: no destaging frees them.  So are
+ * those of a replica whose destaging fails.  If they counted against the limit of all journals, a few
+ * replicas could stop the writes of every other group in a nearly full store.  During a shortage we
+ * therefore raise the floor of the journals above them, at the expense of the writable space.
  */
 #include "engine/port/clock.h"
 #include "engine/store/replica/journal_pool.h"
@@ -22,7 +22,7 @@ static uint32_t pinned_segments(const struct replica *r, uint64_t now)
 	bool pinned = r->commit.v < journal_tail(r->journal).v &&
 		      now >= r->commit_time.v + PINNED_AFTER_NS;
 
-	return pinned ? journal_full_segments(r->journal) : 0;
+	return pinned || replica_destaging_fails(r) ? journal_full_segments(r->journal) : 0;
 }
 
 void journal_pinned_poll(struct store *s, bool shortage)

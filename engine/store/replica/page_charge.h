@@ -10,6 +10,8 @@
 bool maps_are_current(const struct replica *r);
 /* The pages that an extent can need, unless an earlier write has paid.  `pay`: this one now has. */
 uint64_t page_charge(struct replica *r, const struct record_extent *x, bool pay);
+/* The most pages that a trim can add. */
+uint64_t page_charge_trim(struct replica *r, const struct record_extent *x);
 /* Destaging has changed this leaf, which is private. */
 void page_charge_note_leaf(struct replica *r, const struct leaf *l);
 

@@ -77,7 +77,7 @@ static uint64_t rewrite_pages(const struct space *sp)
 
 /*
  * The places that metadata wants besides those of its overflow pages.  That includes second copies,
- * and headroom that lets a full store trim blocks that it shares with snapshots.
+ * and headroom for the shared leaves that a large trim copies before it drops them.
  */
 static uint64_t meta_pages(const struct space *sp)
 {

@@ -7,7 +7,7 @@
  * time, so that a process that was suspended does not report a stall when it resumes.
  *
  * A replica that cannot be destaged must not take the other groups with it.  It gets no more journal
- * beyond a quarter of the share, and what it holds does not count when other writers are paced.
+ * beyond a quarter of the share, or half for trims, and what it holds does not count when other writers are paced.
  */
 #include "engine/store/state/destage_watch.h"
 
@@ -20,6 +20,7 @@
 #define FAILING_CHECKS 5U
 #define SILENT_CHECKS 30U
 #define JOURNAL_PART 4U
+#define TRIM_JOURNAL_PART 2U /* a trim can replace the write that cannot be destaged */
 
 const char *destage_stall_text(enum destage_stall stall)
 {
@@ -129,9 +130,19 @@ enum destage_stall replica_destage_stall(const struct replica *r)
 	return r->entry != NULL ? r->entry->watch.stall : DESTAGE_RUNNING;
 }
 
-bool replica_must_stop_writing(const struct replica *r)
+bool replica_destaging_fails(const struct replica *r)
 {
-	return r->entry != NULL && is_failing(r->entry) &&
+	return r->entry != NULL && is_failing(r->entry);
+}
+
+bool replica_must_stop_writing(const struct replica *r, bool has_data)
+{
+	const struct space *sp = r->s->space;
+
+	/* Only recovery can charge more pages than there are; no attempt has failed by then. */
+	return r->entry != NULL &&
+	       (is_failing(r->entry) || r->s->ledger.pages > space_spare_pages(sp)) &&
 	       journal_tail(r->journal).v - r->entry->folded.v >
-		       space_journal_share_bytes(r->s->space) / JOURNAL_PART;
+		       space_journal_share_bytes(sp) /
+			       (has_data ? JOURNAL_PART : TRIM_JOURNAL_PART);
 }

@@ -21,7 +21,9 @@ struct destage_watch {
 	uint64_t failing_bytes;		  /* of journal, held by replicas that cannot be destaged */
 };
 
-/* The last attempt to destage the replica failed, and it holds all the journal that it may. */
-bool replica_must_stop_writing(const struct replica *r);
+/* The replica's destaging fails, or may lack map pages, and it holds all the journal that it may. */
+bool replica_must_stop_writing(const struct replica *r, bool has_data);
+/* Its destaging has failed, so the segments of its journal will not be freed for now. */
+bool replica_destaging_fails(const struct replica *r);
 
 #endif

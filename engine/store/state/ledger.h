@@ -59,6 +59,10 @@ uint64_t usage_margin_bytes(const struct store *s);
 uint64_t usage_less_metadata(uint64_t free_bytes); /* the part of it that data can take */
 /* The space for new data, before reservations are subtracted. */
 uint64_t usage_room_bytes(const struct store *s, bool follower);
+uint64_t usage_reserved_room_bytes(const struct store *s); /* for writes to reserved space */
+/* leaf_own for an import.  -ERR_FULL also if its pages would take space that is promised to others. */
+struct leaf;
+MUST_CHECK int usage_import_leaf_own(const struct replica *staging, struct leaf *l);
 
 /* Only the live, unshared, reserved and provisioned bytes are complete. */
 struct replica_usage replicas_usage(const struct store *s);

@@ -5,10 +5,13 @@
  * A reservation is a number, not an allocation.  A thick volume reserves its size less the blocks
  * that it can overwrite in place; a thin volume reserves the blocks that were zeroed with NO_HOLE.
  * Writable space is what remains after all reservations and a margin.  Followers can use half of
- * the margin, so that a secondary accepts whatever a primary with an equal store has accepted.
+ * the margin, so that a secondary accepts whatever a primary with an equal store has accepted.  The
+ * map pages of a resync can use three quarters, and writes to reserved space seven eighths.
  */
+#include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/store/headroom.h"
+#include "engine/store/map/map_edit.h"
 #include "engine/store/state/ledger.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
@@ -106,14 +109,24 @@ uint64_t usage_less_metadata(uint64_t free_bytes)
 	return free_bytes - free_bytes / METADATA_PART;
 }
 
-uint64_t usage_room_bytes(const struct store *s, bool follower)
+static uint64_t room_bytes(const struct store *s, uint32_t margin_shift)
 {
 	uint64_t room =
-		sub_or_zero(space_capacity_bytes(s->space), usage_margin_bytes(s) >> follower);
+		sub_or_zero(space_capacity_bytes(s->space), usage_margin_bytes(s) >> margin_shift);
 
-	if (space_spare_pages(s->space) < SPARE_PAGES_MIN >> follower)
+	if (space_spare_pages(s->space) < SPARE_PAGES_MIN >> margin_shift)
 		return 0;
 	return usage_less_metadata(room) / BLOCK_BYTES * BLOCK_BYTES;
+}
+
+uint64_t usage_room_bytes(const struct store *s, bool follower)
+{
+	return room_bytes(s, follower);
+}
+
+uint64_t usage_reserved_room_bytes(const struct store *s)
+{
+	return room_bytes(s, 3);
 }
 
 uint64_t store_writable_bytes(const struct store *s)
@@ -121,15 +134,33 @@ uint64_t store_writable_bytes(const struct store *s)
 	return sub_or_zero(usage_room_bytes(s, false), s->ledger.reserved_bytes);
 }
 
-uint64_t store_import_bytes(struct store *s, const struct uuid *group)
+/* A copy will take over the reservations of its own group. */
+static uint64_t reserved_for_others_bytes(struct store *s, const struct uuid *group)
 {
 	const struct replica *visible = replica_find(s, group);
 	struct replica_usage own = {0};
 
 	if (visible != NULL && s->ledger.reserved_bytes != 0)
-		replica_usage(visible, &own); /* the copy will take over this reservation */
-	return sub_or_zero(usage_room_bytes(s, true),
-			   sub_or_zero(s->ledger.reserved_bytes, own.reserved_bytes));
+		replica_usage(visible, &own);
+	return sub_or_zero(s->ledger.reserved_bytes, own.reserved_bytes);
+}
+
+uint64_t store_import_bytes(struct store *s, const struct uuid *group)
+{
+	return sub_or_zero(usage_room_bytes(s, true), reserved_for_others_bytes(s, group));
+}
+
+/* Pages may go further than data, because a full replica rejoins by importing holes. */
+int usage_import_leaf_own(const struct replica *staging, struct leaf *l)
+{
+	struct store *s = staging->s;
+	bool has_page = l->page.address != DISK_NONE || l->page.promised;
+
+	if ((!has_page || !leaf_is_private(l)) &&
+	    (space_spare_pages(s->space) < s->ledger.pages + SPARE_PAGES_MIN ||
+	     room_bytes(s, 2) < reserved_for_others_bytes(s, &staging->group)))
+		return -ERR_FULL;
+	return leaf_own(l);
 }
 
 uint64_t store_provision_limit(const struct store *s)
