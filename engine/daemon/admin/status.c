@@ -484,7 +484,7 @@ static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__
 	return true;
 }
 
-/* The text output shows warnings, and nothing else in it would reveal these causes. */
+/* The text output shows warnings, and nothing else in it may reveal these causes. */
 static void warn_of_readiness(struct arena *a, Adm__StatusReply *m, const struct diagnosis *d)
 {
 	char text[2 * FINDING_TEXT_BYTES + 2];
@@ -492,7 +492,7 @@ static void warn_of_readiness(struct arena *a, Adm__StatusReply *m, const struct
 	for (const struct finding *f = d->findings; f < d->findings + d->count; f++) {
 		if (m->n_warnings >= WARNINGS_MAX ||
 		    (f->cause != CAUSE_QUORUM_DISK_FAULT && f->cause != CAUSE_QUORUM_WEAK_ZONE &&
-		     f->cause != CAUSE_MEMBER_RESTART_AT_RISK))
+		     f->cause != CAUSE_MEMBER_RESTART_AT_RISK && f->cause != CAUSE_PEER_TOO_OLD))
 			continue;
 		snprintf(text, sizeof(text), "%s; %s", f->text, f->advice);
 		m->warnings[m->n_warnings++] = arena_text(a, text);

@@ -6,6 +6,7 @@
 #include "engine/daemon/admin/shards.h"
 #include "engine/daemon/admin/status.h"
 #include "engine/daemon/admin/store_moves.h"
+#include "engine/quorum/authority/authority.h"
 #include "engine/shard/diagnosis/site.h"
 
 static Adm__Store *store_message(struct arena *a, const struct store_report *r, const char *path,
@@ -63,6 +64,25 @@ static void report_limit(struct diagnosis *d, const Adm__StatusReply *reply, con
 		      &(struct cause_arguments){CAUSE_STORE_LIMITED, .evidence = warning});
 }
 
+static void report_too_old(struct diagnosis *d, const Adm__StatusReply *reply, const char *peer)
+{
+	diagnosis_add(d, &(struct cause_subject){.self = reply->site},
+		      &(struct cause_arguments){CAUSE_PEER_TOO_OLD, .site = peer});
+}
+
+/* Replication refuses sites, and the quorum refuses its members, which include the witness. */
+static void check_releases(const struct admin_server *s, const struct site_set *refused,
+			   const Adm__StatusReply *reply, struct diagnosis *d)
+{
+	const struct authority_status *q = authority_status(s->o.authority);
+
+	for (uint32_t i = 0; i < refused->count; i++)
+		report_too_old(d, reply, admin_site_name(s, refused->ids[i]));
+	for (const struct authority_member *m = q->member; m < q->member + q->member_count; m++)
+		if (m->too_old && !site_set_has(refused, m->id))
+			report_too_old(d, reply, m->name);
+}
+
 static bool add_store(struct arena *a, const struct shard_summary *s, const struct store_report *r,
 		      Adm__StatusReply *reply, struct diagnosis *d)
 {
@@ -102,6 +122,7 @@ bool status_stores(struct arena *a, const struct admin_server *s, Adm__StatusRep
 
 	admin_site_report(s, &r);
 	diagnose_event_loops(m->site, r.counters.longest_step_ns, r.counters.starved_percent, d);
+	check_releases(s, &r.total.too_old, m, d);
 	if (r.total.failed)
 		state = r.healthy_count != 0 ? "degraded" : "failed";
 	m->store = store_message(a, &r.total,

@@ -3,7 +3,7 @@
  * From the quorum's record of a group, and the sites that are connected, to its causes.
  *
  * A primary knows its group best, so its own diagnosis is passed on whenever it has answered.  The rules here
- * cover the rest: a primary that is down, runs an earlier version, or was not asked.
+ * cover the rest: a primary that is down or was not asked.
  */
 #include "engine/shard/diagnosis/cluster.h"
 
@@ -80,8 +80,6 @@ void diagnose_remote_site(const Adm__ClusterSite *site, struct diagnosis *ret)
 		  .site = site->name);
 	REPORT_IF(&x, site->state_code == ADM__SITE_STATE__CODE__NO_SPACE && in_service,
 		  CAUSE_SITE_FULL, .site = site->name);
-	REPORT_IF(&x, site->state_code == ADM__SITE_STATE__CODE__OLDER_VERSION, CAUSE_SITE_OLDER,
-		  .site = site->name);
 	REPORT_IF(&x, site->restart_fault != NULL && site->restart_fault[0] != '\0',
 		  CAUSE_MEMBER_RESTART_AT_RISK, .site = site->name, .detail = site->restart_fault);
 	REPORT_IF(&x, expected, CAUSE_SITE_MAINTENANCE, .site = site->name);

@@ -7,6 +7,7 @@
 
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
+#include "proto/level.h"
 
 #define CAUSE_NAME_BYTES 32U
 #define FINDINGS_MAX 16U

@@ -222,8 +222,8 @@ static void check_links(const struct group_context *x)
 		const char *site = name_of(x, p->site);
 		bool store_down = p == x->primary && x->o->primary_store_down;
 
-		REPORT_IF(x, !p->connected && p->rejected, CAUSE_LINK_REJECTED, .site = site,
-			  .evidence = p->link_error);
+		REPORT_IF(x, !p->connected && p->rejected && !p->too_old, CAUSE_LINK_REJECTED,
+			  .site = site, .evidence = p->link_error);
 		REPORT_IF(x, store_down, CAUSE_PRIMARY_STORE_DOWN, .site = site);
 		REPORT_IF(x, p == x->primary && p->unlisted, CAUSE_PRIMARY_NOT_LISTED,
 			  .site = site);

@@ -490,7 +490,6 @@ static void fill_site(const struct answer *x, const struct plan_site *s, Adm__Cl
 					    [SITE_STATE(UP)] = "up",
 					    [SITE_STATE(DOWN)] = "down",
 					    [SITE_STATE(ASYNC)] = "async",
-					    [SITE_STATE(OLDER_VERSION)] = "older-version",
 					    [SITE_STATE(NO_SPACE)] = "no-space"};
 	static const Adm__ServiceMode__Code modes[SITE_MODES] = {
 		[SITE_MODE_NORMAL] = ADM__SERVICE_MODE__CODE__NORMAL,

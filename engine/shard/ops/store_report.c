@@ -2,9 +2,21 @@
 /* Copies the figures of a store into plain data, which can leave the store's thread and be added up. */
 #include "engine/shard/ops/store_report.h"
 
+#include "engine/shard/state/shard.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/store.h"
+
+static struct site_set too_old_peers(const struct conductor *c)
+{
+	struct repl_peer_status link;
+	struct site_set set = {0};
+
+	for (uint32_t i = 0; c->repl != NULL && i < c->peer_count; i++)
+		if (repl_peer_status(c->repl, c->peers[i].site, &link) == 0 && link.too_old)
+			site_set_add(&set, c->peers[i].site);
+	return set;
+}
 
 void store_report_read(const struct conductor *c, const struct store *store,
 		       struct store_report *ret)
@@ -40,6 +52,7 @@ void store_report_read(const struct conductor *c, const struct store *store,
 		.usage = {u.live_bytes, u.snapshot_bytes, u.journal_bytes, u.metadata_bytes,
 			  u.reserved_bytes, u.writable_bytes, u.provisioned_bytes,
 			  u.provision_limit_bytes},
+		.too_old = too_old_peers(c),
 	};
 	conductor_scrub_status(c, &ret->scrub);
 	if (growth.busy && growth.to > growth.from) {
@@ -60,6 +73,8 @@ void store_report_add(struct store_report *total, const struct store_report *r)
 	}
 	if (r->scrub.last_success_s < total->scrub.last_success_s)
 		total->scrub.last_success_s = r->scrub.last_success_s;
+	for (uint32_t i = 0; i < r->too_old.count; i++)
+		site_set_add(&total->too_old, r->too_old.ids[i]);
 	total->failed |= r->failed;
 	total->full |= r->full;
 	total->disk_is_sick |= r->disk_is_sick;

@@ -22,6 +22,7 @@ struct store_report {
 	const char *snapshot_limit; /* why no snapshot can be created, or NULL */
 	uint64_t grow_done_bytes, grow_total_bytes;
 	struct scrub_status scrub;
+	struct site_set too_old; /* the first peers that are refused for their release */
 };
 
 void store_report_read(const struct conductor *c, const struct store *store,

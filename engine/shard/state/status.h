@@ -74,7 +74,7 @@ struct group_peer_status {
 	bool durable_known;
 	bool connected;
 	bool is_distant, unlisted; /* outside the quorum; not in this site's configuration */
-	bool too_old;		   /* its version cannot replicate this group */
+	bool too_old;		   /* it is rejected for its release */
 	bool rejected;		   /* it runs, but one end has refused the handshake */
 	char link_error[128];	   /* why it is not connected */
 	enum async_fault fault;

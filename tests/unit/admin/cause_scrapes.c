@@ -261,7 +261,8 @@ static void scrape_site(void)
 	facts.store.state = "unavailable";
 	facts.store.problem = "it is missing";
 	scrape();
-	facts.store.unreachable_by_peer = true;
+	facts.store.shadowed = 1;
+	facts.store.shadowed_names = "pg";
 	scrape();
 	rooms.conductor.room_word = "low";
 	scrape();

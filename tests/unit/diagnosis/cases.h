@@ -64,7 +64,7 @@ static const struct group_case groups[] = {
 	{CAUSE_PRIMARY_MOVING, GROUP_IN_SYNC, .g.sickness = {SICKNESS_DISK, SICKNESS_SWITCHING}},
 	{CAUSE_PRIMARY_STAYS, GROUP_IN_SYNC, .g.sickness = {SICKNESS_DISK, SICKNESS_PLAIN_CLIENT}},
 	{CAUSE_LINK_DOWN, GROUP_DEGRADED, VOTER(WEST, "west", .reachable = true, .heard.v = 1)},
-	{CAUSE_PEER_TOO_OLD, GROUP_DEGRADED, .west.too_old = true},
+	{CAUSE_PEER_TOO_OLD, GROUP_DEGRADED, .west.rejected = true, .west.too_old = true},
 	{CAUSE_CHECKING_PROMOTION, GROUP_STARTING, .o.surveying = true},
 	{CAUSE_SWITCHING_OVER, GROUP_SUSPENDED, .o.switching_to = WEST, .g.demoted = true},
 	{CAUSE_DEMOTED_PRIMARY_LOST, GROUP_SUSPENDED, .o.undrained = true, .g.demoted = true,
