@@ -31,6 +31,7 @@ sys = 'system' # third-party headers are not ours to mend
 dep_uring = dependency('liburing', version: '>=2.3', include_type: sys)
 dep_aio = cc.find_library('aio', has_headers: 'libaio.h') # it has no .pc file
 dep_isal = dependency('libisal', include_type: sys)
+dep_mount = dependency('mount', include_type: sys)
 dep_xxhash = dependency('libxxhash', version: '>=0.8.0', include_type: sys)
 dep_zstd = dependency('libzstd', version: '>=1.4.0', include_type: sys)
 dep_protobuf = dependency('libprotobuf-c', include_type: sys)

@@ -24,5 +24,5 @@ csi_exe = executable('twinshore-csi', csi_framing_sources, kube_metrics_sources,
         'topology.c', 'volume.c', 'volume_group.c'),
   c_args: csi_c_args, install: true, install_dir: get_option('sbindir'),
   dependencies: [csi_transport_dep, client_dep, kube_dep, attach_helper_dep, plan_dep, quorum_dep, dep_ssl, dep_yaml, dep_microhttpd,
-                 dependency('blkid', include_type: sys), dependency('mount', include_type: sys),
+                 dependency('blkid', include_type: sys), dep_mount,
                  dependency('libnbd', include_type: sys), crash_log_dep])

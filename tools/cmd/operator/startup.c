@@ -8,6 +8,7 @@
  * A store in a file is created once.  kubelet creates the site's directory on the root filesystem when the
  * disk that should hold it is not mounted, so the knowledge that there was a store comes from the roster.
  */
+#include <libmount.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -37,17 +38,16 @@ bool path_exists(const char *path)
 /* A bind mount shows its path within its own filesystem, which only on the root filesystem is the whole path. */
 int startup_check_disk(const char *host_path)
 {
-	FILE *mounts = fopen("/proc/self/mountinfo", "re");
-	char root[PATH_BYTES], point[PATH_BYTES];
-	bool on_root = false;
+	struct libmnt_table *mounts = mnt_new_table_from_file("/proc/self/mountinfo");
+	const char *root;
+	bool on_root;
 
 	if (mounts == NULL)
 		return FAIL_ERRNO(&failure, "read", "/proc/self/mountinfo");
-	while (fscanf(mounts, "%*s %*s %*s %1023s %1023s%*[^\n]", root, point) == 2)
-		if (equal(point, DATA_DIRECTORY))
-			on_root = strlen(root) >= strlen(host_path) &&
-				  equal(root + strlen(root) - strlen(host_path), host_path);
-	fclose(mounts);
+	root = mnt_fs_get_root(mnt_table_find_target(mounts, DATA_DIRECTORY, MNT_ITER_BACKWARD));
+	on_root = root != NULL && strlen(root) >= strlen(host_path) &&
+		  equal(root + strlen(root) - strlen(host_path), host_path);
+	mnt_unref_table(mounts);
 	if (!on_root)
 		return 0;
 	return fail_hint(

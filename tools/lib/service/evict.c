@@ -16,6 +16,7 @@
 #include "tools/lib/service/evict.h"
 
 #include <fcntl.h>
+#include <libmount.h>
 #include <linux/dm-ioctl.h>
 #include <linux/loop.h>
 #include <signal.h>
@@ -62,65 +63,35 @@ enum round_result { ROUND_DONE, ROUND_PROGRESS, ROUND_FUTILE };
 
 /* --- mounts --- */
 
-/* The next field of a line of mountinfo, in which a space is "\040". */
-static char *next_field(char **line)
-{
-	char *field = *line, *to = field, *from = field;
-
-	for (; *from != '\0' && *from != ' '; from++, to++) {
-		*to = *from;
-		if (*from == '\\' && strspn(from + 1, "01234567") >= 3) {
-			*to = (char)strtol((char[]){from[1], from[2], from[3], '\0'}, NULL, 8);
-			from += 3;
-		}
-	}
-	*line = from + (*from != '\0');
-	*to = '\0';
-	return field;
-}
-
 /* An overlay keeps its directories' filesystem busy, also after their paths have ceased to lead there. */
-static bool has_layer_on(char *options, const struct eviction *e)
+static bool has_layer_on(const char *options, const struct eviction *e)
 {
 	size_t length = strlen(e->mount_point);
+	char *copy = strdup(options != NULL ? options : ""), *rest = copy;
 	struct statx file;
+	bool found = false;
 
-	for (const char *path; (path = strsep(&options, ",=:\n")) != NULL;)
-		if (path[0] == '/' && ((length != 0 && starts_with(path, e->mount_point) &&
-					(path[length] == '/' || path[length] == '\0')) ||
-				       (stat_cached(AT_FDCWD, path, &file) &&
-					device_stack_has_file(&file, &e->stack))))
-			return true;
-	return false;
+	for (const char *path; !found && (path = strsep(&rest, ",=:")) != NULL;)
+		found = path[0] == '/' && ((length != 0 && starts_with(path, e->mount_point) &&
+					    (path[length] == '/' || path[length] == '\0')) ||
+					   (stat_cached(AT_FDCWD, path, &file) &&
+					    device_stack_has_file(&file, &e->stack)));
+	free(copy);
+	return found;
 }
 
 /* Btrfs and FUSE have device numbers of their own, so only the source tells where they are. */
-static void parse_mount(char *line, const struct eviction *e, struct mount_entry *ret)
+static bool is_on_stack(struct libmnt_fs *fs, const struct eviction *e)
 {
-	const struct device_stack *stack = &e->stack;
-	unsigned major_number, minor_number;
+	const char *source = mnt_fs_get_srcpath(fs);
 	struct statx file;
-	char *text;
 
-	ret->id = strtoull(next_field(&line), NULL, 10);
-	ret->parent_id = strtoull(next_field(&line), NULL, 10);
-	major_number = (unsigned)strtoul(next_field(&line), &text, 10);
-	minor_number = (unsigned)strtoul(text + (*text == ':'), NULL, 10);
-	(void)next_field(&line); /* the root */
-	COPY(ret->path, next_field(&line));
-	while (*line != '\0' && strcmp(next_field(&line), "-") != 0)
-		continue;
-	if (strcmp(next_field(&line), "overlay") == 0) {
-		(void)next_field(&line); /* the source */
-		ret->is_affected = has_layer_on(next_field(&line), e);
-		return;
-	}
-	text = next_field(&line);
-	ret->is_affected = major_number != 0
-				   ? device_stack_has(stack, makedev(major_number, minor_number))
-				   : starts_with(text, "/dev/") &&
-					     stat_cached(AT_FDCWD, text, &file) &&
-					     device_stack_has_file(&file, stack);
+	if (mnt_fs_match_fstype(fs, "overlay"))
+		return has_layer_on(mnt_fs_get_fs_options(fs), e);
+	if (major(mnt_fs_get_devno(fs)) != 0)
+		return device_stack_has(&e->stack, mnt_fs_get_devno(fs));
+	return source != NULL && starts_with(source, "/dev/") &&
+	       stat_cached(AT_FDCWD, source, &file) && device_stack_has_file(&file, &e->stack);
 }
 
 static bool is_affected(const struct mount_table *table, uint64_t id)
@@ -135,22 +106,24 @@ static bool is_affected(const struct mount_table *table, uint64_t id)
 static struct mount_table read_mounts(pid_t pid, const struct eviction *e)
 {
 	struct mount_table table = {0};
-	char path[64], *line = NULL;
-	size_t bytes = 0;
-	FILE *file;
+	struct libmnt_iter *iter = mnt_new_iter(MNT_ITER_FORWARD);
+	struct libmnt_table *mounts;
+	struct libmnt_fs *fs;
+	char path[64];
 
 	FORMAT(path, "/proc/%d/mountinfo", pid);
-	file = fopen(path, "re");
-	if (file == NULL)
-		return table;
-	while (getline(&line, &bytes, file) > 0) {
+	mounts = mnt_new_table_from_file(path);
+	while (mnt_table_next_fs(mounts, iter, &fs) == 0) {
 		struct mount_entry *m = APPEND(table.items, table.count);
 
-		parse_mount(line, e, m);
+		m->id = (uint64_t)mnt_fs_get_id(fs);
+		m->parent_id = (uint64_t)mnt_fs_get_parent_id(fs);
+		COPY(m->path, mnt_fs_get_target(fs));
+		m->is_affected = is_on_stack(fs, e);
 		table.affected += m->is_affected;
 	}
-	free(line);
-	fclose(file);
+	mnt_free_iter(iter);
+	mnt_unref_table(mounts);
 	return table;
 }
 

@@ -9,7 +9,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <mntent.h>
+#include <libmount.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/xattr.h>
@@ -35,41 +35,36 @@ struct mount_state {
 	bool refuses_writes; /* by request, or after an error */
 };
 
-static bool has_option(char *options, const char *name)
+static bool has_option(const char *options, const char *name)
 {
-	return hasmntopt(&(struct mntent){.mnt_opts = options}, name) != NULL;
+	return options != NULL && mnt_optstr_get_option(options, name, NULL, NULL) == 0;
 }
 
 /* An error makes the superblock read-only, but not the mount.  False if the table cannot be read. */
 static bool read_mount(const char *path, struct mount_state *ret)
 {
-	FILE *table = fopen("/proc/self/mountinfo", "re");
-	char *line = NULL;
-	size_t bytes = 0;
+	struct libmnt_table *table = mnt_new_table_from_file("/proc/self/mountinfo");
+	struct libmnt_iter *iter = mnt_new_iter(MNT_ITER_FORWARD);
+	struct libmnt_fs *fs;
+	int rc;
 
 	*ret = (struct mount_state){0};
-	if (table == NULL)
-		return false;
-	while (getline(&line, &bytes, table) > 0) {
-		char *rest = line, *options = strrchr(line, ' ');
+	while ((rc = mnt_table_next_fs(table, iter, &fs)) == 0) {
+		const char *target = mnt_fs_get_target(fs), *options = mnt_fs_get_fs_options(fs);
 
-		line[strcspn(line, "\n")] = '\0';
-		for (int field = 0; field < 4; field++)
-			(void)strsep(&rest, " ");
-		if (rest == NULL || !starts_with(rest, path))
+		if (!starts_with(target, path))
 			continue;
-		rest += strlen(path);
-		ret->has_submount |= *rest == '/';
-		if (*rest != ' ')
+		ret->has_submount |= target[strlen(path)] == '/';
+		if (target[strlen(path)] != '\0')
 			continue;
 		ret->is_mounted = true;
-		ret->is_read_only = starts_with(rest, " ro");
+		ret->is_read_only = has_option(mnt_fs_get_vfs_options(fs), "ro");
 		ret->refuses_writes =
-			has_option(options + 1, "ro") || has_option(options + 1, "emergency_ro");
+			has_option(options, "ro") || has_option(options, "emergency_ro");
 	}
-	free(line);
-	fclose(table);
-	return true;
+	mnt_free_iter(iter);
+	mnt_unref_table(table);
+	return rc > 0;
 }
 
 /*

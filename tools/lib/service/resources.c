@@ -15,7 +15,7 @@
  */
 #include "tools/lib/service/resources.h"
 
-#include <mntent.h>
+#include <libmount.h>
 #include <stdarg.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -66,16 +66,12 @@ struct command_line {
 
 const char *mount_source(const char *path, char ret[PATH_BYTES])
 {
-	FILE *table = setmntent("/proc/self/mounts", "re");
-	char text[4 * PATH_BYTES];
-	struct mntent entry;
+	struct libmnt_table *table = mnt_new_table_from_file("/proc/self/mountinfo");
+	const char *source =
+		mnt_fs_get_source(mnt_table_find_target(table, path, MNT_ITER_BACKWARD));
 
-	ret[0] = '\0';
-	while (table != NULL && getmntent_r(table, &entry, text, sizeof(text)) != NULL)
-		if (strcmp(entry.mnt_dir, path) == 0)
-			format_into(ret, PATH_BYTES, "%s", entry.mnt_fsname);
-	if (table != NULL)
-		endmntent(table);
+	format_into(ret, PATH_BYTES, "%s", source != NULL ? source : "");
+	mnt_unref_table(table);
 	return ret;
 }
 
