@@ -2,27 +2,9 @@
 /*
  * The health of a group.
  *
- * The site's diagnosis decides: any warning or error makes the group degraded.  Version 0.4.0 lists no
- * problems, so without one the replicas are examined here.  An asynchronous replica always lags, and is
- * faulty only if it cannot make progress, has no complete copy, or misses the recovery point objective.
+ * The site's diagnosis decides: any warning or error makes the group degraded.
  */
 #include "tools/cmd/csi/health.h"
-
-/* NULL if it has none. */
-static const char *fault_of(const Adm__Peer *peer)
-{
-	if (streq(peer->state, "down") || streq(peer->state, "paused"))
-		return peer->state;
-	if (peer->missing_bytes != 0)
-		return "out of space";
-	if (streq(peer->rpo, "missed"))
-		return "behind its recovery point objective";
-	if (streq(peer->mode, "snapshot"))
-		return peer->shipped_name[0] == '\0' ? "waiting for its first snapshot" : NULL;
-	if (streq(peer->mode, "async") && streq(peer->state, "catching-up"))
-		return NULL;
-	return streq(peer->state, "streaming") ? NULL : peer->state;
-}
 
 enum health health_of(struct call *call, const Adm__Group *status, bool served, char **ret_message)
 {
@@ -41,15 +23,6 @@ enum health health_of(struct call *call, const Adm__Group *status, bool served, 
 	for (size_t i = 0; i < status->n_problems; i++) {
 		*ret_message = call_printf(call, "%s; %s", *ret_message, status->problems[i]->text);
 		whole &= status->problems[i]->severity < ADM__PROBLEM__SEVERITY__WARNING;
-	}
-	for (size_t i = 0; i < status->n_peers && status->n_problems == 0; i++) {
-		const char *fault = fault_of(status->peers[i]);
-
-		if (fault == NULL)
-			continue;
-		*ret_message = call_printf(call, "%s; its replica at %s is %s", *ret_message,
-					   status->peers[i]->site, fault);
-		whole = false;
 	}
 	return whole ? HEALTH_GOOD : HEALTH_DEGRADED;
 }
