@@ -14,49 +14,73 @@
 #include "engine/config/config_table.h"
 #include "engine/config/config_yaml.h"
 
-#define DEPTH_MAX 5U
+#define DEPTH_MAX 32U
+#define NODES_MAX 1000000U /* after the expansion of aliases */
 #define KEY_BYTES 64U
 
-/* NULL for a null, and for what is nested deeper than any key is. */
+struct conversion {
+	yaml_document_t *document;
+	uint32_t nodes;
+	const char *problem;
+};
+
+/* NULL for a null, and after a problem. */
 // NOLINTNEXTLINE(misc-no-recursion): bounded by DEPTH_MAX
-static json_t *convert(yaml_document_t *document, const yaml_node_t *node, uint32_t depth)
+static json_t *convert(struct conversion *c, const yaml_node_t *node, uint32_t depth)
 {
 	struct config_pairs pairs;
 	json_t *result;
 
-	if (node == NULL || depth > DEPTH_MAX || config_yaml_is_null(node))
+	if (depth > DEPTH_MAX || c->nodes++ > NODES_MAX)
+		c->problem = "it is nested too deeply";
+	if (node == NULL || c->problem != NULL)
 		return NULL;
 	if (node->type == YAML_SCALAR_NODE)
-		return json_string((const char *)node->data.scalar.value);
+		return node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
+				       config_yaml_is_null(node)
+			       ? NULL
+			       : json_string((const char *)node->data.scalar.value);
 	if (node->type == YAML_SEQUENCE_NODE) {
 		result = json_array();
 		for (const yaml_node_item_t *id = node->data.sequence.items.start;
 		     id < node->data.sequence.items.top; id++)
-			json_array_append_new(result, convert(document,
-							      yaml_document_get_node(document, *id),
-							      depth + 1));
+			json_array_append_new(
+				result,
+				convert(c, yaml_document_get_node(c->document, *id), depth + 1));
 		return result;
 	}
-	if (config_yaml_pairs(document, node, &pairs) != NULL)
-		return NULL;
+	c->problem = config_yaml_pairs(c->document, node, &pairs);
 	result = json_object();
 	for (uint32_t i = 0; i < pairs.count; i++)
 		if (pairs.keys[i]->type == YAML_SCALAR_NODE)
 			json_object_set_new(result, (const char *)pairs.keys[i]->data.scalar.value,
-					    convert(document, pairs.values[i], depth + 1));
+					    convert(c, pairs.values[i], depth + 1));
 	return result;
+}
+
+json_t *config_tree_convert(struct yaml_document_s *document, const char **ret_problem)
+{
+	struct conversion c = {document};
+	json_t *tree = convert(&c, yaml_document_get_root_node(document), 0);
+
+	*ret_problem = c.problem;
+	if (c.problem == NULL)
+		return tree != NULL ? tree : json_object();
+	json_decref(tree);
+	return NULL;
 }
 
 json_t *config_tree_parse(const char *text, size_t bytes)
 {
 	yaml_document_t document;
 	yaml_parser_t parser;
+	const char *problem;
 	json_t *tree = NULL;
 
 	if (yaml_parser_initialize(&parser) != 0) {
 		yaml_parser_set_input_string(&parser, (const unsigned char *)text, bytes);
 		if (yaml_parser_load(&parser, &document) != 0) {
-			tree = convert(&document, yaml_document_get_root_node(&document), 0);
+			tree = config_tree_convert(&document, &problem);
 			yaml_document_delete(&document);
 		}
 		yaml_parser_delete(&parser);

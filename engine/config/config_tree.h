@@ -6,7 +6,11 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-/* A new tree in which every scalar is a string.  It is empty if the text is invalid. */
+struct yaml_document_s;
+
+/* A new tree in which every scalar is a string, without nulls and merge keys.  NULL after a problem. */
+json_t *config_tree_convert(struct yaml_document_s *document, const char **ret_problem);
+/* The same from a text.  The tree is empty if the text is invalid. */
 json_t *config_tree_parse(const char *text, size_t bytes);
 /* A path is "KEY" or "SECTION.KEY".  The value is borrowed, and NULL stands for none. */
 json_t *config_tree_get(const json_t *tree, const char *path);

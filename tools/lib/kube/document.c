@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Conveniences on top of Jansson, and the conversion of YAML files to its values. */
+/* Conveniences on top of Jansson. */
 #include "tools/lib/kube/document.h"
 
 #include <errno.h>
 #include <openssl/evp.h>
 
 #include "engine/base/utf8.h"
+#include "engine/config/config_tree.h"
 #include "tools/lib/common/yaml_file.h"
 
 #define SUMMARY_ITEMS 5u
-#define YAML_DEPTH_MAX 32
-#define YAML_NODES_MAX 1000000 /* after the expansion of aliases */
 
 static json_t *descend(json_t *document, const char *path, bool create)
 {
@@ -206,62 +205,17 @@ json_t *base64_content(const char *text, const char *name)
 	return scoped(json_stringn_nocheck((char *)data, (size_t)bytes + (size_t)tail));
 }
 
-struct conversion {
-	yaml_document_t *document;
-	int nodes_left;
-};
-
-static json_t *convert(struct conversion *c, int index, int depth)
-{
-	yaml_node_t *node = yaml_document_get_node(c->document, index);
-	json_t *result;
-
-	c->nodes_left = depth > YAML_DEPTH_MAX ? -1 : c->nodes_left - 1;
-	if (node == NULL || c->nodes_left < 0)
-		return NULL;
-	if (node->type == YAML_SCALAR_NODE) {
-		const char *text = (const char *)node->data.scalar.value;
-
-		if (node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
-		    (!is_set(text) || is_among(text, "null Null NULL ~")))
-			return NULL;
-		return PACK("s", text);
-	}
-	if (node->type == YAML_SEQUENCE_NODE) {
-		result = PACK("[]");
-		for (yaml_node_item_t *item = node->data.sequence.items.start;
-		     item < node->data.sequence.items.top; item++)
-			json_array_append(result, convert(c, *item, depth + 1));
-		return result;
-	}
-	result = PACK("{}");
-	for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
-	     pair < node->data.mapping.pairs.top; pair++) {
-		const char *key = text_of(convert(c, pair->key, depth + 1));
-		json_t *value = convert(c, pair->value, depth + 1);
-
-		if (!equal(key, "<<")) {
-			json_object_set(result, key, value);
-			continue;
-		}
-		json_object_update_missing(result, value);
-		FOR_ITEMS(merged, value)
-			json_object_update_missing(result, merged);
-	}
-	return result;
-}
-
 json_t *yaml_file(const char *path)
 {
-	struct conversion c = {yaml_file_load(&scope_region, path, &failure), YAML_NODES_MAX};
-	json_t *result;
+	yaml_document_t *document = yaml_file_load(&scope_region, path, &failure);
+	const char *problem;
+	json_t *tree;
 
-	if (c.document == NULL)
+	if (document == NULL)
 		return NULL;
-	result = convert(&c, 1, 0);
-	if (c.nodes_left < 0)
-		return fail_null("config", "", "cannot parse %s: it is nested too deeply", path);
-	return result != NULL ? result : PACK("{}");
+	tree = config_tree_convert(document, &problem);
+	return tree != NULL ? scoped(tree)
+			    : fail_null("config", "", "cannot parse %s: %s", path, problem);
 }
 
 bool is_terminating(const json_t *object)
