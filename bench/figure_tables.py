@@ -160,7 +160,7 @@ TABLES = [
             partial(phases, "writer alone", "writer after the snapshot"),
         "On 3,000 IOPS: a log at depth 1, alone and beside a random writer":
             partial(phases, "log alone", "log beside the writer")}),
-    Table(["Load", "This version", "0.7.0", "QEMU pair"], {
+    Table(["Load", "This version", "The release before", "QEMU pair"], {
         "Disk reads per MiB of a scan, after 20 backups": partial(aged_scan, "reads_per_mib"),
         "MiB a second of that scan, on 3,000 IOPS and 125 MiB/s": partial(aged_scan, "mib_s"),
         "pgbench transactions a second, with a round trip of 2 ms": lambda r: [

@@ -14,12 +14,12 @@ from typing import Callable, Iterable, Iterator
 
 import database
 from cluster import Failed, die_with_parent, wait_for
+from releases import PREVIOUS
 from wan import PING, Wan
 
 MIB = 1 << 20
 LINK = "--delay-us 50000 --rate 1250000"
-RELEASE = "72bba41"  # 0.7.0
-CONTENDERS = ("build", "0.7.0", "rsync")
+CONTENDERS = ("build", "previous", "rsync")
 WRITTEN = r'twinshore_io_bytes_total\{op="write"\}'
 
 Position = Callable[[], int]
@@ -155,7 +155,7 @@ def run(build: str, directory: str, seconds: int, contenders: Iterable[str], rep
     if why := database.unavailable():
         raise Failed(f"cannot run PostgreSQL: {why}")
     for name in contenders:
-        versions = dict.fromkeys(("east", "south"), RELEASE) if name == "0.7.0" else None
+        versions = dict.fromkeys(("east", "south"), PREVIOUS) if name == "previous" else None
         with Wan(build, size="2GiB", south="pair", far=LINK, stores=1, base=directory, versions=versions) as c:
             c.ctl("east", "group", "create", "pg")
             c.ctl("east", "volume", "create", "pg/db", "--size", "768MiB", "--block-size", "512")
