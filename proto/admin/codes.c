@@ -17,12 +17,10 @@ const char *code_word(const ProtobufCEnumDescriptor *type, unsigned code, char r
 	return ret;
 }
 
-unsigned code_resolve(const ProtobufCEnumDescriptor *type, unsigned code, const char *word)
+unsigned code_of_word(const ProtobufCEnumDescriptor *type, const char *word)
 {
 	char known[CODE_WORD_BYTES];
 
-	if (code != 0)
-		return protobuf_c_enum_descriptor_get_value(type, (int)code) != NULL ? code : 0;
 	for (unsigned i = 0; word != NULL && i < type->n_values; i++)
 		if (strcmp(code_word(type, (unsigned)type->values[i].value, known), word) == 0)
 			return (unsigned)type->values[i].value;
@@ -30,8 +28,7 @@ unsigned code_resolve(const ProtobufCEnumDescriptor *type, unsigned code, const 
 }
 
 #define FILL(message, field, type) \
-	((message)->field##_code = \
-		 code_resolve(&adm__##type##__code__descriptor, 0, (message)->field))
+	((message)->field##_code = code_of_word(&adm__##type##__code__descriptor, (message)->field))
 
 void codes_fill_group(Adm__Group *g)
 {
@@ -56,40 +53,4 @@ void codes_fill(Adm__StatusReply *reply)
 		FILL(reply->stores[i], state, store_state);
 	for (size_t i = 0; i < reply->n_groups; i++)
 		codes_fill_group(reply->groups[i]);
-}
-
-#define RESOLVE(message, field, type)                                             \
-	((message)->field##_code = code_resolve(&adm__##type##__code__descriptor, \
-						(message)->field##_code, (message)->field))
-
-static void resolve_cluster(Adm__ClusterReply *reply)
-{
-	for (size_t i = 0; i < reply->n_sites; i++) {
-		RESOLVE(reply->sites[i], state, site_state);
-		RESOLVE(reply->sites[i], mode, service_mode);
-	}
-	for (size_t i = 0; i < reply->n_groups; i++) {
-		if (reply->groups[i]->move[0] == '\0')
-			reply->groups[i]->move_code = ADM__MOVE_KIND__CODE__NONE;
-		RESOLVE(reply->groups[i], move, move_kind);
-	}
-}
-
-static void resolve_store_moves(size_t count, Adm__StoreMoveState **moves)
-{
-	for (size_t i = 0; i < count; i++)
-		RESOLVE(moves[i], state, store_move_stage);
-}
-
-void codes_resolve_response(Adm__Response *response)
-{
-	if (response->body_case == ADM__RESPONSE__BODY_CLUSTER)
-		resolve_cluster(response->cluster);
-	else if (response->body_case == ADM__RESPONSE__BODY_QUORUM &&
-		 response->quorum->quorum != NULL)
-		RESOLVE(response->quorum->quorum, state, quorum_state);
-	else if (response->body_case == ADM__RESPONSE__BODY_STATUS)
-		resolve_store_moves(response->status->n_store_moves, response->status->store_moves);
-	else if (response->body_case == ADM__RESPONSE__BODY_STORE_MOVES)
-		resolve_store_moves(response->store_moves->n_moves, response->store_moves->moves);
 }

@@ -7,15 +7,13 @@
 
 #define CODE_WORD_BYTES 32
 
-/* The code if this version knows it, or without one that of the word.  Otherwise 0. */
-unsigned code_resolve(const ProtobufCEnumDescriptor *type, unsigned code, const char *word);
+/* 0 if the word is unknown. */
+unsigned code_of_word(const ProtobufCEnumDescriptor *type, const char *word);
 /* Returns `ret`, which is "unknown" for 0. */
 const char *code_word(const ProtobufCEnumDescriptor *type, unsigned code,
 		      char ret[CODE_WORD_BYTES]);
 /* Set the codes of a status from its strings, except for the reasons. */
 void codes_fill(Adm__StatusReply *reply);
 void codes_fill_group(Adm__Group *g);
-/* For clients: give the sites and moves in a response codes that this version knows. */
-void codes_resolve_response(Adm__Response *response);
 
 #endif

@@ -56,7 +56,7 @@ static void add_row(void *arg, const struct store_move_status *status)
 	m->from = (char *)status->from;
 	m->to = (char *)status->to;
 	m->state = (char *)store_move_state_word(status->state);
-	m->state_code = code_resolve(&adm__store_move_stage__code__descriptor, 0, m->state);
+	m->state_code = code_of_word(&adm__store_move_stage__code__descriptor, m->state);
 	m->blocked = status->blocked;
 	m->note = arena_format(rows->arena, "%.*s", NOTE_BYTES_MAX, status->note);
 	m->bytes = status->bytes;

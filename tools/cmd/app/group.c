@@ -76,9 +76,7 @@ json_t *site_list(struct storage_site *site, Adm__ObjectKind kind, const char *g
 			json_t *description = describe(o);
 
 			json_object_update(description, describe_storage(o));
-			if (deleted ==
-			    (o->deletion != NULL)) /* an older daemon lists the live ones */
-				json_object_set(objects, o->name, description);
+			json_object_set(objects, o->name, description);
 		}
 		request->object_list->after = r->objects->next;
 	} while (is_set(request->object_list->after));

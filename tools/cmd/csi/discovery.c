@@ -53,6 +53,28 @@ static bool answers(struct call *call, const struct pool *pool, const char *name
 	return same;
 }
 
+int discovery_check_versions(struct call *call, const struct pool *pool)
+{
+	struct ts_error error;
+
+	for (size_t i = 0; i < pool->n_sites; i++) {
+		struct ts_options options =
+			pool_options(call, pool, pool->sites[i]->admin, LIST_TIMEOUT_MS);
+		struct ts_client *client = NULL;
+		int rc = ts_open(&options, &client, &error) < 0 ? -1 : ts_connect(client, &error);
+
+		ts_close(client);
+		if (rc < 0 && ts_error_is(&error, "version"))
+			return call_fail(call, GRPC_FAILED_PRECONDITION,
+					 "cannot upgrade pool %s: %s. %s", pool->name,
+					 error.message, error.hint);
+		if (rc < 0)
+			csi_log("cannot check the version of site %s: %s", pool->sites[i]->name,
+				error.message);
+	}
+	return 0;
+}
+
 /* A learned site is local only if the pool has no synchronous site elsewhere. */
 static void add_site(struct call *call, struct pool *pool, const char *name, const char *admin)
 {

@@ -11,5 +11,7 @@ void discovery_start(const struct csi_config *config);
 int discovery_tick(void);
 /* The configuration for a new call, which stays valid for ever; `initial` until something changes. */
 const struct csi_config *discovery_config(const struct csi_config *initial);
+/* Fails only if a configured site answers, and is too old for this driver.  The pool need not be open. */
+int discovery_check_versions(struct call *call, const struct pool *pool);
 
 #endif

@@ -62,7 +62,7 @@ struct arguments {
 	char *sockets[SOCKET_COUNT]; /* NULL: not served */
 	char *node_name, *metrics, *node_failover, *fast_failover;
 	uint32_t failover_ms;
-	bool controller, node, supervisor, check, probe, help, version;
+	bool controller, node, supervisor, check, check_upgrade, probe, help, version;
 };
 
 #define AT(member) offsetof(struct arguments, member)
@@ -97,6 +97,8 @@ static const struct {
 	{"temporary-clones", "NAMESPACES", AT(config.temporary_clones),
 	 "Keep no deleted clones of backup tools here"},
 	{"check", NULL, AT(check), "Validate the configuration and exit"},
+	{"check-upgrade", NULL, AT(check_upgrade),
+	 "Exit with 1 if a site is too old for this version"},
 	{"probe", NULL, AT(probe), "Exit with 0 if a driver answers at the endpoint"},
 	{"version", NULL, AT(version), "Print the version"},
 	{"help", NULL, AT(help), "Print this help"},
@@ -202,6 +204,21 @@ static int probe(struct call *call)
 	if (!wait_readable(fd, PROBE_TIMEOUT_MS) || read(fd, &byte, 1) != 1)
 		return call_fail(call, GRPC_UNAVAILABLE, "the driver does not answer");
 	return 0;
+}
+
+/* The upgrade may be what repairs a configuration or brings the sites back, so neither prevents it. */
+static int check_upgrade(struct call *call, struct csi_config *config)
+{
+	struct ts_error error;
+	int rc = 0;
+
+	if (csi_config_load(&call->memory, config->path, config, &error) < 0) {
+		csi_log("cannot check the versions of the sites: %s", error.message);
+		return 0;
+	}
+	for (size_t i = 0; rc == 0 && i < config->n_pools; i++)
+		rc = discovery_check_versions(call, config->pools[i]);
+	return rc;
 }
 
 static int configure(struct call *call, struct arguments *args)
@@ -324,11 +341,14 @@ int main(int argc, char **argv)
 		print_help(&call);
 	else if (args.version)
 		puts("twinshore-csi " CSI_VENDOR_VERSION);
+	else if (args.check_upgrade)
+		rc = check_upgrade(&call, &args.config);
 	else if ((rc = parse_sockets(&call, &args)) == 0 &&
 		 (rc = parse_failover(&call, &args)) == 0 &&
 		 (rc = parse_fast_failover(&call, &args)) == 0)
 		rc = args.probe ? probe(&call) : configure(&call, &args);
-	if (rc == 0 && !args.help && !args.version && !args.probe && !args.check)
+	if (rc == 0 && !args.help && !args.version && !args.probe && !args.check &&
+	    !args.check_upgrade)
 		rc = serve(&call, &args);
 	if (rc != 0)
 		csi_log("%s", call.error);

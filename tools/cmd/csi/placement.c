@@ -3,7 +3,7 @@
  * Placement of new groups.
  *
  * The engine's rules choose the synchronous sites where there is a choice (spread.c).  The rest is
- * decided here: in a pair, with older sites, for a class that names sites, and for the asynchronous
+ * decided here: in a pair, for a class that names sites, and for the asynchronous
  * replica.  A named site gets its role.  Otherwise the primary is the first site in the configuration
  * that can take a group, and a replica is the eligible site with the most free space.  Pools whose
  * chosen sites are all reachable are preferred, then the pool whose fullest chosen site has the most

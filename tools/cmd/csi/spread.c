@@ -28,7 +28,7 @@ struct board {
 	uint64_t primary_cost[POOL_SITES_MAX], peer_cost[POOL_SITES_MAX];
 	struct plan_cluster plan;
 	uint32_t sync_count;
-	bool has_outage, has_older;
+	bool has_outage;
 };
 
 /* The choice of a call that is still running, which the cluster may not count yet. */
@@ -91,15 +91,6 @@ bool spread_awaits_admission(const Adm__Quorum *quorum)
 	       (streq(quorum->state, "forming") || streq(quorum->state, "starting"));
 }
 
-static bool is_configured_pair(const struct pool *pool)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < pool->n_sites; i++)
-		count += !pool->sites[i]->async && !pool->sites[i]->learned;
-	return count == 2;
-}
-
 static void add_site(struct board *b, const struct pool *pool, const Adm__ClusterSite *report,
 		     const char *excluded)
 {
@@ -127,12 +118,8 @@ static void add_site(struct board *b, const struct pool *pool, const Adm__Cluste
 		.primaries = report->primaries,
 		.replicas = report->replicas,
 		.incoming = report->incoming};
-	/* Version 0.4.0 does not say whether a site that is down is asynchronous. */
-	if (down && (entry == NULL || entry->learned) && is_configured_pair(pool))
-		s->async = true;
 	b->sync_count += !s->async;
 	b->has_outage |= !s->async && (!s->connected || !s->reported);
-	b->has_older |= !s->async && report->state_code == ADM__SITE_STATE__CODE__OLDER_VERSION;
 	s->async |= streq(report->name, excluded);
 }
 
@@ -311,7 +298,7 @@ int spread_choose(struct call *call, const Adm__ClusterReply *cluster, const str
 	b->plan.sites = b->sites;
 	for (size_t i = 0; i < cluster->n_sites && i < POOL_SITES_MAX; i++)
 		add_site(b, pool, cluster->sites[i], spread->excluded);
-	if (b->has_older || (b->sync_count < SITES_TO_REBUILD && !is_local_pair(pool)))
+	if (b->sync_count < SITES_TO_REBUILD && !is_local_pair(pool))
 		return 0;
 	ignore_single_zone(b);
 	for (size_t i = 0; i < cluster->n_groups; i++)

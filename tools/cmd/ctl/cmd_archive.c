@@ -193,9 +193,9 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 {
 	const char *args[2], *since = "";
 	bool no_clobber = false;
-	const struct opt opts[] = {{"--since", &since, NULL, false},
-				   {"--no-clobber", NULL, &no_clobber, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--since", &since, NULL},
+				   {"--no-clobber", NULL, &no_clobber},
+				   {NULL, NULL, NULL}};
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	struct output o;
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
@@ -319,7 +319,7 @@ static int import_file(struct ctl *ctl, const char *path, char *new_group)
 int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
 {
 	const char *as = NULL, *paths[CHAIN_FILES_MAX + 1] = {NULL};
-	const struct opt opts[] = {{"--as", &as, NULL, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--as", &as, NULL}, {NULL, NULL, NULL}};
 	char new_group[NAME_BYTES_MAX + 1], remains[1024];
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, CHAIN_FILES_MAX, paths);
 

@@ -755,11 +755,11 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	struct start s = {.ctl = ctl, .told = -1};
 	const struct opt opts[] = {
 		{"--socket-group", &s.socket_group},	 {"--socket-mode", &s.socket_mode},
-		{"--site", &site, NULL, false},		 {"--socket", &socket, NULL, false},
-		{"--device", &device, NULL, false},	 {"--tls-certs", &certs, NULL, false},
-		{"--state", &folder, NULL, false},	 {"--foreground", NULL, &foreground, false},
-		{"--direct", NULL, &direct, false},	 {"--read-only", NULL, &read_only, false},
-		{"--holder-token", &token, NULL, false}, {"--site-cache", &cache, NULL, false},
+		{"--site", &site, NULL},		 {"--socket", &socket, NULL},
+		{"--device", &device, NULL},	 {"--tls-certs", &certs, NULL},
+		{"--state", &folder, NULL},	 {"--foreground", NULL, &foreground},
+		{"--direct", NULL, &direct},	 {"--read-only", NULL, &read_only},
+		{"--holder-token", &token, NULL}, {"--site-cache", &cache, NULL},
 		{"--no-busy-poll", NULL, &no_busy_poll}, {"--at-boot", NULL, &at_boot},
 		{"--no-local-path", NULL, &s.a.no_local_path}, {"--read-ahead", &s.read_ahead}, {NULL}};
 	char full[PATH_MAX], full_cache[PATH_MAX], full_socket[PATH_MAX];
@@ -853,10 +853,10 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 {
 	const char *folder = ATTACHMENT_FOLDER, *what;
 	bool force = false, no_flush = false, had_device;
-	const struct opt opts[] = {{"--state", &folder, NULL, false},
-				   {"--force", NULL, &force, false},
-				   {"--no-flush", NULL, &no_flush, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--state", &folder, NULL},
+				   {"--force", NULL, &force},
+				   {"--no-flush", NULL, &no_flush},
+				   {NULL, NULL, NULL}};
 	struct attachment a;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &what);
 

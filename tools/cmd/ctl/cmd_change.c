@@ -211,7 +211,6 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 				   {"--async", &async},
 				   {"--remove", &remove},
 				   {"--mode", &mode},
-				   {"--suspend-max", .later = true},
 				   {NULL}};
 	struct settings s = {&group_option_table, &(struct group_options){.rto_s = 0}};
 	Adm__GroupSet m = ADM__GROUP_SET__INIT;
@@ -303,10 +302,10 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 	const char *name, *size = NULL, *block = NULL;
 	struct settings s = {&volume_option_table, &(struct volume_options){0},
 			     .switches_are_flags = true};
-	const struct opt opts[] = {{"--size", &size, NULL, false},
-				   {"--block-size", &block, NULL, false},
-				   {"--label", &label, NULL, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--size", &size, NULL},
+				   {"--block-size", &block, NULL},
+				   {"--label", &label, NULL},
+				   {NULL, NULL, NULL}};
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
 	Adm__Request request = ADM__REQUEST__INIT;
 	Adm__VolumeCreate m = ADM__VOLUME_CREATE__INIT;
@@ -388,7 +387,7 @@ static void note_new_size(const char *what, const char *size, uint64_t bytes)
 int cmd_volume_resize(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *size = NULL;
-	const struct opt opts[] = {{"--size", &size, NULL, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--size", &size, NULL}, {NULL, NULL, NULL}};
 	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
 	uint64_t bytes;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
@@ -450,9 +449,9 @@ int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)
 int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 {
 	const char *size = NULL, *store = NULL;
-	const struct opt opts[] = {{"--size", &size, NULL, false},
-				   {"--store", &store, NULL, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--size", &size, NULL},
+				   {"--store", &store, NULL},
+				   {NULL, NULL, NULL}};
 	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
 	char path[PATH_MAX];
 	Adm__Response *response;

@@ -12,11 +12,7 @@
 
 #include "engine/base/utf8.h"
 #include "engine/base/vformat.h"
-#include "engine/daemon/node/reload.h"
-#include "engine/daemon/node/webhook.h"
-#include "engine/shard/diagnosis/site.h"
-#include "proto/admin/codes.h"
-#include "proto/protect.h"
+#include "engine/shard/diagnosis/diagnosis.h"
 #include "tools/cmd/ctl/cluster_listing.h"
 #include "tools/cmd/ctl/cmd_cluster.h"
 #include "tools/cmd/ctl/commands.h"
@@ -100,15 +96,6 @@ static void report_problem(struct doctor *d, const char *group, const Adm__Probl
 		      p->evidence, p->advice[0] != '\0' ? "; " : "", p->advice);
 }
 
-static void report_findings(struct doctor *d, const char *group, const struct diagnosis *found)
-{
-	for (uint32_t i = 0; i < found->count; i++) {
-		const Adm__Problem p = finding_message(&found->findings[i]);
-
-		report_problem(d, group, &p);
-	}
-}
-
 static void check_group(struct doctor *d, const Adm__Group *g)
 {
 	uint64_t newest_ns = g->newest_recoverable != NULL ? g->newest_recoverable->time_ns : 0;
@@ -122,54 +109,6 @@ static void check_group(struct doctor *d, const Adm__Group *g)
 			"the newest write of %s is dated %ld s in the future; check the clocks "
 			"of this machine and %s",
 			g->name, ahead_s, g->primary);
-}
-
-static void check_older_group(struct doctor *d, Adm__Group *g)
-{
-	bool down = ts_group_state(g) == TS_GROUP_FAILED || ts_group_state(g) == TS_GROUP_BLOCKED ||
-		    ts_group_state(g) == TS_GROUP_SUSPENDED;
-	struct diagnosis found;
-
-	if (down || g->reason[0] != '\0')
-		doctor_report(d, down ? DOCTOR_ERROR : DOCTOR_WARNING, "group",
-			      "%s is %s: %s; run 'twinshore explain %s'", g->name, g->state,
-			      g->reason, g->name);
-	codes_fill_group(g);
-	diagnosis_init(&found);
-	diagnose_tasks(g, &found);
-	report_findings(d, g->name, &found);
-}
-
-/* The other warnings of status have checks of their own. */
-static void check_older_warning(struct doctor *d, const char *text)
-{
-	static const struct {
-		const char *phrase, *check;
-		enum doctor_level level;
-	} known[] = {{PROTECT_AGENT_FAULT, "protection", DOCTOR_ERROR},
-		     {RELOAD_FAILED, "config", DOCTOR_ERROR},
-		     {RELOAD_PENDING, "config", DOCTOR_WARNING},
-		     {WEBHOOK_FAULT, "webhook", DOCTOR_WARNING},
-		     {"cannot listen on", "network", DOCTOR_ERROR}};
-
-	for (size_t i = 0; i < ARRAY_COUNT(known); i++)
-		if (strncmp(text, known[i].phrase, strlen(known[i].phrase)) == 0)
-			doctor_report(d, known[i].level, known[i].check, "%s", text);
-}
-
-/* An earlier version lists no problems, so they are derived here. */
-static void check_older_status(struct doctor *d, struct snapshot s)
-{
-	struct diagnosis found;
-
-	codes_fill((Adm__StatusReply *)s.head);
-	diagnosis_init(&found);
-	diagnose_site(s.head, (struct wall_ns){(uint64_t)time(NULL) * SEC_NS}, &found);
-	report_findings(d, NULL, &found);
-	for (size_t i = 0; i < s.head->n_warnings; i++)
-		check_older_warning(d, s.head->warnings[i]);
-	for (size_t i = 0; i < s.group_count; i++)
-		check_older_group(d, (Adm__Group *)s.groups[i]);
 }
 
 /* Groups with the same verdict share a line. */
@@ -209,8 +148,6 @@ static void check_status(struct doctor *d, struct snapshot s)
 	doctor_report(d, DOCTOR_OK, "daemon", "twinshored %s is running", s.head->version);
 	if (ts_quorum_state(s.head->quorum) == TS_QUORUM_OK)
 		doctor_report(d, DOCTOR_OK, "quorum", "the quorum is ok");
-	if (!s.head->diagnosed)
-		check_older_status(d, s);
 	for (size_t i = 0; i < s.head->n_problems; i++)
 		report_problem(d, NULL, s.head->problems[i]);
 	for (size_t i = 0; i < s.group_count; i++)
@@ -235,7 +172,7 @@ static void check_unserved_groups(struct doctor *d, const struct ctl *ctl, const
 	enum ts_quorum_state quorum = ts_quorum_state(s->head->quorum);
 	const Adm__ClusterReply *r;
 
-	if (!s->head->diagnosed || quorum == TS_QUORUM_ALONE || quorum == TS_QUORUM_NONE)
+	if (quorum == TS_QUORUM_ALONE || quorum == TS_QUORUM_NONE)
 		return;
 	if (cluster_query(ctl, REQUEST_OF(CLUSTER, cluster, .check_health = true), &r) != 0) {
 		doctor_report(d, DOCTOR_WARNING, "group",
@@ -320,7 +257,7 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
 {
 	bool is_witness = ctl_on_witness();
 	const char *path = is_witness ? WITNESS_CONFIG : SITE_CONFIG;
-	const struct opt opts[] = {{"--config", &path, NULL, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--config", &path, NULL}, {NULL, NULL, NULL}};
 	struct doctor d = {.ctl = ctl};
 	bool is_routed;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);

@@ -81,9 +81,8 @@ static int change_holder(struct ctl *ctl, const char *const args[2], Adm__Holder
 int cmd_holder_set(struct ctl *ctl, int argc, char **argv)
 {
 	bool force = false, read_only = false;
-	const struct opt opts[] = {{"--force", NULL, &force, false},
-				   {"--read-only", NULL, &read_only, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {
+		{"--force", NULL, &force}, {"--read-only", NULL, &read_only}, {NULL, NULL, NULL}};
 	Adm__HolderChange m = ADM__HOLDER_CHANGE__INIT;
 	const char *args[2];
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);

@@ -325,9 +325,9 @@ static int write_machine(const struct ctl *ctl, const struct init_plan *plan,
 					     {"client-key", ".pem", 0600, own.key}};
 	const struct output_file admin[] = {
 		{"client", ".yaml", 0644, NULL, init_print_client_config},
-		{"install", ".sh", 0755, NULL, init_print_admin_installer}};
+		{"install", ".sh", 0755, NULL, init_print_installer}};
 	const struct output_file nbd[] = {{"client", ".yaml", 0644, NULL, init_print_nbd_config},
-					  {"install", ".sh", 0755, NULL, init_print_nbd_installer}};
+					  {"install", ".sh", 0755, NULL, init_print_installer}};
 	const struct output_file server[] = {
 		{"ca", ".pem", 0644, ca->cert},
 		{m->name, ".pem", 0644, own.cert},
@@ -476,17 +476,17 @@ int cmd_init(struct ctl *ctl, int argc, char **argv)
 	static struct init_existing existing;
 	static struct init_plan plan;
 	const char *dir, *repeated, *add = NULL, *size = NULL;
-	const struct opt opts[] = {{"--site", &repeated, NULL, false},
-				   {"--async", &repeated, NULL, false},
-				   {"--witness", &repeated, NULL, false},
-				   {"--client", &repeated, NULL, false},
-				   {"--zone", &repeated, NULL, false},
-				   {"--add", &add, NULL, false},
-				   {"--store", &plan.store, NULL, false},
-				   {"--store-size", &size, NULL, false},
-				   {"--in-place", NULL, &plan.in_place, false},
-				   {"--cluster-allow", NULL, &plan.cluster_allow, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--site", &repeated, NULL},
+				   {"--async", &repeated, NULL},
+				   {"--witness", &repeated, NULL},
+				   {"--client", &repeated, NULL},
+				   {"--zone", &repeated, NULL},
+				   {"--add", &add, NULL},
+				   {"--store", &plan.store, NULL},
+				   {"--store-size", &size, NULL},
+				   {"--in-place", NULL, &plan.in_place},
+				   {"--cluster-allow", NULL, &plan.cluster_allow},
+				   {NULL, NULL, NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &dir);
 	bool online;
 

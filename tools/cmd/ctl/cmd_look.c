@@ -297,9 +297,9 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 	bool follow = false;
 	const char *since = "0", *none;
 	uint64_t since_ns;
-	const struct opt opts[] = {{"--follow", NULL, &follow, false},
-				   {"--since", &since, NULL, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--follow", NULL, &follow},
+				   {"--since", &since, NULL},
+				   {NULL, NULL, NULL}};
 	Adm__EventsRequest events = ADM__EVENTS_REQUEST__INIT;
 	struct client c;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, &none);

@@ -48,7 +48,7 @@ static int change_group_labels(struct ctl *ctl, Adm__LabelChange *m)
 static int change_labels(struct ctl *ctl, int argc, char **argv, bool remove)
 {
 	const char *args[CTL_VALUES_MAX + 1] = {NULL}, *condition;
-	const struct opt opts[] = {{"--if", &condition, NULL, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--if", &condition, NULL}, {NULL, NULL, NULL}};
 	Adm__LabelChange m = ADM__LABEL_CHANGE__INIT;
 	struct condition_args conditions = {0};
 	struct label_args labels = {0};
@@ -136,9 +136,8 @@ static int show(const struct ctl *ctl, struct object_name *name, const char *kin
 int cmd_label_list(struct ctl *ctl, int argc, char **argv)
 {
 	const char *text = NULL, *kind = "all", *selector;
-	const struct opt opts[] = {{"--kind", &kind, NULL, false},
-				   {"--selector", &selector, NULL, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {
+		{"--kind", &kind, NULL}, {"--selector", &selector, NULL}, {NULL, NULL, NULL}};
 	struct object_name name = {0};
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &text);
 
@@ -215,9 +214,8 @@ int cmd_snapshot_hold(struct ctl *ctl, int argc, char **argv)
 {
 	const char *text, *until = NULL;
 	bool yes = false;
-	const struct opt opts[] = {{"--until", &until, NULL, false},
-				   {"--yes", NULL, &yes, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {
+		{"--until", &until, NULL}, {"--yes", NULL, &yes}, {NULL, NULL, NULL}};
 	Adm__SnapshotHold m = ADM__SNAPSHOT_HOLD__INIT;
 	struct object_name name;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &text);
@@ -237,9 +235,8 @@ int cmd_snapshot_hold(struct ctl *ctl, int argc, char **argv)
 int cmd_volume_clone(struct ctl *ctl, int argc, char **argv)
 {
 	const char *args[2], *size = NULL, *label;
-	const struct opt opts[] = {{"--size", &size, NULL, false},
-				   {"--label", &label, NULL, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {
+		{"--size", &size, NULL}, {"--label", &label, NULL}, {NULL, NULL, NULL}};
 	Adm__VolumeCreate m = ADM__VOLUME_CREATE__INIT;
 	Adm__Origin origin = ADM__ORIGIN__INIT;
 	struct label_args labels = {0};

@@ -167,10 +167,10 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 static int pki_args(struct pki *p, int argc, char **argv, uint32_t min, uint32_t max,
 		    const char **args)
 {
-	const struct opt opts[] = {{"--force", NULL, &p->force, false},
-				   {min > 1 ? "--offline" : NULL, NULL, &p->offline, false},
-				   {p->takes_role ? "--role" : NULL, &p->role, NULL, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--force", NULL, &p->force},
+				   {min > 1 ? "--offline" : NULL, NULL, &p->offline},
+				   {p->takes_role ? "--role" : NULL, &p->role, NULL},
+				   {NULL, NULL, NULL}};
 	int rc = ctl_parse(p->ctl, argc, argv, opts, min, max, args);
 
 	p->dir = args[0];
@@ -400,7 +400,7 @@ int cmd_pki_renew(struct ctl *ctl, int argc, char **argv)
 	struct pki_request r = {0};
 	char old[sizeof(p.ca.cert)];
 	const char *args[2];
-	const struct opt opts[] = {{"--offline", NULL, &p.offline, false}, {NULL}};
+	const struct opt opts[] = {{"--offline", NULL, &p.offline}, {NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
 
 	if (rc != 0)
@@ -454,10 +454,10 @@ int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 {
 	struct ca_revocation r = {0};
 	struct pki p = {.ctl = ctl};
-	const struct opt opts[] = {{"--previous", NULL, &r.previous, false},
-				   {"--publish", NULL, &r.publish, false},
-				   {"--offline", NULL, &r.offline, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--previous", NULL, &r.previous},
+				   {"--publish", NULL, &r.publish},
+				   {"--offline", NULL, &r.offline},
+				   {NULL, NULL, NULL}};
 	const char *args[2];
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args), lock;
 

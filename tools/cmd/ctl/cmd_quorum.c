@@ -136,10 +136,10 @@ int cmd_quorum_recover(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name = NULL, *loss = NULL;
 	bool force = false;
-	const struct opt opts[] = {{"--fenced", &name, NULL, false},
-				   {"--accept-loss", &loss, NULL, false},
-				   {"--force", NULL, &force, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--fenced", &name, NULL},
+				   {"--accept-loss", &loss, NULL},
+				   {"--force", NULL, &force},
+				   {NULL, NULL, NULL}};
 	const Adm__ClusterReply *cluster;
 	char *fenced[CTL_VALUES_MAX];
 	size_t count = 0;

@@ -48,9 +48,9 @@ int cmd_switchover(struct ctl *ctl, int argc, char **argv)
 {
 	const char *to = NULL, *name = NULL;
 	bool all = false;
-	const struct opt opts[] = {{"--to", &to, NULL, false},
-				   {"--all", NULL, &all, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--to", &to, NULL},
+				   {"--all", NULL, &all},
+				   {NULL, NULL, NULL}};
 	Adm__Switchover m = ADM__SWITCHOVER__INIT;
 	Adm__Request *request = REQUEST(SWITCHOVER, switchover, &m);
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 1, &name);
@@ -75,13 +75,13 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 {
 	const char *to = NULL, *name = NULL, *loss = NULL, *fenced = NULL, *reason = NULL;
 	bool alone = false, all = false;
-	const struct opt opts[] = {{"--to", &to, NULL, false},
-				   {"--all", NULL, &all, false},
-				   {"--accept-loss", &loss, NULL, false},
-				   {"--fenced", &fenced, NULL, false},
-				   {"--reason", &reason, NULL, false},
-				   {"--without-quorum", NULL, &alone, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--to", &to, NULL},
+				   {"--all", NULL, &all},
+				   {"--accept-loss", &loss, NULL},
+				   {"--fenced", &fenced, NULL},
+				   {"--reason", &reason, NULL},
+				   {"--without-quorum", NULL, &alone},
+				   {NULL, NULL, NULL}};
 	char why[OPERATOR_REASON_BYTES] = "", *list[SITES_MAX];
 	Adm__Failover m = ADM__FAILOVER__INIT;
 	Adm__Request *request = REQUEST(FAILOVER, failover, &m);
@@ -117,7 +117,7 @@ int cmd_demote(struct ctl *ctl, int argc, char **argv)
 int cmd_promote(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *fenced = NULL;
-	const struct opt opts[] = {{"--fenced", &fenced, NULL, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--fenced", &fenced, NULL}, {NULL, NULL, NULL}};
 	char *list[SITES_MAX];
 	Adm__Failover consent = ADM__FAILOVER__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
@@ -148,7 +148,7 @@ int ctl_adopt(struct ctl *ctl, const char *name, bool force)
 int cmd_group_adopt(struct ctl *ctl, int argc, char **argv)
 {
 	bool force = false;
-	const struct opt opts[] = {{"--force", NULL, &force, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--force", NULL, &force}, {NULL, NULL, NULL}};
 	const char *name;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
@@ -186,11 +186,11 @@ int cmd_resync(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *from = NULL;
 	bool wait = false, in_place = false, discard = false;
-	const struct opt opts[] = {{"--from", &from, NULL, false},
-				   {"--in-place", NULL, &in_place, false},
-				   {"--discard-snapshots", NULL, &discard, false},
-				   {"--wait", NULL, &wait, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--from", &from, NULL},
+				   {"--in-place", NULL, &in_place},
+				   {"--discard-snapshots", NULL, &discard},
+				   {"--wait", NULL, &wait},
+				   {NULL, NULL, NULL}};
 	Adm__Resync m = ADM__RESYNC__INIT;
 	Adm__Request *request = REQUEST(RESYNC, resync, &m);
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);

@@ -34,11 +34,11 @@ int cmd_site_add(struct ctl *ctl, int argc, char **argv)
 	const char *args[2], *zone = NULL, *quorum_text = NULL;
 	char replication[ADDRESS_BYTES_MAX + 1], quorum[ADDRESS_BYTES_MAX + 1];
 	bool async = false, update = false;
-	const struct opt opts[] = {{"--quorum-address", &quorum_text, NULL, false},
-				   {"--zone", &zone, NULL, false},
-				   {"--async", NULL, &async, false},
-				   {"--update", NULL, &update, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--quorum-address", &quorum_text, NULL},
+				   {"--zone", &zone, NULL},
+				   {"--async", NULL, &async},
+				   {"--update", NULL, &update},
+				   {NULL, NULL, NULL}};
 	struct address address, quorum_address;
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
 

@@ -81,12 +81,12 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 {
 	const char *group, *name = "", *at = NULL, *label = NULL, *volume = NULL;
 	bool may_exist = false;
-	const struct opt opts[] = {{"--name", &name, NULL, false},
-				   {"--at", &at, NULL, false},
-				   {"--label", &label, NULL, false},
-				   {"--volume", &volume, NULL, false},
-				   {"--if-not-exists", NULL, &may_exist, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--name", &name, NULL},
+				   {"--at", &at, NULL},
+				   {"--label", &label, NULL},
+				   {"--volume", &volume, NULL},
+				   {"--if-not-exists", NULL, &may_exist},
+				   {NULL, NULL, NULL}};
 	char halves[2][NAME_BYTES_MAX + 1];
 	Adm__SnapshotCreate m = ADM__SNAPSHOT_CREATE__INIT;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &group);
@@ -111,7 +111,7 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
 {
 	bool defer = false;
-	const struct opt opts[] = {{"--defer", NULL, &defer, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--defer", NULL, &defer}, {NULL, NULL, NULL}};
 	const char *text;
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	Adm__Request *request =
@@ -128,7 +128,7 @@ int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
 int cmd_clone(struct ctl *ctl, int argc, char **argv)
 {
 	bool local = false;
-	const struct opt opts[] = {{"--local", NULL, &local, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--local", NULL, &local}, {NULL, NULL, NULL}};
 	const char *args[2];
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	int rc = ctl_parse(ctl, argc, argv, opts, 2, 2, args);
@@ -145,7 +145,7 @@ int cmd_clone(struct ctl *ctl, int argc, char **argv)
 int cmd_rollback(struct ctl *ctl, int argc, char **argv)
 {
 	bool force = false;
-	const struct opt opts[] = {{"--force", NULL, &force, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--force", NULL, &force}, {NULL, NULL, NULL}};
 	const char *text;
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &text);
@@ -290,7 +290,7 @@ static int diff_names(const struct ctl *ctl, const char *args[2], struct object_
 int cmd_diff(struct ctl *ctl, int argc, char **argv)
 {
 	const char *args[2] = {NULL}, *offset = NULL;
-	const struct opt opts[] = {{"--offset", &offset, NULL, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--offset", &offset, NULL}, {NULL, NULL, NULL}};
 	struct object_name from = {0}, to = {0};
 	struct differ d = {.group = to.group, .from = from.snapshot, .to = to.snapshot};
 	Adm__Diff m = ADM__DIFF__INIT;

@@ -238,11 +238,11 @@ int cmd_store_format(struct ctl *ctl, int argc, char **argv)
 {
 	struct format f = {.ctl = ctl, .opts = {.journal_percent = 25}};
 	const char *size = NULL, *segment = NULL;
-	const struct opt opts[] = {{"--size", &size, NULL, false},
-				   {"--segment", &segment, NULL, false},
-				   {"--force", NULL, &f.force, false},
-				   {"--sparse", NULL, &f.sparse, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--size", &size, NULL},
+				   {"--segment", &segment, NULL},
+				   {"--force", NULL, &f.force},
+				   {"--sparse", NULL, &f.sparse},
+				   {NULL, NULL, NULL}};
 	struct uring_disk_options disk = {0};
 	struct offline o;
 	uint64_t bytes;

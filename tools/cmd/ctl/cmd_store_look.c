@@ -153,9 +153,9 @@ int cmd_store_check(struct ctl *ctl, int argc, char **argv)
 	const char *path, *what = "cannot check";
 	struct store_check c = {.report = look_report};
 	struct look look = {.ctl = ctl};
-	const struct opt opts[] = {{"--digest", NULL, &c.digest, false},
-				   {"--repair", NULL, &look.repair, false},
-				   {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--digest", NULL, &c.digest},
+				   {"--repair", NULL, &look.repair},
+				   {NULL, NULL, NULL}};
 	struct uring_disk_options disk = {0};
 	struct offline o;
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &path);

@@ -89,7 +89,7 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 	Adm__Response *r;
 	const char *name;
 	bool deep = false;
-	const struct opt opts[] = {{"--deep", NULL, &deep, false}, {NULL, NULL, NULL, false}};
+	const struct opt opts[] = {{"--deep", NULL, &deep}, {NULL, NULL, NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc == 0 && strchr(name, '@') != NULL)
@@ -105,9 +105,6 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 			ADM__RESPONSE__BODY_VERIFY, &r);
 	if (rc != 0)
 		return rc;
-	if (deep && !r->verify->deep)
-		return ctl_fail(ctl, CTL_FAILED, "unsupported", "Upgrade the primary's site.",
-				"cannot verify %s with --deep: the daemon is an older version", name);
 	(ctl->json ? show_json : show)(r->verify);
 	return all_same(r->verify) ? CTL_DONE : CTL_FAILED;
 }

@@ -12,7 +12,8 @@
 
 #define INIT_MACHINES_MAX (CLUSTER_SITES_MAX + 16u)
 #define INIT_PATH_BYTES 512u
-#define INIT_ADMIN_NAME "admin" /* the client that --cluster adds */
+#define INIT_ADMIN_NAME "admin"		  /* the client that --cluster adds */
+#define INIT_STORES_VARIABLE "\nstores='" /* in an install.sh, before the size and the path */
 
 enum init_role { INIT_SITE, INIT_ASYNC, INIT_WITNESS, INIT_CLIENT, INIT_ROLES };
 
@@ -68,11 +69,7 @@ void init_print_address(FILE *out, const char *host, int port);
 
 void init_print_client_config(FILE *out, const struct init_plan *plan,
 			      const struct init_machine *m);
-void init_print_admin_installer(FILE *out, const struct init_plan *plan,
-				const struct init_machine *m);
 void init_print_nbd_config(FILE *out, const struct init_plan *plan, const struct init_machine *m);
-void init_print_nbd_installer(FILE *out, const struct init_plan *plan,
-			      const struct init_machine *m);
 void init_print_cluster_installer(FILE *out, const struct init_plan *plan,
 				  const struct init_machine *m);
 /* Appends the added sites to admin/client.yaml.  False if it is missing or no longer ends with them. */

@@ -19,7 +19,7 @@
 #include "tools/cmd/ctl/init.h"
 #include "tools/lib/cli/ctl.h"
 
-#define INSTALLER_BYTES 8192U
+#define INSTALLER_BYTES 65536U
 #define HINT_DIRECTORY "Give the directory that 'twinshore init' created for this cluster."
 
 static int read_text(const struct init_plan *plan, const char *machine, const char *name,
@@ -175,16 +175,19 @@ static int check_address_is_free(const struct ctl *ctl, const struct init_plan *
 /* The size of a store file is not in the configuration, only in the script that formats it. */
 static uint64_t read_store_bytes(const struct init_plan *plan, const char *site)
 {
-	static const char option[] = "\"$store\" --size ";
+	static const char old_mark[] = "\"$store\" --size "; /* up to release 0.8.0 */
 	char script[INSTALLER_BYTES], *size;
+	const char *mark = INIT_STORES_VARIABLE;
 	uint64_t bytes;
 
 	(void)read_text(plan, site, "install.sh", script, sizeof(script));
-	size = strstr(script, option);
+	if (strstr(script, mark) == NULL)
+		mark = old_mark;
+	size = strstr(script, mark);
 	if (size == NULL)
 		return 0;
-	size += strlen(option);
-	size[strcspn(size, "\n")] = '\0';
+	size += strlen(mark);
+	size[strcspn(size, " \n")] = '\0';
 	return size_parse(size, &bytes) == 0 ? bytes : 0;
 }
 

@@ -3,8 +3,7 @@
  * The administrator's directory of `twinshore init --cluster`.
  *
  * It holds a certificate of its own, so that no site's key has admin rights.  The addresses come last
- * in client.yaml, where `init --add` appends to them.  The installer drops them on a machine that is a
- * site of this cluster, so that commands about "this site" use its socket.
+ * in client.yaml, where `init --add` appends to them.
  */
 #include <string.h>
 
@@ -31,26 +30,6 @@ void init_print_client_config(FILE *out, const struct init_plan *plan, const str
 	      "addresses:\n",
 	      out);
 	print_addresses(out, plan);
-}
-
-void init_print_admin_installer(FILE *out, const struct init_plan *plan,
-				const struct init_machine *m)
-{
-	fputs("#!/bin/sh\n"
-	      "# Makes the current user an administrator of the cluster.\n"
-	      "set -eu\n"
-	      "cd \"$(dirname \"$0\")\"\n"
-	      "dir=${XDG_CONFIG_HOME:-$HOME/.config}/twinshore\n"
-	      "if [ -e \"$dir/client.yaml\" ] && ! cmp -s ca-cert.pem \"$dir/ca-cert.pem\"; then\n"
-	      "\techo \"cannot install $dir/client.yaml: it belongs to another cluster;\" \\\n"
-	      "\t\t\"set TWINSHORE_CLIENT_CONFIG=$PWD/client.yaml instead\" >&2\n"
-	      "\texit 1\n"
-	      "fi\n"
-	      "install -D -m 600 -t \"$dir\" client.yaml ca-cert.pem client-cert.pem client-key.pem\n"
-	      "if [ -e /etc/twinshore/twinshored.yaml ] && cmp -s ca-cert.pem /etc/twinshore/ca.pem; then\n"
-	      "\tsed -i '/^addresses:/d; /^  - /d' \"$dir/client.yaml\"\n"
-	      "fi\n",
-	      out);
 }
 
 bool init_extend_client_config(const struct init_plan *plan)

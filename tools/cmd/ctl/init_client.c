@@ -7,7 +7,6 @@
  */
 #include "tools/cmd/ctl/init.h"
 #include "tools/lib/attach/remote.h"
-#include "tools/lib/cli/client_config.h"
 
 void init_print_nbd_config(FILE *out, const struct init_plan *plan, const struct init_machine *m)
 {
@@ -24,34 +23,6 @@ void init_print_nbd_config(FILE *out, const struct init_plan *plan, const struct
 		init_print_address(out, m->address.host, PORT_NBD + m->port_offset);
 	}
 	fputs("]\n", out);
-}
-
-void init_print_nbd_installer(FILE *out, const struct init_plan *plan, const struct init_machine *m)
-{
-	fputs("#!/bin/sh\n"
-	      "# Run as root to let 'twinshore attach' on this machine use the cluster.\n"
-	      "# Existing certificates and configuration are never overwritten.\n"
-	      "set -eu\n"
-	      "cd \"$(dirname \"$0\")\"\n"
-	      "config=" CLIENT_CONFIG_SYSTEM " dir=/etc/twinshore/client\n"
-	      "files='ca-cert.pem client-cert.pem client-key.pem'\n"
-	      "keys=$(sed -n 's/^nbd_certs:.*/nbd_certs: client/; /^nbd_/p' client.yaml)\n"
-	      "present=$(grep -s '^nbd_' $config || true)\n\n"
-	      "for file in $files; do\n"
-	      "\tif [ -e $dir/$file ] && ! cmp -s $file $dir/$file; then\n"
-	      "\t\techo \"cannot install $dir/$file: a different file exists\" >&2\n"
-	      "\t\texit 1\n"
-	      "\tfi\n"
-	      "done\n"
-	      "if [ -n \"$present\" ] && [ \"$present\" != \"$keys\" ]; then\n"
-	      "\techo \"cannot install $config: it has other nbd_sites or nbd_certs\" >&2\n"
-	      "\texit 1\n"
-	      "fi\n"
-	      "install -D -m 600 -t $dir $files\n"
-	      "chmod 644 $dir/client-cert.pem\n"
-	      "[ -e $config ] || install -m 644 /dev/null $config\n"
-	      "[ -n \"$present\" ] || printf '\\n%s\\n' \"$keys\" >> $config\n",
-	      out);
 }
 
 void init_print_cluster_installer(FILE *out, const struct init_plan *plan,

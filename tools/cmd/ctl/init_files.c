@@ -6,10 +6,11 @@
  * numbers its sites by their position.  A machine that is added later gets neither list.  Paths are
  * written in single quotes for both YAML and the shell; cmd_init.c has rejected paths that contain one.
  */
+#include <inttypes.h>
 #include <string.h>
 
-#include "engine/base/size.h"
 #include "tools/cmd/ctl/init.h"
+#include "tools/cmd/ctl/machine.h"
 
 /* The directories of one machine. */
 struct layout {
@@ -182,67 +183,19 @@ void init_print_config(FILE *out, const struct init_plan *plan, const struct ini
 		fprintf(out, "metrics:\n  listen: '127.0.0.1:%d'\n", PORT_METRICS + m->port_offset);
 }
 
-/* The unit is sandboxed, so a store file outside its state directory needs a drop-in. */
-static void print_drop_in(FILE *out, const char *settings)
-{
-	fprintf(out,
-		"install -D -m 644 /dev/stdin /etc/systemd/system/$service.service.d/store.conf <<END\n"
-		"[Service]\n%sEND\n"
-		"systemctl daemon-reload\n",
-		settings);
-}
-
-static void print_store_setup(FILE *out, const struct init_plan *plan)
-{
-	static const char state_dir[] = "/var/lib/twinshore/";
-
-	fprintf(out, "\nstore='%s'\n", plan->store);
-	if (plan->store_bytes == 0) {
-		fputs("twinshore store inspect \"$store\" superblock >/dev/null 2>&1 ||\n"
-		      "\ttwinshore store format \"$store\"\n",
-		      out);
-		return;
-	}
-	fprintf(out,
-		"dir=$(dirname \"$store\")\n"
-		"[ -d \"$dir\" ] || install -d -m 700 -o $user -g $user \"$dir\"\n"
-		"if ! runuser -u $user -- test -w \"$dir\"; then\n"
-		"\techo \"cannot use $dir: it must be writable by the user $user\" >&2\n"
-		"\texit 1\n"
-		"fi\n"
-		"[ -s \"$store\" ] || twinshore store format \"$store\" --size %s\n"
-		"chown $user: \"$store\"\n",
-		SIZE_EXACT(plan->store_bytes));
-	if (strncmp(plan->store, state_dir, strlen(state_dir)) != 0)
-		print_drop_in(out, "ReadWritePaths=\"$dir\"\n");
-}
-
 void init_print_installer(FILE *out, const struct init_plan *plan, const struct init_machine *m)
 {
-	fprintf(out,
-		"#!/bin/sh\n"
-		"# Run as root to install the files in this directory and start the service.\n"
-		"# Existing data and configuration are never overwritten.\n"
-		"set -eu\n"
-		"cd \"$(dirname \"$0\")\"\n"
-		"name=%s config=%s service=%s\n"
-		"user=root\n"
-		"if id twinshore >/dev/null 2>&1; then user=twinshore; fi\n\n"
-		"for file in $config ca.pem $name.pem $name.key; do\n"
-		"\tif [ -e /etc/twinshore/$file ] && ! cmp -s $file /etc/twinshore/$file; then\n"
-		"\t\techo \"cannot install /etc/twinshore/$file: a different file exists\" >&2\n"
-		"\t\texit 1\n"
-		"\tfi\n"
-		"done\n"
-		"install -D -m 644 -t /etc/twinshore $config ca.pem $name.pem\n"
-		"install -m 640 -g $user -t /etc/twinshore $name.key\n"
-		"%s"
-		"$service --check >/dev/null\n",
-		m->name, init_config_name(m), init_program_name(m),
-		plan->crl != NULL
-			? "[ -e /etc/twinshore/ca-crl.pem ] || install -m 644 -t /etc/twinshore ca-crl.pem\n"
-			: "");
-	if (m->role != INIT_WITNESS)
-		print_store_setup(out, plan);
-	fputs("\nsystemctl enable --now $service\n", out);
+	bool is_client = m->role == INIT_CLIENT;
+
+	fprintf(out, "%s\nname=%s service=%s\n", machine_script, m->name,
+		is_client ? "" : init_program_name(m));
+	if (m->role <= INIT_ASYNC)
+		fprintf(out, INIT_STORES_VARIABLE "%" PRIu64 " %s'\n", plan->store_bytes,
+			plan->store);
+	else
+		fputs("stores=\n", out);
+	fprintf(out, "use_init_directory\ninstall_init_%s\n",
+		m->is_admin ? "admin"
+		: is_client ? "client"
+			    : "server");
 }

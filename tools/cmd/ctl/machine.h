@@ -87,7 +87,7 @@ struct session {
 
 	/* From records_merge. */
 	bool is_merged, has_warned;
-	bool keeps_records;   /* a site has reported, so it is new enough */
+	bool keeps_records;   /* a site has reported */
 	bool keeps_list;      /* set beforehand: our revocation list stays as it is */
 	bool keeps_withdrawn; /* set beforehand: our list keeps the entries that were withdrawn */
 	const char *in_force, *withdrawn; /* sets: the serial numbers on the cluster's list */
@@ -208,6 +208,7 @@ MUST_CHECK int remote_deliver(struct session *s, const struct machine *m,
 			      const struct remote_call *call);
 const char *remote_fact(struct session *s, const char *key); /* that the last call has printed */
 const char *remote_file(struct session *s, const char *key); /* the same, with a final newline */
+extern const char machine_script[];			     /* the text of machine_remote.sh */
 const char *shell_quote(struct session *s, const char *text);
 MUST_CHECK int machine_probe(struct session *s, struct machine *m);
 /* The same, and fail unless the machine has a certificate for its name and trusts our CA. */
@@ -312,6 +313,9 @@ struct admission {
 	}
 
 /* machine_add.c.  Checks the clock, and that the machine has this version or can get it. */
+/* Fails for a release that does not work beside this one.  "" passes. */
+MUST_CHECK int machine_require_version(struct session *s, const struct machine *m,
+				       const char *version);
 MUST_CHECK int machine_check_system(struct session *s, struct machine *m,
 				    const char *least_version);
 MUST_CHECK int machine_provide_packages(struct session *s, struct machine *m);

@@ -280,9 +280,10 @@ static int has_joined(struct session *s, struct machine *m)
 	return 0;
 }
 
-static json_t *record_site(struct session *s, const struct admission *a, bool async)
+static json_t *record_site(struct session *s, const struct admission *a)
 {
 	const struct machine *m = a->plan.machine;
+	bool async = a->plan.async;
 
 	return cluster_run(
 		s, NULL,
@@ -350,10 +351,9 @@ static int announce_successor(struct session *s, const struct admission *a)
 
 	if (m->kind != MACHINE_SITE || !a->plan.moved)
 		return 0;
-	/* This creates the roster if there is none.  The status of 0.6.0 does not say which sites are distant. */
+	/* This creates the roster if there is none. */
 	if (!s->lacks_quorum && session_step(s, m, "record its address in the cluster") &&
-	    record_site(s, a, a->plan.async) == NULL &&
-	    (!ts_error_is(&s->error, "exists") || record_site(s, a, !a->plan.async) == NULL))
+	    record_site(s, a) == NULL)
 		return -1;
 	for (struct machine *site = s->machines; site != NULL; site = site->next) {
 		if (site == m || !site->is_member || site->kind != MACHINE_SITE)
@@ -445,8 +445,7 @@ static int admit(struct session *s, const struct admission *a)
 
 	if (!session_step(s, m, "admit it, and wait until it is connected"))
 		return restore_clients(s, a);
-	if ((!a->replacing && m->kind == MACHINE_SITE &&
-	     record_site(s, a, a->plan.async) == NULL) ||
+	if ((!a->replacing && m->kind == MACHINE_SITE && record_site(s, a) == NULL) ||
 	    session_wait(s, CONNECT_MS, has_joined, m) < 0)
 		return withdraw(s, a);
 	if (m->kind == MACHINE_WITNESS && !s->lacks_quorum &&

@@ -6,6 +6,7 @@
  * list each site uses.  A site without any list admits every certificate.  It gets none, because a first entry
  * would exclude all other clients.
  */
+#include "engine/base/version.h"
 #include "engine/os/posix/address_input.h"
 #include "tools/cmd/ctl/machine.h"
 #include "tools/lib/attach/remote.h"
@@ -247,7 +248,7 @@ int client_check(struct session *s, struct machine *m, const char *host, bool re
 {
 	if (choose_destination(s, m, host, replacing) < 0)
 		return -1;
-	if (s->output == NULL && (machine_check_system(s, m, "0.6.0") < 0 ||
+	if (s->output == NULL && (machine_check_system(s, m, TWINSHORE_PREVIOUS_VERSION) < 0 ||
 				  call_client(s, m, "check_client", "", "") < 0))
 		return -1;
 	if (m->cert[0] != '\0' && !machine_has_own_certificate(m) &&

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "engine/base/version.h"
 #include "engine/os/posix/address_input.h"
 #include "tools/cmd/ctl/machine.h"
 #include "tools/lib/cli/client.h"
@@ -70,6 +71,16 @@ static json_t *run_here(struct session *s, const struct machine *site, const cha
 	return command_run(s, all);
 }
 
+int machine_require_version(struct session *s, const struct machine *m, const char *version)
+{
+	if (version[0] == '\0' || strverscmp(version, TWINSHORE_PREVIOUS_VERSION) >= 0)
+		return 0;
+	return FAIL_HINT(&s->error, "version", VERSION_UPGRADE_HINT,
+			 "%s has version %s, and version " TWINSHORE_VERSION
+			 " needs " TWINSHORE_PREVIOUS_VERSION " or later",
+			 m->name, version);
+}
+
 json_t *cluster_run(struct session *s, struct machine *site, const char *const *words,
 		    const char *file)
 {
@@ -81,7 +92,7 @@ json_t *cluster_run(struct session *s, struct machine *site, const char *const *
 	site = site != NULL ? site : s->entry;
 	for (size_t i = 0; words[i] != NULL; i++)
 		line = TEXT(s, "%s %s", line, shell_quote(s, words[i]));
-	if (machine_identify(s, site) < 0 ||
+	if (machine_identify(s, site) < 0 || machine_require_version(s, site, site->version) < 0 ||
 	    remote_run(
 		    s, site,
 		    &(struct remote_call){
@@ -197,7 +208,7 @@ bool cluster_has_authority(const struct session *s, const char *kind)
 	return same_text(member_text(s->quorum, "authority"), kind);
 }
 
-/* The status of 0.6.0 has only the state. */
+/* A survey from outside the quorum has only the state. */
 bool cluster_is_async(const struct session *s, const char *name)
 {
 	return member_flag(cluster_site(s, name), "async") ||
@@ -282,6 +293,10 @@ static int find_entry(struct session *s, const char *avoid)
 			"Set up remote administration with 'twinshore pki admin', or omit --output.",
 			"cannot reach the cluster without SSH: there is no administrator's certificate from the CA in %s",
 			s->ca_dir);
+	if (ts_error_is(&first, "version")) {
+		s->error = first;
+		return -1;
+	}
 	return FAIL_HINT(&s->error, "unreachable", first.hint, "cannot reach any site: %s",
 			 first.message);
 }
@@ -331,25 +346,11 @@ bool cluster_is_direct(struct session *s)
 	       strstr(session_read(s, own.tls_ca), s->ca_cert) != NULL;
 }
 
-/* The program at a site of 0.7.0 cannot list the records. */
-static int merge_records(struct session *s)
-{
-	if (records_merge(s) == 0)
-		return 0;
-	if (!ts_error_is(&s->error, "usage") && !ts_error_is(&s->error, "unsupported"))
-		return -1;
-	session_warn(
-		s,
-		"%s is too old to compare %s with the cluster; use only the newest copy of that directory",
-		member_text(s->status, "site"), s->ca_dir);
-	return 0;
-}
-
 int cluster_open(struct session *s, const char *avoid)
 {
 	machines_load(s);
 	s->direct = cluster_is_direct(s);
-	if (reach(s, avoid) < 0 || merge_records(s) < 0)
+	if (reach(s, avoid) < 0 || records_merge(s) < 0)
 		return -1;
 	EACH(site, json_object_get(s->status, "sites"))
 	{

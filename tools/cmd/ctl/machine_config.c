@@ -408,13 +408,13 @@ static void keep_moved_sites(const struct machine *m, json_t *config)
 		json_object_del(config, "moved_sites");
 }
 
-/* A distant site may be unable to receive the leader's call.  An older version would reject the key. */
+/* A distant site may be unable to receive the leader's call. */
 static void list_contacts(struct session *s, const struct server_plan *plan, json_t *quorum)
 {
 	json_t *contacts = session_keep(s, json_array());
 
 	json_object_del(quorum, "contacts");
-	if (!plan->async || !plan->joins || strverscmp(plan->model->version, TWINSHORE_VERSION) < 0)
+	if (!plan->async || !plan->joins)
 		return;
 	EACH(voter, json_object_get(s->quorum, "members"))
 	{

@@ -1,15 +1,15 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# The part of `twinshore machine` that runs on a machine.  The command appends its variables and the call of one
-# function.  Each function can be repeated after an interruption at any line, and none erases a store.  Besides
-# the shell they need only systemd, coreutils, util-linux, grep and sed.
+# The part of `twinshore machine` that runs on a machine, and the install.sh of `twinshore init`.  The command appends
+# its variables and the call of one function.  Each function can be repeated after an interruption at any line, and
+# none erases a store.  Besides the shell they need only systemd, coreutils, util-linux, grep and sed.
 # shellcheck disable=SC1003,SC2015,SC2154,SC2317
 set -eu
 umask 022
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin
 export LC_ALL=C
 etc=/etc/twinshore
-error_mark='@error ' hint_mark='@hint '
+error_mark='@error ' hint_mark='@hint ' from_init=''
 
 # fail CAUSE [HINT]
 fail() {
@@ -29,11 +29,15 @@ fact() {
 	echo
 }
 
-receive_files() {
+enter_work_directory() {
 	work=$(mktemp -d)
 	trap 'rm -rf "$work"' EXIT
 	trap 'exit 1' HUP INT PIPE TERM
 	cd "$work"
+}
+
+receive_files() {
+	enter_work_directory
 	while read -r bytes file; do
 		[ "$bytes" != end ] || return 0
 		mkdir -p "$(dirname "$file")"
@@ -389,7 +393,7 @@ install_server() {
 		check_stores
 	fi
 	if [ -z "$resuming" ]; then
-		forget_membership
+		[ -n "$from_init" ] || forget_membership
 		set_aside "$(config_file)"
 		put key.pem "$etc/$name.key" 640
 		put cert.pem "$etc/$name.pem" 644
@@ -401,7 +405,8 @@ install_server() {
 	must "$service" --check
 	systemctl is-active --quiet "$service" || create_stores
 	must systemctl enable "$service"
-	must systemctl start --no-block "$service"
+	# The command itself waits until the member has joined.
+	if [ -n "$from_init" ]; then must systemctl start "$service"; else must systemctl start --no-block "$service"; fi
 }
 
 show_log() {
@@ -448,6 +453,53 @@ set_client_key() {
 
 set_client_sites() {
 	set_client_key nbd_sites "[$sites]"
+}
+
+# take FILE NAME DESTINATION: a file of `init` is from the first day, so it must not replace another.
+take() {
+	[ ! -e "$3" ] || same_file "$origin/$1" "$3" || fail "$3: a different file exists"
+	cp "$origin/$1" "$2"
+}
+
+use_init_directory() {
+	use_own_directory
+	origin=$PWD from_init=yes
+	enter_work_directory
+}
+
+# The administrator may have edited the configuration, and a reinstalled machine may still have its store.
+install_init_server() {
+	hosts='' ports='' mounts='' state='' state_dirs='' site_files='' credentials='' replacing=yes
+	take "$(basename "$(config_file)")" config.yaml "$(config_file)"
+	take ca.pem ca.pem $etc/ca.pem
+	take "$name.pem" cert.pem "$etc/$name.pem"
+	take "$name.key" key.pem "$etc/$name.key"
+	[ ! -e "$origin/ca-crl.pem" ] || [ -e $etc/ca-crl.pem ] || cp "$origin/ca-crl.pem" .
+	cp ca.pem own-ca.pem
+	install_server
+}
+
+install_init_client() {
+	take ca-cert.pem own-ca.pem $etc/client/ca-cert.pem
+	take client-cert.pem cert.pem $etc/client/client-cert.pem
+	take client-key.pem key.pem $etc/client/client-key.pem
+	sites=$(sed -n 's/^nbd_sites: *\[\(.*\)\].*/\1/p' "$origin/client.yaml")
+	[ -n "$sites" ] || fail "client.yaml has no line 'nbd_sites: [ADDRESS, ...]'"
+	! grep -s '^nbd_' $etc/client.yaml | grep -qvxF -e 'nbd_certs: client' -e "nbd_sites: [$sites]" ||
+		fail "$etc/client.yaml has other nbd_sites or nbd_certs"
+	install_client
+}
+
+# A site of this cluster gets no addresses, so that commands about "this site" use its socket.
+install_init_admin() {
+	dir=${XDG_CONFIG_HOME:-$HOME/.config}/twinshore
+	cd "$origin"
+	[ ! -e "$dir/client.yaml" ] || same_file ca-cert.pem "$dir/ca-cert.pem" ||
+		fail "$dir/client.yaml belongs to another cluster" "Set TWINSHORE_CLIENT_CONFIG=$origin/client.yaml instead."
+	install -D -m 600 -t "$dir" client.yaml ca-cert.pem client-cert.pem client-key.pem
+	if [ -e $etc/twinshored.yaml ] && same_file ca-cert.pem $etc/ca.pem; then
+		sed -i '/^addresses:/d; /^  - /d' "$dir/client.yaml"
+	fi
 }
 
 replace_pair() {
@@ -542,6 +594,20 @@ restart_service() {
 list_services() {
 	for file in "$etc"/services/*.json; do
 		[ ! -e "$file" ] || printf '%s,\n' "$(cat "$file")" | fact json
+	done
+}
+
+running_version() {
+	pid=$(systemctl show --property MainPID --value "$1")
+	[ "$pid" = 0 ] || version_of "/proc/$pid/exe"
+}
+
+list_versions() {
+	[ -z "$service" ] || running_version "$service" | fact daemon
+	for file in "$etc"/services/*.json; do
+		[ -e "$file" ] || continue
+		unit=twinshore-service@$(basename "$file" .json).service
+		printf '{"unit": "%s", "version": "%s"},\n' "$unit" "$(running_version "$unit")" | fact json
 	done
 }
 

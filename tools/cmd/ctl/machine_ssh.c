@@ -23,8 +23,6 @@
 #include "tools/lib/cli/client_config.h"
 #include "tools/lib/common/child.h"
 
-extern const char machine_script[]; /* the text of machine_remote.sh */
-
 #define SSH_FAILED 255
 #define CLIENT_CERT "/etc/twinshore/client/client-cert.pem"
 #define AS_ROOT                                                            \

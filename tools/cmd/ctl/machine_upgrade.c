@@ -2,7 +2,8 @@
 /*
  * `machine upgrade`: the rolling upgrade of the manual.
  *
- * It installs the packages everywhere, checks each configuration with the new programs, and then restarts
+ * It first refuses daemons and runners from before the previous release, which would lose contact with the others.
+ * Then it installs the packages everywhere, checks each configuration with the new programs, and restarts
  * the witnesses, the asynchronous sites and the others, one at a time and only while the cluster is healthy.
  * A daemon needs a restart if its program has been replaced, so a repeated command skips those that are done.
  *
@@ -11,6 +12,7 @@
  */
 #include <stdlib.h>
 
+#include "engine/base/version.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/machine.h"
 
@@ -245,6 +247,31 @@ static int check_machine(struct session *s, struct machine *m)
 		    m->name, m->version, s->release_version);
 }
 
+/* A process keeps its version through an installation, and a runner through any number of upgrades. */
+static int check_processes(struct session *s, struct machine *m)
+{
+	if (remote_run(s, m, &(struct remote_call){"list_versions", "list the running versions"}) <
+		    0 ||
+	    (m->is_member && machine_require_version(s, m, remote_fact(s, "daemon")) < 0))
+		return -1;
+	EACH(runner,
+	     session_keep(s, json_loads(TEXT(s, "[%s null]", remote_fact(s, "json")), 0, NULL)))
+	{
+		const char *version = member_text(runner, "version"),
+			   *unit = member_text(runner, "unit");
+
+		if (version[0] != '\0' && strverscmp(version, TWINSHORE_PREVIOUS_VERSION) < 0)
+			return FAIL_HINT(
+				&s->error, "version",
+				TEXT(s,
+				     "With %s or later installed there, run 'systemctl restart %s', which stops the service or hands it over.",
+				     TWINSHORE_PREVIOUS_VERSION, unit),
+				"cannot upgrade the cluster: %s at %s still runs version %s", unit,
+				m->name, version);
+	}
+	return 0;
+}
+
 static void list_attachments(struct session *s, const struct machine *m, json_t *list)
 {
 	if (remote_run(s, m, &(struct remote_call){"list_attachments", "list the attachments"}) <
@@ -360,7 +387,7 @@ static int select_machines(struct session *s)
 				      machine_is_revoked(s, m)))
 			continue;
 		m->is_upgraded = check_machine(s, m) == 0;
-		if (!m->is_upgraded && m->is_member)
+		if (m->is_upgraded ? check_processes(s, m) < 0 : m->is_member)
 			return -1;
 		if (!m->is_upgraded)
 			session_warn(s, "%s", s->error.message);
@@ -416,8 +443,6 @@ static int upgrade(struct session *s)
 				return -1;
 	if (s->dry_run)
 		return 0;
-	if (!s->keeps_records && records_merge(s) < 0) /* the upgraded sites can keep them */
-		session_warn(s, "cannot record the machines in the cluster: %s", s->error.message);
 	json_object_set_new(s->result, "old_runners", json_array());
 	EACH_MACHINE(s, m)
 	{

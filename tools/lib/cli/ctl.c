@@ -103,12 +103,6 @@ int ctl_usage(const struct ctl *ctl, const char *fmt, ...)
 	return ctl_fail(ctl, CTL_USAGE, "usage", hint, "%s", text);
 }
 
-int ctl_later(const struct ctl *ctl, const char *what)
-{
-	return ctl_fail(ctl, CTL_FAILED, "unsupported", "", "%s is not available in this version",
-			what);
-}
-
 void ctl_begin_done(struct json *j)
 {
 	json_document(j, stdout);

@@ -74,7 +74,6 @@ struct opt {
 	const char *name;
 	const char **value; /* NULL: a flag */
 	bool *flag;
-	bool later; /* not available in this version */
 };
 
 /* The defaults from the environment, and the process's status after a command has returned `rc`. */
@@ -88,7 +87,6 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 	     const char *fmt, ...);
 PRINTF_LIKE(2, 3)
 int ctl_usage(const struct ctl *ctl, const char *fmt, ...); /* exit code 2, with the synopsis */
-int ctl_later(const struct ctl *ctl, const char *what); /* "... is not available in this version" */
 /* Whether this machine has a witness's configuration and no site's. */
 bool ctl_on_witness(void);
 /* Print a note on stderr, also with --json. */

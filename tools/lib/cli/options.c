@@ -108,15 +108,10 @@ static int store_value(struct ctl *ctl, const struct opt *o, const char *value)
 
 static int take_option(struct parser *p, const struct opt *o, const char *word)
 {
-	char what[160];
 	int rc;
 
 	if (strcspn(word, "=") != strlen(o->name))
 		return reject_option(p, word);
-	if (o->later) {
-		snprintf(what, sizeof(what), "%s %s", p->ctl->command->name, o->name);
-		return ctl_later(p->ctl, what);
-	}
 	if (o->value != NULL)
 		return store_value(p->ctl, o, optarg);
 	rc = ctl_bool(p->ctl, o->name, optarg != NULL ? optarg : "true", o->flag);
@@ -198,22 +193,22 @@ int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, ui
 	      uint32_t args_max, const char **args)
 {
 	struct parser p = {.ctl = ctl, .args = args, .args_max = args_max};
-	const struct opt globals[] = {{"--admin", &ctl->admin, NULL, false},
-				      {"--admin-ca", &ctl->admin_ca, NULL, false},
-				      {"--admin-cert", &ctl->admin_cert, NULL, false},
-				      {"--admin-key", &ctl->admin_key, NULL, false},
-				      {"--admin-crl", &ctl->admin_crl, NULL, false},
-				      {"--client-config", &p.config, NULL, false},
-				      {"--cluster", NULL, &ctl->cluster_given, false},
-				      {"--no-cluster", NULL, &ctl->no_cluster, false},
-				      {"--on", &ctl->on, NULL, false},
-				      {"--no-follow", NULL, &ctl->no_follow, false},
-				      {"--json", NULL, &ctl->json, false},
-				      {"--timeout", &p.timeout, NULL, false},
-				      {"--progress", NULL, &ctl->progress, false},
-				      {"--help", NULL, &p.help, false},
-				      {"--version", NULL, &p.version, false},
-				      {NULL, NULL, NULL, false}};
+	const struct opt globals[] = {{"--admin", &ctl->admin, NULL},
+				      {"--admin-ca", &ctl->admin_ca, NULL},
+				      {"--admin-cert", &ctl->admin_cert, NULL},
+				      {"--admin-key", &ctl->admin_key, NULL},
+				      {"--admin-crl", &ctl->admin_crl, NULL},
+				      {"--client-config", &p.config, NULL},
+				      {"--cluster", NULL, &ctl->cluster_given},
+				      {"--no-cluster", NULL, &ctl->no_cluster},
+				      {"--on", &ctl->on, NULL},
+				      {"--no-follow", NULL, &ctl->no_follow},
+				      {"--json", NULL, &ctl->json},
+				      {"--timeout", &p.timeout, NULL},
+				      {"--progress", NULL, &ctl->progress},
+				      {"--help", NULL, &p.help},
+				      {"--version", NULL, &p.version},
+				      {NULL, NULL, NULL}};
 	int rc;
 
 	parser_add(&p, opts);

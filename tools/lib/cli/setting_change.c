@@ -91,13 +91,6 @@ static int send_change(struct client *c, const struct setting_draft *d)
 	return rc != 0 ? rc : client_expect(c, ADM__RESPONSE__BODY_DONE, &response);
 }
 
-/* A site of 0.5.0 stores these changes without applying them.  It does not tell of its allow list. */
-static bool needs_newer_site(const struct setting_draft *d)
-{
-	return strcmp(d->kind, SETTING_ALLOW) == 0 || strcmp(d->kind, SETTING_KEEP_DELETED) == 0 ||
-	       (strcmp(d->kind, SETTING_CRL) == 0 && d->count == 0);
-}
-
 /* Returns whether waiting may help. */
 static bool name_laggards(const Adm__Settings *reply, const struct setting_draft *d,
 			  uint64_t began_ms, struct name_list *ret)
@@ -108,15 +101,13 @@ static bool name_laggards(const Adm__Settings *reply, const struct setting_draft
 	for (size_t i = 0; i < reply->n_sites; i++) {
 		const Adm__SettingsSite *site = reply->sites[i];
 		bool current = strcmp(site->state, "current") == 0;
-		bool ignores = current && needs_newer_site(d) && site->allow_source[0] == '\0';
 		char text[2 * SITE_NAME_BYTES_MAX];
 
-		snprintf(text, sizeof(text), "%s (%s)", site->name,
-			 ignores ? "older-version" : site->state);
+		snprintf(text, sizeof(text), "%s (%s)", site->name, site->state);
 		if ((d->revoked != NULL && name_list_has(d->revoked, site->name)) ||
 		    (d->skips_down && strcmp(site->state, "down") == 0))
 			continue;
-		if (!current || ignores)
+		if (!current)
 			name_list_add(ret, text);
 		under_way |=
 			strcmp(site->state, "differs") == 0 || strcmp(site->state, "unknown") == 0;

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading a status.  A daemon before 0.4 sends no codes, so they are then derived from its words. */
+/* Reading a status.  A code that only a later version knows reads as 0. */
 #include <string.h>
 
 #include "proto/admin/codes.h"
 #include "tools/lib/client/twinshore.h"
 
+static unsigned known(const ProtobufCEnumDescriptor *type, unsigned code)
+{
+	return protobuf_c_enum_descriptor_get_value(type, (int)code) != NULL ? code : 0;
+}
+
 #define RESOLVE(message, field, type) \
-	code_resolve(&adm__##type##__code__descriptor, (message)->field##_code, (message)->field)
+	known(&adm__##type##__code__descriptor, (message)->field##_code)
 
 const char *ts_status_site(const ts_status *status)
 {
@@ -20,8 +25,11 @@ const ts_quorum *ts_status_quorum(const ts_status *status)
 
 enum ts_quorum_state ts_quorum_state(const ts_quorum *quorum)
 {
-	return quorum != NULL ? (enum ts_quorum_state)RESOLVE(quorum, state, quorum_state)
-			      : TS_QUORUM_UNKNOWN;
+	if (quorum == NULL)
+		return TS_QUORUM_UNKNOWN;
+	/* The reply to a quorum request has only the word. */
+	return (enum ts_quorum_state)code_of_word(&adm__quorum_state__code__descriptor,
+						  quorum->state);
 }
 
 const ts_store *ts_status_store(const ts_status *status)
@@ -72,8 +80,7 @@ enum ts_mode ts_group_mode(const ts_group *group)
 
 enum ts_reason ts_group_reason(const ts_group *group)
 {
-	return (enum ts_reason)code_resolve(&adm__reason__code__descriptor, group->reason_code,
-					    group->reason[0] != '\0' ? "other" : "none");
+	return (enum ts_reason)RESOLVE(group, reason, reason);
 }
 
 const char *ts_group_reason_text(const ts_group *group)
@@ -158,6 +165,6 @@ enum ts_task_state ts_task_state(const ts_task *task)
 
 enum ts_verify_state ts_verify_state(const Adm__VerifySite *site)
 {
-	return (enum ts_verify_state)code_resolve(&adm__verify_state__code__descriptor, 0,
+	return (enum ts_verify_state)code_of_word(&adm__verify_state__code__descriptor,
 						  site->state);
 }

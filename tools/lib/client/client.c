@@ -14,7 +14,6 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "proto/admin/codes.h"
 #include "proto/admin/command_table.h"
 #include "proto/admin/frame.h"
 #include "tools/lib/client/router.h"
@@ -589,7 +588,6 @@ int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response
 			continue;
 		}
 		response = (Adm__Response *)message;
-		codes_resolve_response(response);
 		if (call->queued > 0 && !response->more) {
 			call->queued--;
 			call->pending = true;

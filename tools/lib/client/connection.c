@@ -23,6 +23,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/base/version.h"
 #include "engine/config/certs.h"
 #include "engine/os/posix/address_input.h"
 #include "engine/tls/names.h"
@@ -402,8 +403,15 @@ static int socket_open(struct tsi_connection *c, struct ts_error *error)
 
 static int hello_check(struct tsi_connection *c, const Adm__Hello *hello, struct ts_error *error)
 {
+	const char *version = strchr(hello->program, ' ');
+
 	if (hello->refusal != NULL)
 		return tsi_fail_remote(error, hello->refusal);
+	if (version != NULL && strverscmp(version + 1, TWINSHORE_PREVIOUS_VERSION) < 0)
+		return tsi_fail(error, "version", VERSION_UPGRADE_HINT,
+				"%s runs %s, and version " TWINSHORE_VERSION
+				" needs " TWINSHORE_PREVIOUS_VERSION " or later",
+				hello->site, hello->program);
 	if (frame_version(hello->version_min, hello->version_max) == 0)
 		return tsi_fail(error, "version",
 				"Install the same version of twinshore as the daemon.",

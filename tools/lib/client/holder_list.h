@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The holders in a daemon's description of a volume.  Daemons before 0.3.1 fill in only `holder`. */
+/* The holders in a daemon's description of a volume. */
 #ifndef TS_CLIENT_HOLDER_LIST_H
 #define TS_CLIENT_HOLDER_LIST_H
 
@@ -10,8 +10,6 @@
 /* NULL after the last. */
 static inline Adm__Holder *object_holder(const Adm__Object *volume, size_t index)
 {
-	if (volume->n_holders == 0)
-		return index == 0 ? volume->holder : NULL;
 	return index < volume->n_holders ? volume->holders[index] : NULL;
 }
 

@@ -17,7 +17,6 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "proto/admin/codes.h"
 #include "proto/admin/frame.h"
 #include "tools/lib/client/host_names.h"
 
@@ -213,7 +212,7 @@ void tsi_sites_learn(struct tsi_site *s, bool prune)
 
 	s->link.hello_is_learned = s->link.hello != NULL;
 	if (hello != NULL && hello->n_sites != 0) {
-		const char *own = strchr(hello->program, ' '); /* an older one lists no versions */
+		const char *own = strchr(hello->program, ' ');
 
 		for (struct tsi_site *o = t->sites + t->given; prune && o < t->sites + t->count;
 		     o++) {
@@ -378,7 +377,6 @@ static int collect(struct tsi_site *s, const Adm__Request *request, struct ts_er
 		if (tsi_read(&s->link, &adm__response__descriptor, NULL, &message, error) < 0)
 			return -1;
 		response = all[s->count++] = (Adm__Response *)message;
-		codes_resolve_response(response);
 	} while (response->more && response->body_case != ADM__RESPONSE__BODY_ERROR);
 	if (response->body_case != ADM__RESPONSE__BODY_ERROR)
 		return 0;

@@ -32,7 +32,6 @@ enum rank {
 	RANK_NO_GROUP,
 	RANK_UNREACHABLE,
 	RANK_NOT_PRIMARY,
-	RANK_OLD, /* it may have nothing to do with the group, so the primary is still awaited */
 	RANK_REFUSED,
 	RANK_DENIED
 };
@@ -254,15 +253,12 @@ static int send_request(struct primary_watch *w, struct ts_client *client, Adm__
 	return FAIL(error, "protocol", "invalid response from %s", ts_site_address(client));
 }
 
-/* A refused connection has no code of its own for its cause, so two causes are known by their words. */
+/* A refused connection has no code of its own for its cause, so a revocation is known by its words. */
 static enum rank rank_of(const struct ts_error *error)
 {
 	if (error->detail == NULL &&
 	    strstr(error->message, "rejected our certificate: certificate revoked") != NULL)
 		return RANK_DENIED;
-	if (error->detail == NULL ? strstr(error->message, "has no admin role") != NULL
-				  : ts_error_is(error, "unsupported"))
-		return RANK_OLD;
 	if (error->detail != NULL && error->detail->no_group)
 		return RANK_NO_GROUP;
 	if (error->detail != NULL && ts_error_is(error, "permission"))
@@ -311,10 +307,6 @@ static void note_outcome(struct poller *p, const Adm__Response *response,
 	}
 	p->error = *error;
 	p->error.detail = NULL;
-	if (p->rank == RANK_OLD)
-		error_set(&p->error, "version", "If it is the group's primary, upgrade it.",
-			  "no primary has answered, and the site at %s is too old for services",
-			  p->address);
 	for (const struct poller *other = w->pollers; other < w->pollers + POLLERS_MAX; other++)
 		denied |= other->rank == RANK_DENIED;
 	if (!denied)

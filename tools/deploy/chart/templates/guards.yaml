@@ -46,3 +46,41 @@ spec:
           resources: {{ toJson .Values.controller.resources }}
           {{- include "twinshore.unprivileged" . | nindent 10 }}
 {{- end }}
+{{- $image := (include "twinshore.image" . | fromYaml).image }}
+{{- $installed := lookup "apps/v1" "Deployment" .Release.Namespace (print .Release.Name "-controller") | dig "spec" "template" "spec" "containers" (list dict) | first }}
+{{- if ne $image (get $installed "image") }}
+{{- /* The files are those of the installed release. Before an installation, as with Argo CD, there are none. */}}
+{{- $config := include "twinshore.configVolume" (list . "admin") | fromYamlArray }}
+{{- range (first $config).projected.sources }}{{ $_ := set (first (values .)) "optional" true }}{{ end }}
+---
+# Helm replaces the driver before the operator runs, so the new image first asks the sites for their versions.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ trunc 46 .Release.Name }}-check-upgrade
+  namespace: {{ quote .Release.Namespace }}
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  activeDeadlineSeconds: 280
+  ttlSecondsAfterFinished: 3600
+  template:
+    metadata:
+      labels: {{ include "twinshore.labels" (list . "check-upgrade") }}
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      {{- include "twinshore.controllerPod" . | nindent 6 }}
+      containers:
+        - name: check
+          {{- include "twinshore.image" . | nindent 10 }}
+          command: [twinshore-csi, --check-upgrade]
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources: {{ toJson .Values.controller.resources }}
+          {{- include "twinshore.unprivileged" . | nindent 10 }}
+          volumeMounts:
+            - {name: config, mountPath: /etc/twinshore, readOnly: true}
+      volumes: {{ toJson $config }}
+{{- end }}
