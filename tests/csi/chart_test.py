@@ -396,6 +396,18 @@ def check_changed_block_tracking():
         expect(f"it needs {cause}", cause in render({**values, **change}).stderr)
 
 
+def check_upgrade_hook():
+    found = objects({})
+    job = found["Job", "t-check-upgrade"]
+    pod, controller = (o["spec"]["template"]["spec"] for o in (job, found["Deployment", "t-controller"]))
+    expect("the new image checks the sites first", job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade" and
+           pod["containers"][0]["image"] == controller["containers"][0]["image"])
+    expect("it has the controller's files, and starts without them",
+           pod["volumes"][0]["projected"]["sources"] ==
+           [{kind: {**source, "optional": True} for kind, source in item.items()}
+            for item in controller["volumes"][-1]["projected"]["sources"]])
+
+
 def check_notes():
     def notes(*values):
         return sh([tool("helm"), "install", "t", f"{ROOT}/tools/deploy/chart", "--dry-run=client", "--set=cluster=a",
@@ -448,7 +460,7 @@ def run(arguments):
     checks = (check_scheduling, check_monitor, check_driver_monitoring, check_replication_classes, check_notes,
               check_node_selector, check_drainable, check_backups, check_topology, check_numbers, check_supervisor_cpu,
               check_pools, check_manual, check_node_failover, lambda: check_schedules(ctl), check_recovery_rights,
-              lambda: check_recovery_fields(ctl), check_changed_block_tracking)
+              lambda: check_recovery_fields(ctl), check_changed_block_tracking, check_upgrade_hook)
     for check in checks:
         check()
     return len(topologies) + len(mistakes) + len(checks)

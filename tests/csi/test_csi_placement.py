@@ -12,7 +12,6 @@ from csi_client import NAMESPACE, volume_request
 from csi_driver import Controller, Pool as DriverPool
 from cluster import BUILD, wait_for
 from pool import Pool
-from releases import release_build
 from scenes import expect
 
 ZONE = "csi.twinshore/zone"
@@ -246,15 +245,3 @@ def test_a_claim_waits_for_a_slow_local_site():
         pool.kill("east")
         with driver() as csi:
             expect("nothing waits for a site that is down", is_primary("west", "down"))
-
-
-@pytest.mark.upgrade
-@pytest.mark.full
-def test_older_sites_get_named_groups():
-    older = release_build("0bc6048")
-    for old in (["north"], ["witness"], ["east", "west", "north", "south", "witness"]):
-        with Sites(4, builds=dict.fromkeys(old, older), stores=1) as c, Controller(c.build, c.entry()) as csi:
-            volume = create(csi, "a")
-            wait_for("it has two copies", 60, lambda volume=volume: any(
-                (c.group(site, volume.split("/")[0]) or {}).get("state") == "in-sync" for site in c.sites))
-            csi.retry("DeleteVolume", volume_id=volume)

@@ -11,6 +11,7 @@ from csi_client import MIB, Client
 from csi_driver import Controller, process_status, program, write_config
 from cluster import BUILD, wait_for
 from scenes import expect
+from scripted_site import scripted_site
 
 SITE = {"name": "east", "admin": "unix:/nonexistent/admin", "nbd": "unix:/nonexistent/nbd"}
 POOL = {"name": "main", "sites": [SITE]}
@@ -107,6 +108,18 @@ def test_sockets_are_registered_probed_and_removed():
         csi.process.terminate()
         expect("it stops cleanly", csi.process.wait(30) == 0 and not os.listdir(f"{csi.dir}/registry"))
         expect("the probe fails", run_program("--probe", "--endpoint", csi.target)[0] == 1)
+
+
+def test_only_a_site_that_is_too_old_prevents_an_upgrade(tmp_path):
+    check = "--check-upgrade", "--config", tmp_path / "csi.yaml"
+    expect("there is nothing to check before an installation", run_program(*check)[0] == 0)
+    write_config(check[-1], [{**POOL, "sites": [SITE, {**SITE, "name": "west", "admin": f"unix:{tmp_path}/west"}]}])
+    for version, status in ("0.7.0", 1), ("0.8.0", 0), ("0.10.0", 0):
+        with scripted_site(tmp_path / "west", "west", {}, f"twinshored {version}"):
+            found, said = run_program(*check)
+        (tmp_path / "west").unlink()
+        assert found == status and "cannot check the version of site east" in said, said
+        assert ("west runs twinshored 0.7.0" in said) == (status == 1)
 
 
 def test_bad_settings_are_named():

@@ -11,6 +11,7 @@ import pytest
 import starvation
 from cluster import ROOT, Cluster, DaemonFailed, Failed, wait_for
 from marks import needs_root
+from releases import PREVIOUS
 
 
 @pytest.mark.quick
@@ -94,9 +95,9 @@ def test_sites_zones_and_etcd_are_configured(cluster):
 
 @pytest.mark.full
 def test_a_member_runs_its_version_until_it_is_upgraded(cluster):
-    c = cluster(versions={"west": "8049b25"})
+    c = cluster(versions={"west": PREVIOUS})
     c.create("8MiB")
-    assert "8049b25" in os.readlink(f"/proc/{c.procs['west'].pid}/exe")
+    assert PREVIOUS in os.readlink(f"/proc/{c.procs['west'].pid}/exe")
     c.upgrade("west")
     assert os.path.samefile(f"/proc/{c.procs['west'].pid}/exe", c.bin("twinshored"))
     c.in_sync()

@@ -19,11 +19,10 @@ import unittest
 from machines import ROOT, SERVERS, UNITS, Machines, argument_parser, inside, offline_system, play_isolated
 from boot_mount_test import SECONDS, printed, until
 from machine import Skipped, kernel, outcome, sh
-from releases import release_packages
+from releases import PREVIOUS, release_packages
 from scenes import expect
 
 MOST_COMMANDS = 8
-OLD = "681c9f8"  # package_upgrade_test.py upgrades the packages of the last release
 OPTIONAL = "twinshore-client twinshore-csi libtwinshore-dev"
 SITES = ("east", "west")
 HELPER = "twinshore-attach@db"
@@ -59,6 +58,16 @@ def version_of(package):
     return package.name.split("_")[1]
 
 
+def set_up_the_previous_release():
+    """The commands of its manual for machines that have the packages, and a volume pg/db."""
+    def page(name):
+        return sh(["git", "-C", str(ROOT), "show", f"{PREVIOUS}:docs/{name}"])
+    set_up, = blocks(page("operate/machines.md"), "Create a cluster from directories")
+    _, create = blocks(page("start/metro-pair.md"), "Set up the cluster")
+    init, install, allow = set_up.strip().splitlines()
+    return init, install, until("twinshore wait --for sites-up --timeout 5s"), allow, create
+
+
 class Acceptance:
     def __init__(self, args, work):
         self.build, self.work, self.verbose = args.build.resolve(), work, args.verbose
@@ -66,7 +75,7 @@ class Acceptance:
         expect("release_test.py has made a release", self.apt.exists(), self.apt)
         self.version = version_of(next(self.apt.glob("twinshore_*.deb")))
         try:
-            self.old = release_packages(OLD) if args.only != "install" else []
+            self.old = release_packages(PREVIOUS) if args.only != "install" else []
         except unittest.SkipTest as e:
             raise Skipped(e) from e
         self.old_version = version_of(self.old[0]) if self.old else None
@@ -114,10 +123,8 @@ class Acceptance:
         self.install_old(m.work / "client", "twinshore-client")
         (m.work / "client/root/writer").write_text(WRITER)
         m.boot()
-        init, install, create = blocks(sh(["git", "-C", str(ROOT), "show", f"{OLD}:docs/start/metro-pair.md"]),
-                                       "Set up the cluster")
-        m.run(init, install, until("twinshore wait --for sites-up --timeout 5s"), create, IN_SYNC,
-              "sh cluster/admin/install.sh", "scp -r cluster/client client:/etc/twinshore")
+        m.run(*set_up_the_previous_release(), IN_SYNC, "scp -r cluster/client client:",
+              "ssh client sh client/install.sh")
         m.run("printf '%s\\n' VOLUME=pg/db 'OPTIONS=--device /dev/nbd0 --site 10.0.0.1 --site 10.0.1.1 "
               "--tls-certs /etc/twinshore/client' > /etc/twinshore/attach/db.conf", f"systemctl enable --now {HELPER}",
               "mkfs.ext4 -q /dev/nbd0", "mount --mkdir /dev/nbd0 /srv/db", on="client")

@@ -15,11 +15,11 @@ import unittest
 from pathlib import Path
 
 import machine_test
-from acceptance_test import blocks, manual
-from machines import ROOT, UNITS, argument_parser, inside, play_isolated
+from acceptance_test import manual, set_up_the_previous_release
+from machines import UNITS, argument_parser, inside, play_isolated
 from boot_mount_test import until
 from machine import Skipped, outcome, sh
-from releases import LOWER_VERSION, release_packages
+from releases import PREVIOUS, release_packages
 from scenes import expect, play
 
 ADDRESSES = {**machine_test.PAIR, "south": "10.0.8.1"}
@@ -48,7 +48,7 @@ def uri(volume):
 class Upgrade(machine_test.Scenes):
     def __init__(self, args, work):
         try:
-            self.old = [p for p in release_packages(LOWER_VERSION) if p.name.startswith(("twinshore_", "twinshore-cl"))]
+            self.old = [p for p in release_packages(PREVIOUS) if p.name.startswith(("twinshore_", "twinshore-cl"))]
         except unittest.SkipTest as e:
             raise Skipped(e) from e
         sh(["apt-get", "download", "libraft0"], cwd=work)
@@ -99,9 +99,7 @@ class Upgrade(machine_test.Scenes):
             (m.work / name / "root/writer").write_text(WRITER.format(first=first, uri=uri(volume)))
             (m.work / name / "etc/systemd/system/writer.service").write_text(UNIT)
         m.start(*ADDRESSES)
-        init, install, _, create = blocks(
-            sh(["git", "-C", str(ROOT), "show", f"{LOWER_VERSION}:docs/start/metro-pair.md"]), "Set up the cluster")
-        m.desk(init, install, create, IN_SYNC, "scp -r cluster/client root@db1:",
+        m.desk(*set_up_the_previous_release(), IN_SYNC, "scp -r cluster/client root@db1:",
                f"twinshore machine add cluster --site south={ADDRESSES['south']} --async",
                "twinshore volume create pg/app --size 64MiB", "twinshore volume create pg/bulk --size 12MiB",
                "twinshore group set pg --async south", until("twinshore group show pg | grep -q 'south.*streaming'"))

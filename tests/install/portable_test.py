@@ -30,7 +30,7 @@ from machine import Skipped, outcome, sh
 from old_system import PROGRAMS, launchers, old_system
 from pool import AttachedWriter
 from protection import Protected
-from releases import release_packages
+from releases import PREVIOUS, release_packages
 from s3_mock import MockS3
 from scenes import expect, play
 from stores.test_io import forbid_io_uring
@@ -41,7 +41,6 @@ sys.path.insert(0, str(ROOT / "tools/deploy/package"))
 from libraries import BUNDLED, PRIVATE_DIRECTORY, check  # noqa: E402
 from repositories import build_rpms, index_rpms  # noqa: E402
 
-LAST_UNPORTABLE = "b897dd4"
 LOADER = "/lib64/ld-linux-x86-64.so.2"
 ALMALINUX = 'ID="almalinux"\nID_LIKE="rhel centos fedora"\nPRETTY_NAME="AlmaLinux 9"\n'
 RHEL_PROVIDES = ("system-release(releasever) = 9", "/bin/sh", "rtld(GNU_HASH)", "systemd", "tzdata", "ca-certificates",
@@ -233,7 +232,7 @@ class Portable:
 
     def debian_12_upgrades_and_keeps_its_libraries(self):
         root = self.machine("bookworm")
-        for package in release_packages(LAST_UNPORTABLE):
+        for package in release_packages(PREVIOUS):
             if re.match("twinshore(-client)?_", package.name):
                 shutil.copy(package, root)
         inside(root, "apt-get -q update; apt-get -qy --no-install-recommends install /*.deb systemd")

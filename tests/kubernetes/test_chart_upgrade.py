@@ -13,7 +13,7 @@ from cluster import BUILD
 from deployment import IMAGE, SYSTEM
 from distant_site import DistantSite
 from pool_test import OURS
-from releases import LOWER_VERSION, release_build
+from releases import PREVIOUS, relabelled_program, release_build
 from scenes import play
 from testbed import is_ready, wait
 
@@ -56,14 +56,14 @@ def await_version(s, tag):
         return [name for name in components(s, tag) if name != "supervisor"] == [
             "controller", *["node"] * 3, "operator", *["site"] * 3]
     wait("the pods are updated", all_but_the_supervisors_have_it, 600)
-    s.south.restart(BUILD if tag == NEW_TAG else release_build(LOWER_VERSION))
+    s.south.restart(BUILD if tag == NEW_TAG else release_build(PREVIOUS))
     release, = json.loads(s.plane.run_tool("helm", "list", "-n", SYSTEM, "-ojson"))
     wait("every site reports the chart's version", lambda: versions(s) == {release["app_version"]}, 60)
     await_lag(s)
 
 
 def install(s):
-    build = release_build(LOWER_VERSION, "twinshore-csi", "twinshore-operator")
+    build = release_build(PREVIOUS, "twinshore-csi", "twinshore-operator")
     s.kubelets.add_image("{repository}:{tag}".format(**OLD_IMAGE), build)
     s.add_nodes(3)
     s.south, address = DistantSite(s), s.kubelets.next_address()
@@ -80,6 +80,20 @@ def install(s):
     return f"version {versions(s)}"
 
 
+def a_site_that_is_too_old_stops_the_upgrade(s):
+    programs = Path(s.plane.dir, "too-old/usr/sbin")
+    programs.mkdir(parents=True)
+    relabelled_program("twinshored", "0.7.0", programs)
+    s.south.restart(programs.parents[1])
+    wait("south reports it", lambda: "0.7.0" in versions(s), 60)
+    s.upgrade_is_refused("check-upgrade", "--reuse-values", f"--set=image.tag={NEW_TAG}")
+    assert "south runs twinshored 0.7.0" in s.kubelets.pod("check-upgrade").log_path.read_text()
+    controller = s.plane.get(f"/apis/apps/v1/namespaces/{SYSTEM}/deployments/{SYSTEM}-controller")
+    assert controller["spec"]["template"]["spec"]["containers"][0]["image"].endswith(":old")
+    s.south.restart(release_build(PREVIOUS))
+    wait("south is back", lambda: len(versions(s)) == 1, 60)
+
+
 def upgrade(s):
     """With --reuse-values, the new templates get the old chart's defaults, which lack the new keys."""
     database, before = s.kubelets.pod("db-0"), versions(s)
@@ -93,7 +107,7 @@ def upgrade(s):
 
 def roll_back(s):
     database = s.kubelets.pod("db-0")
-    s.plane.run_tool("helm", "rollback", SYSTEM, "-n", SYSTEM)
+    s.plane.run_tool("helm", "rollback", SYSTEM, "1", "-n", SYSTEM)
     await_version(s, "old")
     assert s.kubelets.pod("db-0") is database
     return s.keeps_every_row()
@@ -130,5 +144,5 @@ def an_old_claim_leaves_a_lost_node(s):
 def test_the_previous_chart_upgrades_under_a_writer():
     with empty_cluster() as s:
         play([(scene.__name__, lambda scene=scene: scene(s))
-              for scene in (install, upgrade, roll_back, upgrade, the_distant_replica_catches_up,
-                            restart_the_supervisors, an_old_claim_leaves_a_lost_node)])
+              for scene in (install, a_site_that_is_too_old_stops_the_upgrade, upgrade, roll_back, upgrade,
+                            the_distant_replica_catches_up, restart_the_supervisors, an_old_claim_leaves_a_lost_node)])

@@ -9,7 +9,7 @@ from node_changes import empty_cluster, values
 from bed_images import write
 from deployment import IMAGE, SYSTEM
 from pool_test import OURS
-from releases import release_build
+from releases import PREVIOUS, release_build
 from scenes import play
 from testbed import is_ready, wait
 
@@ -17,7 +17,7 @@ OLD_IMAGE = {**IMAGE, "tag": "old"}
 
 
 def install_the_previous_release(s):
-    build = release_build("8049b25", "twinshore-csi", "twinshore-operator")
+    build = release_build(PREVIOUS, "twinshore-csi", "twinshore-operator")
     s.kubelets.add_image("{repository}:{tag}".format(**OLD_IMAGE), build)
     s.add_nodes(3)
     s.helm_install({**values(), "image": OLD_IMAGE}, Path(build).parent)
@@ -37,7 +37,7 @@ def backups_still_run(s):
 
 
 def upgrade(s, minio):
-    """The previous chart has no backups, so they begin here."""
+    """Backups begin with the upgrade."""
     minio.create_bucket("backups")
     s.plane.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "offsite", "namespace": SYSTEM},
                    "stringData": {"key": "k" * 32, **minio.environment}})

@@ -208,21 +208,6 @@ def test_the_list_of_a_file_takes_precedence_and_is_reported(cluster):
         wait_gone(c, site, "access-differs")
 
 
-def test_an_older_site_is_not_said_to_apply_them(cluster):
-    c = cluster(size="64MiB", versions={"west": "681c9f8"})
-    issue_clients(c)
-    c.create("1MiB")
-    pki(c, "revoke", "bob")
-    pki(c, "publish")
-    for command in ("allow", "add", "bob"), ("pki", "withdraw", c.path("pki", ""), "--force"):
-        c.refuses("west", "cannot change", *command)
-        c.refuses("east", "west (older-version)", *command)
-    c.upgrade("west")
-    converge(c)
-    c.ctl(c.in_sync(), "switchover", "pg", "--to", "west")
-    assert admitted(c, "west") == ["bob"]
-
-
 def test_an_operator_cannot_take_over_a_standby_with_labels():
     with paired(volume="1MiB", admin_tcp=True) as (a, b):
         w, prefix = Workstation.configured(b, "olga", "operator"), "protect/standby/"

@@ -208,21 +208,6 @@ def test_a_site_with_plain_links_gets_no_settings(cluster):
     assert c.ctl("west", "settings", "list")["settings"] == []
 
 
-@pytest.mark.full
-def test_an_older_site_is_named_and_catches_up_after_its_upgrade(cluster):
-    c = cluster(size="64MiB", admin_tcp=True, versions={"west": "8049b25"})
-    w = Workstation.of(c)
-    c.create("1MiB", primary="west")
-    w.ok("snapshot", "create", "pg@routed")
-    for entry in c.sites:
-        sites = w.ok("--admin", c.admin_address(entry), "status", "--cluster")["sites"]
-        assert [s["version"] for s in sites] == [c.status(site)["version"] for site in c.sites], entry
-    w.refuses("west (older-version)", "pki", "publish", revoke(c, "bob"))
-    c.upgrade("west")
-    converge(c)
-    assert not admits(c, "west", "bob")
-
-
 def writes(fleet, client, group):
     certs, primary = fleet.root / client, fleet.host(fleet.placement()[group]["primary"])
     source = fleet.dir / "image"

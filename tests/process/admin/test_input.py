@@ -46,8 +46,7 @@ def test_help_covers_every_command_and_option():
     text = "".join(pages)
     expect("help fits in 80 columns", max(map(len, text.splitlines())) <= 80, max(text.splitlines(), key=len))
     source = "".join(f.read_text() for f in (ROOT / "tools/cmd/ctl").glob("cmd_*.c"))
-    aliases = {"--space", "--branch-keep"}
-    for option in set(re.findall(r'\{"(--[a-z-]+)", [^{}]*false\}', source)) - aliases:
+    for option in set(re.findall(r'\{"(--[a-z-]+)", (?:&|NULL)[^{}]*\}', source)):
         expect(f"{option} is documented", f"\n  {option} " in text)
 
 

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from cluster import BUILD, find_bin, wait_for
-from releases import RELEASES, release_build
+from releases import PREVIOUS, relabelled_program, release_build
 from scenes import expect
 from test_tutorial import HERE, PRIVATE_MOUNTS, UNSHARE, namespaces  # noqa: F401
 
@@ -65,11 +65,11 @@ class Bed:
         return p.stdout
 
     def await_report(self, site, text):
-        """Until the other sites have it.  An earlier release reports nothing, and fails later in the test."""
+        """Until the other sites have it."""
         def has_spread(other):
             p = self.try_to(f"twinshore settings list --records --on {other} 2> /dev/null")
-            return p.returncode == 2 or any(record["name"] == f"site.{site}" and text in record["document"]
-                                            for record in json.loads(p.stdout or "{}").get("records", []))
+            return any(record["name"] == f"site.{site}" and text in record["document"]
+                       for record in json.loads(p.stdout or "{}").get("records", []))
         others = [name for name, facts in self.sites().items() if facts["state"] != "down"]
         wait_for(f"{site} reports {text}", 60, lambda: all(map(has_spread, others)))
 
@@ -411,7 +411,7 @@ def test_a_withdrawal_reaches_the_witness(bed, key):
 
 @pytest.mark.parametrize("options", ["--cluster", pytest.param("", marks=pytest.mark.full)])
 def test_the_last_release_is_upgraded_under_a_writer(options):
-    old = release_build(RELEASES[-1])
+    old = release_build(PREVIOUS)
     with machines(old) as bed:
         bed.start(options, find_bin(old, "twinshore"))
         bed.run(f"twinshore machine add cluster --client db1={SPARE} --release release")
@@ -440,6 +440,43 @@ def test_the_last_release_is_upgraded_under_a_writer(options):
         bed.on(SPARE, "! test -e failed && grep -q wrote writer.log")
         expect("nothing is left to restart", "restart" not in bed.run("twinshore machine upgrade cluster"))
         bed.expect_data()
+
+
+def test_programs_from_before_the_last_release_stop_an_upgrade_before_it_changes_anything():
+    old = release_build(PREVIOUS)
+    with machines(old) as bed:
+        def run_too_old(address, program, unit):
+            relabelled_program(program, "0.7.0", bed.work / address / "bin")
+            bed.on(address, f"systemctl restart {unit}")
+
+        def is_refused(cause):
+            def programs():
+                return bed.run("ls -li */bin") + bed.on(EAST, "cat /run/twinshored.pid")
+            before = programs()
+            bed.refuses(cause, "machine upgrade cluster --release release --ssh client=nowhere")
+            assert programs() == before
+
+        bed.start(program=find_bin(old, "twinshore"))
+        (bed.work / "old").mkdir()
+        relabelled_program("twinshore", "0.7.0", bed.work / "old")
+        bed.on(WEST, """mkdir /etc/twinshore/services; echo {} > /etc/twinshore/services/pg:db.json
+            $MACHINES/old/twinshore events --follow > /dev/null 2>&1 &
+            echo $! > /run/twinshore-service@pg:db.service.pid""")
+        is_refused("twinshore-service@pg:db.service at west still runs version 0.7.0")
+        bed.on(WEST, "systemctl stop twinshore-service@pg:db.service")
+
+        run_too_old(WITNESS, "twinshore-witness", "twinshore-witness")
+        bed.run(f"install release/apt/bin/twinshore-witness {WITNESS}/bin")  # it still runs the old one
+        wait_for("the witness is back", 60,
+                 lambda: all(m["reachable"] for m in bed.ask("quorum status")["quorum"]["members"]))
+        is_refused("witness has version 0.7.0")
+
+        for address in EAST, WEST:
+            run_too_old(address, "twinshored", "twinshored")
+        is_refused("Or stop all clients, sites and witnesses")
+        bed.refuses("east runs twinshored 0.7.0, and version", "status --no-cluster")
+        bed.run("rm -r home/.config")
+        is_refused("east has version 0.7.0")
 
 
 @pytest.mark.full
@@ -471,7 +508,7 @@ def test_a_distant_founder_is_replaced_and_keeps_its_store(bed):
 
 @pytest.mark.full
 def test_an_upgrade_records_the_version_of_a_client_on_a_site():
-    old = release_build(RELEASES[-1])
+    old = release_build(PREVIOUS)
     with machines(old) as bed:
         def versions():
             listed = {m["name"]: m["version"] for m in bed.ask("machine list cluster")["machines"]}

@@ -5,8 +5,6 @@ import pytest
 from cases import Sites
 from cluster import BUILD, wait_for
 from etcd import EtcdCluster
-from releases import release_build
-from upgrade.test_previous import Mixed
 from protection import Protected
 from scenes import Checks, expect
 
@@ -221,29 +219,3 @@ def test_policies_backups_and_archives_follow():
         expect("backups of both names restore", (c.content("west", "shop"), c.content("west", "before")) == (new, old))
         c.restart("east")
         wait_for("a standalone site keeps the name", 60, lambda: c.groups("east") == ["shop"])
-
-
-@pytest.mark.upgrade
-def test_an_older_site_prevents_it():
-    older = release_build("0bc6048")
-    with Mixed(BUILD, older) as c:
-        t = Checks(c)
-        c.create("8MiB")
-        do(c, "east", "snapshot create pg@a", "group set pg --solo lease --history 1h --keep-branches 2d")
-        for line in ("group rename pg x", "volume rename pg/db x", "snapshot rename pg@a x"):
-            expect(f"{line} is refused", "west runs an older" in t.refused("east", *line.split())["message"])
-            expect("also by the older daemon", t.refused("west", *line.split())["code"] == "unsupported")
-        expect("it refuses options that it would ignore",
-               t.refused("west", *"group create x --rpo 1m".split())["code"] == "unsupported")
-        wait_for("it shows the options that it knows", 60, lambda: c.group("west")["keep_branches_hours"] == 48)
-        do(c, "east", "group create new --rpo 1m", "volume create new/a --size 1MiB", "volume rename new/a b",
-           "group set new --sync west")
-        wait_for("a renamed group is not replicated to it", 60, lambda: "older version" in str(c.group("east", "new")))
-        c.update()
-        await_in_sync(c, "east", "new")
-        rename_all(c)
-        await_names(c, c.sites, shop="data @first", new="b")
-        c.stop("west")
-        c.build = older
-        expect("the release refuses the store",
-               t.refused("west", "store", "check", c.path("west", "store"))["code"] == "version")

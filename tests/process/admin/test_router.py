@@ -9,11 +9,9 @@ import pytest
 from attach.test_mount import helpers, mount_point, run
 from cluster import BUILD, find_bin, wait_for
 from marks import needs_root
-from releases import release_build
+from releases import PREVIOUS, release_build
 from scripted_site import scripted_site
 from workstation import Workstation
-
-PREVIOUS = "681c9f8"
 
 
 def depose_east(c, group):

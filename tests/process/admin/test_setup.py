@@ -77,7 +77,7 @@ def test_init_adds_machines_like_the_existing_ones():
         text = Path(work, "d/twinshored.yaml").read_text()
         expect("it joins, with the same clients and store",
                all(part in text for part in ("join: true", "zone: 'z'", "- 'db1'", "'/srv/s'")), text)
-        expect("its store has the same size", "--size 3GiB" in Path(work, "d/install.sh").read_text())
+        expect("its store has the same size", f"stores='{3 << 30} " in Path(work, "d/install.sh").read_text())
         expect("it trusts the same CA", Path(work, "d/ca.pem").read_bytes() == Path(work, "a/ca.pem").read_bytes())
     with tempfile.TemporaryDirectory() as work:
         add = ("init", work, "--add", "c=h4")

@@ -368,6 +368,15 @@ def test_the_installer_handles_a_service_user_and_a_custom_store():
         scp -r second/east 10.0.0.1:
         ssh 10.0.0.1 sh east/install.sh 2>&1 | grep 'a different file exists'
         ssh 10.0.0.1 cat /etc/twinshore/east.key | cmp - first/east/east.key
+        ssh 10.0.0.1 'echo "memory: 64MiB" >> /etc/twinshore/twinshored.yaml'
+        ssh 10.0.0.1 sh $PWD/first/east/install.sh 2>&1 | grep 'twinshored.yaml: a different file exists'
+        ssh 10.0.0.1 twinshore group create pg
+        ssh 10.0.0.1 'systemctl stop twinshored; rm /etc/twinshore/*'
+        ssh 10.0.0.1 sh $PWD/first/east/install.sh
+        ssh 10.0.0.1 twinshore group show pg
+        twinshore init third --site east=10.0.0.1 --store /var/lib/other --store-size 64M
+        ssh 10.0.0.1 'systemctl stop twinshored; rm /etc/twinshore/*; yes | head -c 64M > /var/lib/other'
+        ssh 10.0.0.1 sh $PWD/third/east/install.sh 2>&1 | grep 'contains other data'
     """)
 
 

@@ -13,6 +13,7 @@ from cluster import wait_for
 from marks import needs_root
 from paired import Side
 from protection import SteppedClock
+from releases import PREVIOUS
 from workstation import Workstation
 
 DAY = 86400
@@ -260,10 +261,9 @@ def test_a_delete_works_in_a_full_store():
 
 
 def test_entries_survive_a_primary_of_the_previous_release():
-    with Side("a", versions={"west": "681c9f8"}) as c:
+    with Side("a", versions={"west": PREVIOUS}) as c:
         c.create("1MiB")
-        c.refuses("east", "upgrade it first", "group", "set", "pg", "--keep-deleted", "1h")
-        c.refuses("east", "west (older-version)", "settings", "set", "--keep-deleted", "1h")
+        c.do("settings", "set", "--keep-deleted", "1h")
         c.put(b"x" * 4096)
         content = c.data()
         c.do("volume", "delete", "pg/db")

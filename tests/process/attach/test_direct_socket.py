@@ -18,7 +18,6 @@ from attach.test_local_path import clients, expect_path, helper
 from attach.test_replaced_writer import NEW, OLD, write
 from cluster import die_with_parent, wait_for
 from operations.client import TRIM, WRITE, Client, Disconnected
-from releases import BEFORE_LOCAL_PATH
 from stores.test_io import forbid_io_uring
 from volume_data import volume_data
 
@@ -146,8 +145,7 @@ def test_a_holder_is_silent_only_if_its_helper_and_its_clients_are(cluster):
 
 
 @pytest.mark.parametrize("path, west", [
-    ("local", {}), ("direct", {"member_config": {"west": {"nbd.local_path": False}}}),
-    pytest.param("direct", {"versions": {"west": BEFORE_LOCAL_PATH}}, marks=pytest.mark.upgrade)])
+    ("local", {}), ("direct", {"member_config": {"west": {"nbd.local_path": False}}})])
 def test_qemu_follows_the_primary_away_and_back(cluster, path, west):
     c = cluster(timers=PATIENT, **west)
     c.create("8MiB")

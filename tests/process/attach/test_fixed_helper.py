@@ -2,22 +2,17 @@
 """A helper that cannot learn of other sites is reported before a move strands it."""
 import subprocess
 
-import pytest
-from cluster import BUILD, die_with_parent, find_bin, wait_for
-from marks import full
+from cluster import die_with_parent, wait_for
 from pool import AttachedWriter, Pool
-from releases import release_build
 
 
-@pytest.mark.parametrize("release, options", [(None, ["--no-follow"]), full("0bc6048", [])])
-def test_status_and_a_move_warn_about_a_helper_with_fixed_sites(release, options):
-    program = find_bin(release_build(release) if release else BUILD, "twinshore")
+def test_status_and_a_move_warn_about_a_helper_with_fixed_sites():
     with Pool() as c:
         primary, peer = c.add("pg", "--copies", "2")
         AttachedWriter(c, "pg")
         assert "attach helper" not in c.group(primary)["reason"]
-        helper = subprocess.Popen([program, "attach", "pg/db", "--foreground", "--socket", c.path("old", "socket"),
-                                   "--state", c.path("old", "state"), *options,
+        helper = subprocess.Popen([c.bin("twinshore"), "attach", "pg/db", "--foreground", "--no-follow",
+                                   "--socket", c.path("old", "socket"), "--state", c.path("old", "state"),
                                    *(f"--site=unix:{c.path(site, 'nbd')}" for site in (primary, peer))],
                                   preexec_fn=die_with_parent)
         try:

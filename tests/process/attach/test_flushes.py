@@ -7,8 +7,8 @@ from operations.client import WRITE
 COMMITS = 50
 
 
-def test_flushes_are_forwarded_again_after_a_failover_to_an_older_site(cluster):
-    c = cluster(timers=PATIENT, versions={"west": "72bba41"}, config={"auto_switchover": False})
+def test_flushes_are_not_forwarded_before_or_after_a_failover(cluster):
+    c = cluster(timers=PATIENT, config={"auto_switchover": False})
     c.create("8MiB")
 
     def requests_per_commit(site):
@@ -25,4 +25,4 @@ def test_flushes_are_forwarded_again_after_a_failover_to_an_older_site(cluster):
         assert requests_per_commit("east") == 1
         c.kill(c.in_sync())
         assert a.client.read(100, COMMITS) == list(range(100, 100 + COMMITS))
-        assert requests_per_commit("west") == 2
+        assert requests_per_commit("west") == 1

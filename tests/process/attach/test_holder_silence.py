@@ -114,13 +114,6 @@ def test_bad_durations_change_nothing(cluster):
     assert nodes(c, "east") == ["a"]
 
 
-def test_an_earlier_primary_refuses_instead_of_fencing(cluster):
-    c = cluster(sites=("east",), versions={"east": "b897dd4"})
-    c.create_local()
-    hold(c)
-    assert release(c)[0] != 0 and nodes(c, "east") == ["a"]
-
-
 @pytest.mark.full
 def test_status_warns_of_a_holder_that_has_been_silent_for_a_minute(cluster):
     c = cluster(sites=("east",))

@@ -9,15 +9,12 @@ import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
 
 from cases import Sites
-from cluster import BACK_SOON, BUILD, find_bin, wait_for
+from cluster import BACK_SOON, BUILD, wait_for
 from admin.test_labels import connect, is_closed, refusal
 from operations.client import READ
-from releases import release_build
-from upgrade.test_previous import Mixed
-from scenes import Checks, expect
+from scenes import expect
 
 PATIENT = "far, lease: 8s, peer_drop: 6s, disk_stall: 60s, suspend_max: 60s"  # a busy machine causes no failover
 
@@ -212,31 +209,3 @@ def test_two_helpers_share_a_machine():
         for name in exports:
             run("detach", f"{c.dir}/{name}")
         expect("nothing is left", os.listdir(f"{c.dir}/attached") == [], os.listdir(f"{c.dir}/attached"))
-
-
-@pytest.mark.upgrade
-def test_an_older_site_allows_only_one():
-    older = release_build("0bc6048")
-    with Mixed(BUILD, older) as c:
-        c.create("8MiB")
-        first = add(c, "east", "a")
-        expect("a second is refused",
-               "west runs an older" in Checks(c).refused("east", "holder", "add", "pg/db", "b")["message"])
-        c.ctl("east", "switchover", "pg", "--to", "west")
-        c.wait_serving("west")
-        expect("the older site honors the first", not refusal(c, "west", first) and refusal(c, "west", "pg/db"))
-        Checks(c).refused("west", "holder", "add", "pg/db", "b")
-        expect("its holder is listed", c.ctl("west", "holder", "list")["objects"][0]["holders"][0]["node"] == "a")
-        c.ctl("east", "group", "create", "new")
-        c.ctl("east", "volume", "create", "new/v", "--size", "1MiB")
-        exports = [add(c, "east", node, volume="new/v") for node in "ab"]
-        c.ctl("east", "group", "set", "new", "--sync", "west")
-        wait_for("the group is not replicated to it", 60, lambda: "older version" in str(c.group("east", "new")))
-        c.update()
-        wait_for("the upgraded site follows", 60, lambda: c.group("east", "new")["state"] == "in-sync")
-        c.ctl("east", "switchover", "new", "--to", "west")
-        wait_for("it admits both", 60, lambda: not any(refusal(c, "west", export) for export in exports))
-        c.stop("west")
-        old = subprocess.run([find_bin(older, "twinshore"), "--json", "store", "check", c.path("west", "store")],
-                             capture_output=True, text=True, check=False)
-        expect("the release refuses the store", json.loads(old.stdout)["error"]["code"] == "version", old)

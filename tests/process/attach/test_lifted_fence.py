@@ -16,10 +16,9 @@ from attach.test_local_path import every_path, helper
 from attach.test_replaced_writer import NEW, OLD, Helper, cut_off, plain_client, switch_over, write
 from cluster import find_bin, wait_for
 from operations.client import WRITE, Disconnected
-from releases import release_build
+from releases import PREVIOUS, release_build
 
 ADDRESS = "127.0.0.1"
-PREVIOUS = "72bba41"
 
 
 @pytest.fixture(name="c")
@@ -183,7 +182,7 @@ def test_a_client_that_missed_the_time_as_a_standby_is_refused(c):
 
 
 @pytest.mark.upgrade
-def test_a_fence_from_before_the_upgrade_holds_and_an_older_primary_fences_nobody_by_mistake(cluster):
+def test_a_fence_from_before_the_upgrade_holds_and_a_primary_of_the_previous_release_fences_nobody_by_mistake(cluster):
     c = cluster(timers=PATIENT, versions={"west": PREVIOUS})
     c.create("8MiB")
     with denied(c, ADDRESS):

@@ -13,9 +13,8 @@ from admin.test_labels import connect
 from attach.test_follow import Attachment, client_certs, nbd
 from attach.test_holders import PATIENT
 from attach.test_replaced_writer import NEW, OLD, cut_off, exclusive_pair, expect_replaced, write
-from cluster import find_bin, inside, wait_for
+from cluster import inside, wait_for
 from operations.client import REQUEST_BLOCKS_MAX, WRITE, Client, Disconnected
-from releases import BEFORE_LOCAL_PATH, release_build
 from reloading import reload
 from stores.test_io import forbid_io_uring
 
@@ -132,22 +131,6 @@ def test_a_site_can_turn_it_off_and_both_commands_show_the_path(cluster):
         expect_path(c, a, "tls", "west")
         with contextlib.closing(connect(c, "west", "pg/db")):
             assert sorted(row["path"] for row in clients(c, "west")) == ["tls", "unix"]
-
-
-@pytest.mark.upgrade
-def test_an_older_site_or_helper_stays_with_tls(cluster):
-    c = cluster(timers=PATIENT, versions={"west": BEFORE_LOCAL_PATH})
-    c.create("8MiB")
-    with helper(c) as a:
-        expect_path(c, a.start(), "local")
-        c.ctl("east", "switchover", "pg", "--to", "west")
-        a.served_by("west")
-        assert a.listed()["path"] == "tls"
-    c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
-    with helper(c) as a:
-        a.program = find_bin(release_build(BEFORE_LOCAL_PATH), "twinshore")
-        a.start().served_by("east")
-        assert [row["path"] for row in clients(c)] == ["tls"]
 
 
 @every_path

@@ -12,10 +12,9 @@ from attach.test_follow import Attachment
 from attach.test_holders import PATIENT
 from cluster import find_bin, wait_for
 from operations.client import WRITE, Disconnected
-from releases import release_build
+from releases import PREVIOUS, release_build
 
 OLD, NEW = 1, 2
-OLDER = "681c9f8"  # 0.5.0
 
 
 class Helper(Attachment):
@@ -71,7 +70,7 @@ def expect_replaced(c, helper):
         assert client.read(0, 1) == [NEW]
 
 
-@pytest.mark.parametrize("version", [None, pytest.param("681c9f8", marks=pytest.mark.upgrade)])
+@pytest.mark.parametrize("version", [None, pytest.param(PREVIOUS, marks=pytest.mark.upgrade)])
 def test_a_queued_write_fails_after_the_next_client_has_detached(cluster, version):
     c = exclusive_pair(cluster)
     program = version and find_bin(release_build(version), "twinshore")
@@ -119,59 +118,15 @@ def test_the_only_client_survives_failovers_restarts_and_refused_rivals(cluster)
         write(only.client, NEW)
 
 
-@pytest.mark.upgrade
-def test_a_client_that_an_older_primary_admitted_is_not_refused(cluster):
-    c = exclusive_pair(cluster, versions={"west": "681c9f8"})
-    with plain_client(c, "east") as client:
-        write(client, OLD)
-    switch_over(c)
-    with contextlib.closing(Helper(c, "only")) as only:
-        only.start()
-        switch_over(c)
-        write(only.client, NEW)
-        c.upgrade("west")
-        switch_over(c)
-        assert only.client.read(0, 1) == [NEW]
-
-
-@pytest.mark.parametrize("reason", ["set-exclusive", pytest.param("upgraded", marks=pytest.mark.upgrade)])
-def test_a_connected_client_of_0_5_0_is_recorded_as_soon_as_possible(cluster, reason):
+def test_a_connected_client_of_0_5_0_is_recorded_as_soon_as_possible(cluster):
     """Such a client does not say that it resumes a session, so only the record can keep it out."""
-    c = cluster(timers=PATIENT, versions={"west": OLDER} if reason == "upgraded" else {})
+    c = cluster(timers=PATIENT)
     c.create("8MiB")
     session = "pg/db?session=00000000-0000-4000-8000-000000000001"
-    if reason == "upgraded":
-        c.ctl("east", "volume", "set", "pg/db", "--exclusive", "on")
     with contextlib.closing(connect(c, "east", session)) as first:
-        if reason == "upgraded":
-            c.upgrade("west")
-            c.in_sync()
-        else:
-            c.ctl("east", "volume", "set", "pg/db", "--exclusive", "on")
+        c.ctl("east", "volume", "set", "pg/db", "--exclusive", "on")
         write(first, OLD)
         site = switch_over(c)
     with plain_client(c, site) as second:
         write(second, NEW)
     assert "another client has opened" in refusal(c, site, session + "&gen=1")
-
-
-@pytest.mark.upgrade
-@pytest.mark.parametrize("all_at_once", [False, True])
-def test_a_record_that_an_older_primary_did_not_maintain_admits_its_client(cluster, all_at_once):
-    c = exclusive_pair(cluster, config={"xxh3": "false"})
-    with contextlib.closing(Helper(c, "first")) as first:
-        write(first.start().client, OLD)
-    c.builds["west"] = release_build(OLDER)
-    c.restart("west")
-    switch_over(c)
-    with contextlib.closing(Helper(c, "second")) as second:
-        write(second.start().client, OLD)
-        if all_at_once:  # no process that has met the older primary is left
-            c.kill("east")
-            c.upgrade("west")
-            c.start("east")
-        else:
-            switch_over(c)
-        write(second.client, NEW)
-        switch_over(c)
-        assert second.client.read(0, 1) == [NEW]

@@ -97,17 +97,14 @@ def test_an_option_that_cannot_be_set_does_not_block_a_promotion():
         assert options(a) == [True, True, 5000]
 
 
-@pytest.mark.full
+@pytest.mark.upgrade
 def test_a_pair_made_by_0_5_0_continues():
-    with standalone_pair(8, versions={"east": "681c9f8"}) as (a, b):
-        fill(a, 8)
-        move(a, b)
-        a.upgrade("east")
-        a.wait_serving("east")
-        assert move(b, a) < 2 * MIB
-        move(a, b)
-        b.upgrade("east")
-        b.wait_serving("east")
+    """The group has moved from a to b."""
+    with Side("a", image="cases/standby_a", **ALONE) as a, Side("b", image="cases/standby_b", **ALONE) as b:
+        b.key = a.key
+        b.add_target("east", str(a.repo))
+        for c in a, b:
+            c.wait_serving("east")
         assert move(b, a) < 2 * MIB and move(a, b) < 2 * MIB
         a.expect_restore("pg", b.ship(), "east")
 

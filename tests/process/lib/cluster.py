@@ -23,6 +23,7 @@ import urllib.request
 
 from cluster_config import member_keys, to_yaml
 from daemons import Daemon, DaemonFailed, check_crashes, die_with_parent, stop_sample, take_problems
+from frozen import thaw
 from releases import ROOT, program_folders, release_build
 from starvation import stretch, timer_keys
 
@@ -176,6 +177,8 @@ class Cluster:
     size, sizes     the size of a store; {site: size}
     tls             True, False, or "both" to accept plain links too
     versions        {member: commit or build directory}; see upgrade()
+    image           the name of an image in tests/images, whose files the members start with; see frozen.py
+    stopped         the members that the test starts itself
     timers          a preset and its exceptions, such as "default, peer_drop: 5s, lease: 6s"
     config          dotted keys for every site, such as {"scrub.bandwidth": "4MiB/s"}; None removes a key
     member_config   {member: dotted keys}
@@ -190,7 +193,8 @@ class Cluster:
     def __init__(self, build=BUILD, size="256MiB", *, sites=SITES, zones=None, quorum="witness", distant=(), south=None,
                  joining=(), stores=2, sizes=None, tls=True, versions=None, timers="default", config=None,
                  member_config=None, netns=False, rate=None, link=None, nbd_tcp=False, admin_tcp=False, base=None,
-                 memory="128MiB", log_level="info", journal=None, io=None, before_exec=None, segment=None):
+                 memory="128MiB", log_level="info", journal=None, io=None, before_exec=None, segment=None, image=None,
+                 stopped=()):
         if stores not in (None, 1, 2) and not isinstance(stores, dict):
             raise ValueError(f"stores is {stores!r}; expected 1, 2 or file names by site")
         if isinstance(quorum, str) and quorum not in ("witness", "etcd"):
@@ -210,6 +214,7 @@ class Cluster:
         self.netns, self.link_options = netns or bool(rate), link
         self.io = io or {}  # the key of that name, by site
         self.before_exec = before_exec or {}  # by member: runs in the child
+        self.image, self.facts, self.stopped = image, {}, stopped
         self.keep = False  # True: the processes outlive this one
         self.dir = tempfile.mkdtemp(prefix="ts-", dir=base)
         self.tag = os.path.basename(self.dir)[3:]
@@ -244,12 +249,16 @@ class Cluster:
                 self.start_etcd()
             if self.link_options is not None:
                 self._start_link()
-            for site in self.sites:
+            if self.image:
+                self.facts = thaw(self.image, self)
+            for site in () if self.image else self.sites:
                 self.format_stores(site)
             for m in self.all:
-                self.write_config(m)
-                self.start(m)
-            for site in set(self.sites) - set(self.joining):
+                if not (self.image and os.path.exists(self.path(m, "config"))):
+                    self.write_config(m)
+                if m not in self.stopped:
+                    self.start(m)
+            for site in set(self.sites) - {*self.joining, *self.stopped}:
                 self.wait_admin(site)
             return self
         except BaseException as e:

@@ -13,10 +13,7 @@ import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
-# Rolling upgrades from each of these must work.
-RELEASES = ("b1dfeab", "0bc6048", "8049b25", "681c9f8", "b897dd4", "72bba41")
-LOWER_VERSION = "72bba41"  # the last one whose packages and chart have a lower version number than this tree
-BEFORE_LOCAL_PATH = "b897dd4"  # 0.6.0, which also lacks --direct and --locality
+PREVIOUS = "d7e8f76"  # 0.8.0: where a rolling upgrade starts, and the only release that the tests build
 PROGRAMS = ("twinshored", "twinshore-witness", "twinshore")
 
 
@@ -87,6 +84,17 @@ def release_build(commit, *more_programs):
         if more_programs:
             subprocess.run(["ninja", "--quiet", "-C", build, *_targets(source, *more_programs)], check=True)
     return str(build)
+
+
+def relabelled_program(name, version, directory):
+    """A copy of a program of the previous release that reports another version of the same length."""
+    original = Path(release_build(PREVIOUS), program_folders(name)[0], name)
+    own = subprocess.check_output([original, "--version"]).split()[1]
+    copy = Path(directory, name)
+    copy.unlink(missing_ok=True)
+    copy.write_bytes(original.read_bytes().replace(own, version.encode()))
+    copy.chmod(0o755)
+    return copy
 
 
 if __name__ == "__main__":

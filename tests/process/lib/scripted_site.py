@@ -24,7 +24,7 @@ def messages():
 
 
 @contextlib.contextmanager
-def scripted_site(path, name, group):
+def scripted_site(path, name, group, program=""):
     """Yields the names of the other requests than `status`, all of which it confirms."""
     hello, request, response = messages()
     received = []
@@ -38,7 +38,7 @@ def scripted_site(path, name, group):
 
         def handle(self):
             self.read()
-            self.write(hello(version_min=1, version_max=1, site=name))
+            self.write(hello(version_min=1, version_max=1, site=name, program=program))
             while frame := self.read():
                 asked = request.FromString(frame)
                 if asked.WhichOneof("command") == "status":

@@ -292,16 +292,6 @@ def test_the_advice_for_a_slow_peer_helps(cluster):
     c.in_sync()
 
 
-@pytest.mark.full
-def test_an_earlier_version_is_diagnosed_too(cluster):
-    c = cluster(versions={"east": "8049b25"})
-    c.create("8MiB")
-    assert not c.ctl("west", "status", "--cluster")["groups"][0]["blocked"]
-    c.ctl("east", "demote", "pg")
-    find(c, "west", "demoted", "--cluster")
-    assert "demoted" in str(doctor_errors(c, "east"))
-
-
 def test_every_advised_command_and_option_exists():
     commands = set(re.findall(r"`twinshore ([a-z][a-z ]*[a-z])([^`]*)`", TABLE.read_text(encoding="utf-8")))
     assert len(commands) > 20

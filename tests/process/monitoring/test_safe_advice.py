@@ -55,9 +55,3 @@ def test_only_explain_offers_to_give_up_a_lost_group(cluster):
     assert remedy.startswith("start east") and "snapshots are lost" in last
     w.ok(*commands(last)[0])
     w.refuses("no group named pg", "explain", "pg")
-
-
-def test_an_older_daemon_refuses_to_free_a_copy(cluster):
-    c = cluster(admin_tcp=True, versions={"east": "681c9f8"})
-    without_west(c).refuses("not available in this version", *FREE, "east", "--force")
-    c.do_io("east", "read -P 1 0 64k")

@@ -10,7 +10,6 @@ from attach.test_local_path import network_bytes
 from attach.test_waiting_client import rival
 from cluster import inside, wait_for
 from operations.client import REQUEST_BLOCKS_MAX, WRITE
-from releases import BEFORE_LOCAL_PATH
 from reloading import reload
 
 SIZE = 32 << 20
@@ -28,17 +27,6 @@ def test_the_option_is_off_by_default_and_rejects_other_values(cluster):
     for value in "client", "off":
         c.ctl("east", "group", "set", "pg", "--locality", value)
         wait_for(f"both sites show {value}", 30, lambda value=value: {locality(c, site) for site in c.sites} == {value})
-
-
-@pytest.mark.upgrade
-def test_older_members_preserve_the_option(cluster):
-    c = cluster(timers=PATIENT, versions={"west": BEFORE_LOCAL_PATH, "witness": BEFORE_LOCAL_PATH})
-    c.create("8MiB")
-    c.ctl("east", "group", "set", "pg", "--locality", "client")
-    c.ctl("east", "switchover", "pg", "--to", "west")
-    c.ctl("west", "group", "set", "pg", "--rpo", "1h")
-    c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
-    assert locality(c, "east") == "client"
 
 
 def bytes_per_byte(c, client, value):

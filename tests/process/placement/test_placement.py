@@ -9,7 +9,6 @@ import pytest
 from admin.test_admin_values import encode
 from cluster import serves, wait_for
 from pool import AttachedWriter, Pool
-from releases import release_build
 from scenes import expect
 
 TWO_ZONES = {"east": "one", "west": "one", "north": "two", "south": "two"}
@@ -301,20 +300,3 @@ def test_maintenance_drain_and_rebalance():
         expect("each site has four replicas", set(counts.values()) == {4}, counts)
         writer.finish()
         writer.verify()
-
-
-@pytest.mark.upgrade
-@pytest.mark.full
-def test_placement_is_refused_until_all_are_upgraded():
-    older = release_build("0bc6048")
-    with Pool(3, builds={"north": older}, stores=1) as c:
-        c.add("pg", "--sync", "north")
-        for command in (("group", "create", "new", "--copies", "2"), ("group", "set", "pg", "--copies", "2"),
-                        ("group", "move", "pg"), ("site", "drain")):
-            c.refuses("east", "north runs an older version", *command)
-        c.do_io("east", "write -P 3 0 64k")
-        c.stop("north")
-        c.builds.clear()
-        c.resume("north")
-        wait_for("the group can be moved", 60, lambda: c.run("east", "group", "move", "pg", "--wait")[0] == 0)
-        c.wait_released("north", "pg")

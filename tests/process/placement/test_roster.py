@@ -16,7 +16,7 @@ import pytest
 from cluster import wait_for
 from cluster_config import site_entry
 from pool import TIMERS, Pool
-from releases import release_build
+from releases import PREVIOUS, release_build
 from scenes import expect
 
 MACHINES = ("east", "west", "north", "south", "far", "extra", "witness")
@@ -287,15 +287,12 @@ def test_cluster_takes_the_most_groups_with_etcd():
 
 
 def upgraded_cluster_grows(etcd):
-    older = release_build("e3b38c16")
+    older = release_build(PREVIOUS)
     with Growing(etcd=etcd, builds=dict.fromkeys(MACHINES[:2] + ("witness",), older)) as c:
         wait_for("a group can be created", 60, lambda: c.run("east", "group", "create", "pg", "--sync", "west")[0] == 0)
         c.at_primary("pg", "volume", "create", "pg/db", "--size", "8MiB")
         c.do_io(c.in_sync(), "write -P 3 0 64k")
         for m in c.all:
-            if m != "east":
-                wait_for(f"{m} is in the way", 60, lambda m=m: f"{m} runs an older version" in json.dumps(
-                    c.run("east", "site", "add", "north", c.address("north", 0))))
             c.stop(m)
             del c.builds[m]
             c.start(m)

@@ -199,24 +199,6 @@ def test_three_copies_and_a_distant_replica_can_move(build):
 
 
 @pytest.mark.full
-def test_an_older_site_neither_gets_nor_serves_a_third_copy():
-    with Pool(builds={"north": "8049b25"}, stores=1) as c:
-        c.add("pg", "--sync", "west")
-        c.refuses("east", "older version", "group", "set", "pg", "--sync", "west,north")
-        c.refuses("east", "older version", "group", "set", "pg", "--copies", "3")
-        old = c.builds.pop("north")
-        c.restart("north")
-        wait_for("the third copy is accepted", 60,
-                 lambda: c.run("east", "group", "set", "pg", "--sync", "west,north")[0] == 0)
-        sites_of(c)
-        c.stop("north")
-        c.builds["north"] = old
-        c.start("north")
-        c.wait_exit("north")
-        c.do_io("east", "write -P 1 0 64k")
-
-
-@pytest.mark.full
 @pytest.mark.parametrize("victims,together,min_isr", [
     pytest.param(*case, marks=NEEDS_POSTGRESQL)
     for case in [((0, 1), True, 2), ((1, 2), True, 2), ((0, 1), False, 2), ((0, 2), True, 1)]])

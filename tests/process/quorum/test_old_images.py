@@ -52,14 +52,12 @@ def held_back(c, site, cause):
     wait_for(f"{site} says: {cause}", 90, check)
 
 
-@pytest.mark.parametrize("version", [None, pytest.param("8049b25", marks=pytest.mark.full)])
-def test_a_restored_voter_does_not_serve_a_group_that_has_moved(version):
-    with Pool(stores=2, tls=True, builds=version and {"east": version}) as c:
+def test_a_restored_voter_does_not_serve_a_group_that_has_moved():
+    with Pool(stores=2, tls=True) as c:
         one_copy(c)
         image = image_of_east(c)
         move_away(c)
         restore_image(c, "east", image)
-        c.builds.clear()
         for _ in range(2):
             c.kill("east")
             c.resume("east")

@@ -83,22 +83,6 @@ def test_a_resync_is_compressed_unless_that_is_turned_off(cluster, mode, compres
     c.ctl("east", "verify", "pg")
 
 
-@pytest.mark.parametrize("older", ["east", "south"])
-def test_compression_begins_when_both_sites_are_upgraded(cluster, older):
-    c = cluster(south="pair", stores=1, link=LINK, versions={older: "72bba41"})
-    c.create_local()
-    c.ctl("east", "group", "set", "pg", "--async", "south")
-    write_rows(c, 1)
-    catch_up(c)
-    assert crossed(c.link) > 8 * MIB
-    c.upgrade(older)
-    catch_up(c)
-    write_rows(c, 2)
-    catch_up(c)
-    assert crossed(c.link) < 2 * MIB
-    c.ctl("east", "verify", "pg")
-
-
 @needs_root()
 def test_a_failback_through_one_site_of_the_pair_sends_each_change_once():
     with Wan(BUILD, south="distant") as c:

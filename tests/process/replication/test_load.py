@@ -24,11 +24,10 @@ def limit_in_top(c, group):
 
 
 @needs_root()
-@pytest.mark.parametrize("pattern, count, versions", [
-    (load.COPIER, 4, {}), full(load.COPIER, 32, {}), full(load.RANDOM_WRITER, 16, {}),
-    full(load.COPIER, 4, {"west": "8049b25"})], ids=["copiers", "many", "random", "older-secondary"])
-def test_a_saturated_link_costs_no_copy(cluster, pattern, count, versions):
-    c = cluster(size="1GiB", rate="100mbit", versions=versions)
+@pytest.mark.parametrize("pattern, count", [(load.COPIER, 4), full(load.COPIER, 32), full(load.RANDOM_WRITER, 16)],
+                         ids=["copiers", "many", "random"])
+def test_a_saturated_link_costs_no_copy(cluster, pattern, count):
+    c = cluster(size="1GiB", rate="100mbit")
     c.create("8MiB")
     with load.Fio(c, load.add_groups(c, count, "8MiB"), pattern):
         wait_until_sent(c, 72 * MIB)  # for longer than it takes to judge a peer slow

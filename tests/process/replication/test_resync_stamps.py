@@ -1,23 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 """A site that was itself resynced passes on every change, also one that keeps the block's CRC32C."""
+import random
+
 import pytest
 
 from cluster import wait_for
+from marks import needs_root
 from positions import wait_caught_up, wait_destaged
 from volume_data import read_blocks, self_checksummed, write_blocks
 
-RELEASE = "8049b25"
-FIRST, SECOND = self_checksummed(), self_checksummed()
+FIRST, SECOND = (self_checksummed(random.Random(seed)) for seed in (1, 2))
+SHAPE = {"south": "distant", "size": "64MiB", "stores": 1}
+CRC32C = {**SHAPE, "config": {"xxh3": False}}
+FROZEN = {**SHAPE, "netns": True}
 
 
-def start(cluster, old=()):
-    """South runs the release, which keeps the group on CRC32C."""
-    c = cluster(south="distant", size="64MiB", stores=1, versions=dict.fromkeys(("south", *old), RELEASE))
+def start(c):
     c.create_local()
     c.ctl("east", "group", "set", "pg", "--async", "south")
     c.do_io("east", "write -P 1 4M 1M")
     write_blocks(c, "east", 0, FIRST)
-    return c
 
 
 def stop_when_current(c, site):
@@ -39,10 +41,8 @@ def block_at_south(c):
     return read_blocks(c, "south", 0, volume="pg/db@result")
 
 
-@pytest.mark.parametrize("upgraded", [None, pytest.param("west", marks=pytest.mark.full),
-                                      pytest.param("south", marks=pytest.mark.full)])
-def test_a_leaf_that_is_shared_with_a_clone_hides_no_change(cluster, upgraded):
-    c = start(cluster, ["west"] if upgraded else [])
+def share_a_leaf_and_resync(c):
+    start(c)
     stop_when_current(c, "south")
     write_blocks(c, "east", 0, SECOND)
     c.snapshot("east", "image")
@@ -53,15 +53,25 @@ def test_a_leaf_that_is_shared_with_a_clone_hides_no_change(cluster, upgraded):
     c.outrun_journal("east")
     c.ctl("east", "group", "set", "pg", "--sync", "west")
     c.wait_state("east", "in-sync")
-    if upgraded == "west":
-        c.upgrade("west")
-    c.builds.pop(upgraded, None)
+
+
+def test_a_leaf_that_is_shared_with_a_clone_hides_no_change(cluster):
+    c = cluster(**CRC32C)
+    share_a_leaf_and_resync(c)
+    assert block_at_south(c) == SECOND
+
+
+@needs_root()
+@pytest.mark.upgrade
+def test_a_leaf_that_0_4_0_has_resynced_hides_no_change(cluster):
+    c = cluster(image="cases/shared_leaf", stopped=("south",), **FROZEN)
     assert block_at_south(c) == SECOND
 
 
 @pytest.mark.full
 def test_a_block_that_was_changed_back_reaches_a_site_that_saw_the_change(cluster):
-    c = start(cluster)
+    c = cluster(**CRC32C)
+    start(c)
     c.ctl("east", "group", "set", "pg", "--sync", "west")
     c.wait_state("east", "in-sync")
     stop_when_current(c, "west")

@@ -9,7 +9,7 @@ import nbd
 import pytest
 
 from cluster import Cluster, wait_for
-from releases import release_build
+from releases import PREVIOUS, release_build
 from volume_data import write_blocks
 
 PIECE = 64 << 10
@@ -185,15 +185,6 @@ def test_the_snapshots_of_rounds_yield_before_kept_data():
         c.do_io("east", "read -P 7 0 24M", volume="pg/kept")
 
 
-@pytest.mark.full
-def test_rounds_wait_for_the_upgrade():
-    with overloaded(versions={"south": "72bba41"}) as (c, _):
-        wait_for("the obstacle is named", 120, lambda: "older version" in str(c.run("east", "explain", "pg")[1]))
-        assert "rounds" not in south(c)
-        c.upgrade("south")
-        await_round(c)
-
-
 def has_all(c):
     return c.group("south")["commit_lsn"] >= c.group("east")["commit_lsn"]
 
@@ -308,7 +299,7 @@ def test_an_older_snapshot_does_not_stop_the_recovery_point_after_a_burst():
 @pytest.mark.parametrize("order", [("south", "east"), pytest.param(("east", "south"), marks=pytest.mark.full)],
                          ids="-".join)
 def test_a_downgrade_in_the_middle_of_a_round_loses_nothing(order):
-    release = release_build("72bba41")
+    release = release_build(PREVIOUS)
     with overloaded() as (c, writer):
         await_round(c)
         c.link.say(f"--rate {LINK_BYTES_S // 16}")
@@ -326,10 +317,6 @@ def test_a_downgrade_in_the_middle_of_a_round_loses_nothing(order):
         finish_quickly(c)
         wait_for("south has deleted the snapshot of the comparison", 60,
                  lambda: not any(name.startswith("verify-") for name in c.snapshots("south")))
-        for site in "east", "south":
-            for name in c.snapshots(site):
-                assert name.startswith("ship-round-")
-                c.run(site, "snapshot", "delete", f"pg@{name}")  # east's deletion can reach south first
         wait_for("the snapshots of the rounds are gone", 60, lambda: not c.snapshots("east") | c.snapshots("south"))
         c.ctl("east", "switchover", "pg", "--to", "south")
         assert last_write(c, "south") == writer.written

@@ -1,20 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """A deep comparison finds replicas whose bytes differ although all their checksums are right."""
+import random
+
 import pytest
 
 import load
 from cluster import wait_for
+from marks import needs_root
 from positions import wait_destaged
 from volume_data import BLOCK, read_blocks, replace_in_store, self_checksummed, volume_data, write_blocks
 
-RIGHT, WRONG = self_checksummed(), self_checksummed()
+RIGHT, WRONG = (self_checksummed(random.Random(seed)) for seed in (1, 2))
 PLACE = 700
 KEPT = "replicas-differ"
+FROZEN = {"netns": True, "config": {"scrub.bandwidth": "1MiB/s"}}
 
 
-def damage_the_primary(c):
+def damage_the_primary(c, data):
     c.create("1TiB")
-    write_blocks(c, "east", 0, volume_data(4 << 20))
+    write_blocks(c, "east", 0, data)
     write_blocks(c, "east", PLACE, RIGHT)
     wait_destaged(c, "east")
     replace_in_store(c.store_of("east"), RIGHT, WRONG)
@@ -34,7 +38,7 @@ def take_the_version_of_west(c):
 
 def test_it_names_the_block_and_keeps_both_versions(cluster):
     c = cluster(config={"xxh3": False})
-    damage_the_primary(c)
+    damage_the_primary(c, volume_data(4 << 20))
     status, result = c.run("east", "verify", "pg", "--deep")
     assert status == 1 and result["kept_snapshot"] == KEPT
     assert result["ranges"] == [{"site": "west", "volume": "db", "offset": PLACE * BLOCK, "bytes": BLOCK}]
@@ -58,15 +62,12 @@ def test_overwrites_during_a_comparison_do_not_fill_the_store(cluster):
     assert list(c.snapshots("east")) == [KEPT]
 
 
-@pytest.mark.full
-def test_it_runs_once_after_an_upgrade(cluster):
-    c = cluster(versions=dict.fromkeys(("east", "west"), "8049b25"), config={"scrub.bandwidth": "1MiB/s"})
-    damage_the_primary(c)
-    c.upgrade("east")
+@needs_root()
+@pytest.mark.upgrade
+def test_it_runs_once_after_an_upgrade_from_0_4_0(cluster):
+    c = cluster(image="cases/differing_replicas", **FROZEN)
     c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
-    assert c.group("east")["deep_verify"] == "pending"
-    assert c.run("east", "verify", "pg", "--deep")[1]["sites"][1]["state"] == "older version"
-    c.upgrade("west")
+    assert c.group("east")["deep_verify"]
     wait_for("it shows its progress", 60, lambda: c.group("east")["deep_verify_done"] > 0)
     c.ctl("east", "verify", "pg")
     take_the_version_of_west(c)

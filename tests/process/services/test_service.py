@@ -13,7 +13,6 @@ import pytest
 from alerting import alerts_for
 from cluster import wait_for
 from marks import needs_root
-from releases import release_build
 from service_bed import ADDRESS, ADDRESS6, OPTIONS, RUNNER, SOCKET, UNIT, Bed, address_of
 
 pytestmark = needs_root("/usr/bin/systemd-nspawn")
@@ -202,22 +201,6 @@ def test_a_machine_with_a_revoked_certificate_stops_it():
         bed.ok("pki", "publish", ca)
         wait_for("it has stopped", 90, lambda: not bed["witness"].is_active())
         assert "no longer admitted" in bed["witness"].journal()
-
-
-@pytest.mark.full
-def test_an_older_site_is_named_as_such_and_restarts_nothing():
-    old = release_build("b897dd4")
-    with Bed(distant=True) as bed:
-        bed.add("witness", options=QUICK)
-        bed["south"].stop_server()
-        bed["south"].start_server(old)
-        for site in "east", "west":
-            bed[site].stop_server()
-        wait_for("the runner names it", 60, lambda: "10.78.0.4:7782 is too old" in bed["witness"].journal())
-        for site in "east", "west":
-            bed[site].start_server()
-        assert bed["witness"].ok("service", "start", "pg/db", "--timeout", "2m")
-        assert bed.await_service() == "witness" and len(bed.starts()) == 1
 
 
 @pytest.mark.full

@@ -7,9 +7,8 @@ import time
 
 import pytest
 
-from cluster import ROOT, find_bin, wait_for
+from cluster import ROOT, wait_for
 from marks import needs_root
-from releases import release_build
 from service_bed import ADDRESS, CHECK, HEALTH_PORT, HOSTS, OPTIONS, RUNNER, SOCKET, UNIT, Bed
 from test_service import await_problem, refused
 
@@ -356,28 +355,3 @@ def test_commands_warn_before_the_service_is_left_without_a_machine(bed):
     said = bed["witness"].run(bed.twinshore, "--client-config", bed.work / "cluster/admin/client.yaml",
                               "allow", "remove", "client").stderr
     assert "excludes east, which can no longer run service pg/db" in said and "db1" not in said
-
-
-@pytest.mark.full
-def test_runners_definitions_and_sites_of_the_last_release_keep_working():
-    old = release_build("72bba41")
-    with Bed(shared=[old]) as bed:
-        bed["west"].install_runner(find_bin(str(old), "twinshore"))
-        east, west = start(bed)
-        refused(bed.ctl("service", "maintenance", "pg/db"), "the runner on west has an older version")
-        east.unplug()
-        bed.await_service(["west"])
-        east.unplug(False)
-        west.install_runner(bed.twinshore)
-        west.sh("systemctl daemon-reload")
-        west.signal_unit(RUNNER, signal.SIGKILL)
-        wait_for("the new runner has adopted it", 60, lambda: west.journal().count(": running") == 2)
-        west.stop_server()
-        west.start_server(old)
-        bed.await_copies()
-        refused(bed.ctl("service", "maintenance", "pg/db"), "site west runs an older version")
-        bed.ok("switchover", "pg", "--to", "west")
-        assert bed.await_settled(2) == "west" and len(bed.starts()) == 2
-        west.unplug()
-        bed.await_service(["east"])
-        bed.check_safety()

@@ -133,16 +133,3 @@ def test_snapshots_that_stay_in_a_retired_replica_return_with_it(stores):
         c.do_io("north", "read -P 99 0 1M")
         for site, i in itertools.product(("north", "south"), range(30)):
             c.do_io(site, f"read -P {i + 1} 0 1M", volume=f"pg/db@s{i}")
-
-
-@pytest.mark.full
-def test_snapshots_that_an_older_primary_leaves_in_a_retired_replica_are_named_and_recovered():
-    with Pool(4, stores=1, zones=ZONES, link={}, builds={"north": "681c9f8"}) as c:
-        strand_snapshots_at_east(c)
-        c.wait_reason("east", "pg", "a snapshot that the primary lacks")
-        c.refuses("north", "a snapshot that the primary lacks", "site", "remove", "east")
-        assert "group set pg --async east" in str(c.run("east", "explain", "pg")[1])
-        c.ctl("north", "group", "set", "pg", "--async", "east")
-        wait_for("the snapshots are back", 120, lambda: len(c.snapshots("south")) == 30)
-        for i in range(30):
-            c.do_io("south", f"read -P {i + 1} 0 1M", volume=f"pg/db@s{i}")

@@ -8,7 +8,7 @@ import pytest
 
 from admin.test_admin_values import encode
 from cluster import wait_for
-from releases import RELEASES, release_build
+from releases import PREVIOUS, release_build
 from volume_data import BLOCK, read_blocks, self_checksummed, write_blocks
 
 SCATTERED = [f"write -P 2 {block * BLOCK} {BLOCK}" for block in range(1, 1024, 8)]
@@ -55,7 +55,7 @@ def test_the_previous_release_reads_and_frees_moved_blocks(cluster):
     image = read_blocks(c, "east", 0, 1024)
     defragment(c)
     c.snapshot("east", "c")
-    for build, snapshot in (release_build(RELEASES[-1]), "b"), (c.build, "c"):
+    for build, snapshot in (release_build(PREVIOUS), "b"), (c.build, "c"):
         c.stop("east")
         c.builds["east"] = build
         c.start("east")

@@ -8,11 +8,10 @@ import pytest
 
 from cluster import BUILD, find_bin, wait_for
 from marks import needs_root
-from releases import release_build
+from releases import PREVIOUS, release_build
 from test_discard import OnDevices
 
 pytestmark = [pytest.mark.may_skip, needs_root("/dev/loop-control")]
-OLD = "72bba41"  # the last release that keeps an exclusive flock
 
 
 def expect_refusal(*command):
@@ -43,7 +42,7 @@ def test_a_daemon_waits_for_a_reader_that_has_only_a_flock():
 @pytest.mark.upgrade
 @pytest.mark.parametrize("first, second", [("new", "new"), ("new", "old"), ("old", "new")])
 def test_a_second_daemon_is_refused(first, second):
-    builds = {"new": BUILD, "old": release_build(OLD)}
+    builds = {"new": BUILD, "old": release_build(PREVIOUS)}
     with OnDevices() as c:
         c.builds["east"] = builds[first]
         c.restart("east")

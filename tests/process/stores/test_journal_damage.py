@@ -11,15 +11,15 @@ from advice import follow
 from volume_data import BLOCK, read_blocks
 
 PLACES = random.Random(1).sample(range(16 << 18), 20000)
+SHAPE = {"sites": ["east"], "stores": 1, "size": "1GiB"}
 
 
 def content(number):
     return struct.pack("<Q", number + 1) * (BLOCK // 8)
 
 
-def crash_during_a_sweep(cluster, **options):
-    """Returns the cluster and the offset of a segment header between the destaged and the checkpointed writes."""
-    c = cluster(sites=["east"], stores=1, size="1GiB", **options)
+def crash_during_a_sweep(c):
+    """Returns the offset of a segment header between the destaged and the checkpointed writes."""
     c.create_local("16GiB")
     handle = nbd.NBD()
     handle.connect_uri(c.uri("east"))
@@ -30,7 +30,7 @@ def crash_during_a_sweep(cluster, **options):
     with open(c.path("east", "store"), "rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as store:
         headers = [(struct.unpack_from("<Q", store, at + 72)[0], at) for at in range(0, len(store), 2 << 20)
                    if store[at:at + 4] == b"TSG1"]
-    return c, min(header for header in headers if header[0] > journal["fold"])[1]
+    return min(header for header in headers if header[0] > journal["fold"])[1]
 
 
 def damage(c, offset, mask):
@@ -46,11 +46,16 @@ def present(c):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("versions, mask", [({}, b"\xff" * 512), ({"east": "8049b25"}, b"\x01")], ids=["sector", "old"])
-def test_a_damaged_segment_header_loses_no_write(cluster, versions, mask):
-    c, header = crash_during_a_sweep(cluster, versions=versions)
-    damage(c, header + 100, mask)
-    c.builds.clear()
+def test_a_damaged_segment_header_of_0_4_0_loses_no_write(cluster):
+    c = cluster(image="cases/damaged_segment_header", **SHAPE)
+    c.wait_serving("east")
+    assert all(present(c))
+
+
+@pytest.mark.full
+def test_a_damaged_segment_header_loses_no_write(cluster):
+    c = cluster(**SHAPE)
+    damage(c, crash_during_a_sweep(c) + 100, b"\xff" * 512)
     c.start("east")
     c.wait_serving("east")
     assert all(present(c))
@@ -58,8 +63,8 @@ def test_a_damaged_segment_header_loses_no_write(cluster, versions, mask):
 
 @pytest.mark.full
 def test_a_state_that_is_no_prefix_is_never_called_consistent(cluster):
-    c, header = crash_during_a_sweep(cluster)
-    damage(c, header, b"\xff" * 2 * BLOCK)
+    c = cluster(**SHAPE)
+    damage(c, crash_during_a_sweep(c), b"\xff" * 2 * BLOCK)
     c.start("east")
     assert "inconsistent" in c.wait_state("east", "blocked")["reason"]
     c.refuses("east", "inconsistent", "failover", "pg", "--to", "east")

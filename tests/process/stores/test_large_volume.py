@@ -10,14 +10,15 @@ import pytest
 
 import nbd
 from cases import MIB, Sites
-from cluster import BUILD, Failed, wait_for
-from releases import release_build
+from cluster import Failed, wait_for
 from stores.test_damage import LEAF, corrupt
 from scenes import expect
 
 BLOCK, GIB, TIB = 4096, 1 << 30, 1 << 40
-RELEASE = "0bc6048"
 CLONES = 250
+ROUNDS_OF_THE_IMAGE = 132
+HUGE = {"size": "512MiB", "memory": "64MiB", "south": "pair", "stores": 1}
+CLONED = {"size": "4GiB", "memory": "512MiB", "south": "pair", "stores": 1, "sizes": {"south": "64MiB"}}
 
 
 def block_of(number):
@@ -66,12 +67,6 @@ class Large(Sites):
         self.stop(site)
         expect(f"the store of {site} is clean", self.checks_clean(site))
 
-    def upgrade(self, site):
-        self.kill(site)
-        self.build = BUILD
-        self.start(site)
-        self.wait_serving(site, seconds=120)
-
 
 def scattered(size, count):
     return random.Random(size).sample(range(size // BLOCK), count)
@@ -104,19 +99,16 @@ def expect_empty(c):
 
 
 def test_deleting_a_huge_sparse_volume_frees_it():
-    with Large(size="512MiB", memory="64MiB", south="pair", stores=1) as c:
+    with Large(**HUGE) as c:
         delete_huge_volume(c)
         expect_empty(c)
 
 
 @pytest.mark.upgrade
 @pytest.mark.full
-def test_store_that_the_release_cannot_free_recovers():
-    c = Large(size="512MiB", memory="64MiB", south="pair", stores=1)
-    c.build = release_build(RELEASE)
-    with c:
-        delete_huge_volume(c)
-        c.upgrade("east")
+def test_store_that_0_3_0_cannot_free_recovers():
+    with Large(image="cases/unfreed_volume", **HUGE) as c:
+        c.wait_serving("east", seconds=120)
         expect_empty(c)
 
 
@@ -153,15 +145,10 @@ def test_a_block_takes_more_than_32768_references():
 
 @pytest.mark.upgrade
 @pytest.mark.full
-def test_store_that_reached_the_releases_reference_limit_recovers():
-    c = Large(size="4GiB", memory="512MiB", south="pair", stores=1)
-    c.build = release_build(RELEASE)
-    with c:
-        clones_rewrite_a_block_between_snapshots(c, 132)
-        with open(c.path("east", "log"), encoding="utf-8") as log:
-            wait_for("the release stops destaging", 60, lambda: "cannot destage" in log.read())
-        c.upgrade("east")
-        expect_clones(c, 132)
+def test_store_that_reached_the_reference_limit_of_0_3_0_recovers():
+    with Large(image="cases/reference_limit", **CLONED) as c:
+        c.wait_serving("east", seconds=120)
+        expect_clones(c, ROUNDS_OF_THE_IMAGE)
 
 
 @pytest.mark.full
@@ -186,25 +173,6 @@ def test_snapshots_of_many_volumes_fill_the_store():
         expect("the store is at least 80 % used", c.used_percent("east") >= 80, c.ctl("east", "df"))
         steps = [before - after for before, after in zip(writable, writable[1:] + [0])]
         expect("writable falls steadily", max(steps) < GIB // 10, [w // MIB for w in writable])
-
-
-@pytest.mark.upgrade
-@pytest.mark.full
-def test_scattered_writes_replicate_to_and_from_the_release():
-    blocks = scattered(256 * GIB, 24000)
-    c = Large(size="2GiB", memory="64MiB", stores=1)
-    c.build = release_build(RELEASE)
-    with c:
-        c.create("256GiB")
-        c.stop("west")
-        c.build = BUILD
-        c.start("west")
-        for primary, part in (("east", blocks[::2]), ("west", blocks[1::2])):
-            c.ctl(c.in_sync(), "switchover", "pg", "--to", primary)
-            c.write_blocks(primary, part)
-        expect("the volume has every block", c.holds_blocks("west", blocks))
-        c.ctl(c.in_sync(), "verify", "pg", "--timeout", "120s", timeout=130)
-        c.ends_clean("west")
 
 
 def fill_both_stores(store, volume_gib):

@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cluster that this version has created goes back to the previous release under load, and forward again."""
 from cluster import find_bin, wait_for
-from releases import RELEASES, release_build
+from releases import PREVIOUS, release_build
 from scenes import Checks, Writer, Writes
 
 
 def test_members_return_to_the_previous_release_one_at_a_time(cluster, tmp_path):
     c = cluster(size="256MiB", stores=1)
-    release = release_build(RELEASES[-1])
+    release = release_build(PREVIOUS)
     writes, checks = Writes(c, f"{c.build}/tests/process/ack_writer"), Checks(c)
 
     def old_command(*args):

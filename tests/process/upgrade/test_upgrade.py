@@ -1,17 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A rolling upgrade of a whole cluster from an earlier release, under load.
+"""A rolling upgrade of a whole cluster from the previous release, under load.
 
 The release creates the stores, the quorum state, a snapshot and an archive. The members are then upgraded one at a
 time, with a failover in each direction between the versions.
 """
-import pytest
+import signal
 
 from cases import Sites
-from marks import full
-from releases import RELEASES, release_build
+from cluster import BUILD, find_bin, wait_for
+from marks import needs_root
+from releases import PREVIOUS, release_build
 from scenes import Checks, Writer, Writes, expect
-
-RELEASE = RELEASES[0]
+from service_bed import RUNNER, Bed
 
 
 class Upgrading(Sites):
@@ -28,8 +28,8 @@ class Upgrading(Sites):
         self.build = release
 
 
-def rolling_upgrade(release):
-    with Upgrading(release) as c:
+def test_rolling_upgrade():
+    with Upgrading(release_build(PREVIOUS)) as c:
         writes, checks = Writes(c, f"{c.current}/tests/process/ack_writer"), Checks(c)
 
         def interrupt(member, end):
@@ -63,9 +63,38 @@ def rolling_upgrade(release):
         with Sites(size="256MiB", south="pair") as other:
             other.ctl("east", "snapshot", "import", checks.path("archive"))
             Checks(other).same("the release's archive imports", "east", "pg/db@before", image)
-        return checks.checks
 
 
-@pytest.mark.parametrize("release", [*RELEASES, full("bfeeb35a"), full("e3b38c16")])
-def test_rolling_upgrade(release):
-    rolling_upgrade(release_build(release))
+@needs_root("/usr/bin/systemd-nspawn")
+def test_rolling_upgrade_with_a_distant_site_and_a_service():
+    """The service is the writer. It restarts only when it is moved to the other machine."""
+    def upgrade(name):
+        bed[name].stop_server()
+        bed[name].start_server(BUILD)
+        bed.await_copies()
+        bed.await_service()
+
+    def upgrade_runner(name):
+        bed[name].install_runner(find_bin(BUILD, "twinshore"))
+        bed[name].sh(f"systemctl daemon-reload; systemctl restart {RUNNER}")
+
+    with Bed(release_build(PREVIOUS), distant=True, shared=[BUILD]) as bed:
+        bed.add("east", "west")
+        assert bed.await_settled(2) == "east"
+        for name in "witness", "south", "west":
+            upgrade(name)
+        bed.ok("switchover", "pg", "--to", "west")
+        upgrade("east")
+        upgrade_runner("west")
+        assert bed.await_settled(2) == "east" and len(bed.starts()) == 1
+
+        bed.twinshore = find_bin(BUILD, "twinshore")
+        bed.ok("service", "move", "pg/db", "--to", "west")
+        upgrade_runner("east")
+        assert bed.await_settled(2) == "west" and len(bed.starts()) == 2
+        bed.await_copies()
+        wait_for("south has the same data", 120, lambda: ("south", "same") in [
+            (site["site"], site["state"]) for site in bed.ctl("verify", "pg")[1].get("sites", ())])
+        bed[bed.group()["primary"]].stop_server(signal.SIGKILL)
+        bed.await_service()
+        bed.check_safety()
