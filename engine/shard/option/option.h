@@ -55,7 +55,6 @@ struct option_row {
 	struct option_field field[OPTION_FIELDS_MAX];
 	uint64_t min, max; /* max 0: what the member can hold */
 	uint32_t flags;
-	const char *alias;		      /* an earlier spelling of the flag */
 	const char *parameter;		      /* of a StorageClass, if not `name`; "": none */
 	const char *set_field, *status_field; /* of admin.proto */
 };

@@ -21,7 +21,6 @@ from scenes import expect
 
 BUILD = Path(cluster.BUILD)
 LIST = Path(__file__).with_name("interface.txt")
-HIDDEN = {"group set": ["--space", "--branch-keep"]}  # earlier spellings that the help omits
 
 # Run in this order at the primary, with DIR for a scratch directory.
 SESSION = """\
@@ -99,7 +98,7 @@ def command_line():
     commands = re.findall(r"^  ([a-z]+(?: [a-z]+)*)(?:  |$)", overview.split("\nOptions:")[0], re.M)
     yield from (f"option twinshore {option}" for option in re.findall(r"^  (--[a-z-]+)", overview, re.M))
     for command in commands:
-        options = re.findall(r"^  (--[a-z-]+)", twinshore(*command.split(), "--help"), re.M) + HIDDEN.get(command, [])
+        options = re.findall(r"^  (--[a-z-]+)", twinshore(*command.split(), "--help"), re.M)
         error = twinshore(*command.split(), *[option + "=1" for option in options], "--end-of-test")
         expect(f"{command} accepts its options", "'--end-of-test'" in error, error)
         yield f"command {command}"

@@ -54,8 +54,7 @@ static void parser_add_settings(struct parser *p, struct settings *s)
 		const char **text =
 			s->switches_are_flags && o->type == OPTION_BOOL ? NULL : &s->text[i];
 
-		parser_add(p,
-			   (struct opt[]){{o->flag, text, &s->flag[i]}, {o->alias, text}, {NULL}});
+		parser_add(p, (struct opt[]){{o->flag, text, &s->flag[i]}, {NULL}});
 	}
 }
 
