@@ -6,6 +6,8 @@ import json
 import re
 from pathlib import Path
 
+import nbd
+
 from cluster import wait_for
 from protection import Protected
 from scenes import expect
@@ -67,6 +69,12 @@ def test_rules_and_panels_use_metrics_that_exist():
 
         c.populate()
         wait_for("south has a recovery point", 60, lambda: "twinshore_recovery_point_age_seconds{" in c.metrics("east"))
+        c.ctl("east", "group", "create", "limited", "--quota", "1MiB")
+        c.ctl("east", "volume", "create", "limited/db", "--size", "4MiB")
+        writer = nbd.NBD()
+        writer.connect_uri(c.uri("east", "limited/db"))
+        writer.aio_zero(4 << 20, 0, flags=nbd.CMD_FLAG_NO_HOLE)
+        wait_for("a write waits", 60, lambda: "twinshore_volume_waiting_bytes{" in c.metrics("east"))
         before = c.metrics("east")
         stages = dict(re.findall(r'_sum\{group="pg",volume="db",op="write",stage="(\w+)"\} (\S+)', before))
         expect("the network is part of the remote stage", 0 < float(stages["network"]) <= float(stages["remote"]))
