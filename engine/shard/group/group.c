@@ -262,6 +262,7 @@ static void group_step(struct op *op)
 	recovery_point_progress(g);
 	g->c->o.ops->note_changes(g);
 	session_note(g);
+	heard_note_synced(g);
 	ping_list_add(g);
 	group_arm(g);
 }

@@ -133,6 +133,7 @@ bool handover_bypasses_quorum(const struct group *g, uint32_t site);
 
 /* heard.c */
 void heard_ping(struct group *g, const struct link_group *lg, bool final);
+void heard_note_synced(struct group *g);
 void heard_tell(struct conductor *c);
 void heard_last_words(struct conductor *c);
 bool heard_newest(struct group *g, struct head *ret); /* by anybody; false: nobody heard anything */

@@ -27,6 +27,13 @@ void heard_ping(struct group *g, const struct link_group *lg, bool final)
 	recovery_point_heard(g);
 }
 
+/* The pair may be in sync for less than TELL_NS, and a fresh copy knows no time of its own. */
+void heard_note_synced(struct group *g)
+{
+	if (g->open_epoch != 0 && vg_isr_count(&g->view) > 1)
+		g->primary.synced = clock_wall(g->c->env->clock);
+}
+
 /* Somebody said it in an earlier epoch, or before a restart: it is still so. */
 static struct wall_ns synced_at(struct group *g)
 {

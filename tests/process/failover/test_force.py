@@ -148,6 +148,24 @@ def test_forced_failover():
         print(f"forced failover and return: {t.checks} checks")
 
 
+def test_the_loss_has_a_duration_if_the_replica_was_in_sync_only_briefly_after_a_copy():
+    """A copy has no record from which to tell the time of its newest write."""
+    with Cluster(BUILD, size="64MiB", stores=1) as c:
+        t = Test(c)
+        c.create_local()
+        c.outrun_journal("east")
+        c.ctl("east", "group", "set", "pg", "--sync", "west")
+        c.wait_state("east", "in-sync")
+        c.kill("west")
+        c.wait_state("east", "degraded")
+        c.do_io("east", "write -P 1 0 1M")
+        c.stop("east")
+        c.start("west")
+        c.wait_state("west", "blocked")
+        loss = wait_for("the final position arrives", 20, lambda: (s := t.stated())["heard"]["final"] and s)
+        assert loss["seconds"] != "unknown" and loss["seconds"] > 0, loss
+
+
 @pytest.mark.full
 def test_stop_while_the_witness_stalls():
     """The witness reads the final position although its own sends to the stopped site fail first."""
