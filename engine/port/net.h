@@ -86,6 +86,8 @@ struct net_ops {
 	bool (*count_packets)(struct net_conn *c, struct packet_counts *ret); /* may be NULL */
 	bool (*backlog)(struct net_conn *c, struct net_backlog *ret);	      /* may be NULL */
 	bool (*tolerate_loss)(struct net_conn *c);			      /* may be NULL */
+	void (*allow_stall)(struct net_conn *c, uint32_t stalled_s);	      /* may be NULL */
+	void (*discard_unsent)(struct net_conn *c);			      /* may be NULL */
 	bool (*host_id)(struct net *net, uint8_t ret[NET_HOST_ID_BYTES]);     /* may be NULL */
 	uint32_t (*transfer_now)(struct net_conn *c, bool send, struct iovec buffer); /* may be NULL */
 	/* Both are NULL for connections that can never carry a descriptor. */
@@ -184,6 +186,23 @@ static inline bool net_count_packets(struct net_conn *c, struct packet_counts *r
 static inline bool net_tolerate_loss(struct net_conn *c)
 {
 	return c->ops->tolerate_loss == NULL || c->ops->tolerate_loss(c);
+}
+
+/*
+ * The peer is alive, but may have read nothing for `stalled_s`, so NET_SILENCE_S counts from now.  Until this is called
+ * with 0, the death of our process resets the stream.
+ */
+static inline void net_allow_stall(struct net_conn *c, uint32_t stalled_s)
+{
+	if (c->ops->allow_stall != NULL)
+		c->ops->allow_stall(c, stalled_s);
+}
+
+/* Before net_shutdown: reset the stream if its end would be stuck behind bytes that the peer does not take. */
+static inline void net_discard_unsent(struct net_conn *c)
+{
+	if (c->ops->discard_unsent != NULL)
+		c->ops->discard_unsent(c);
 }
 
 /* False for a stream that passes no network card. */

@@ -124,6 +124,16 @@ static bool tls_conn_tolerate_loss(struct net_conn *conn)
 	return c->below == NULL || net_tolerate_loss(c->below);
 }
 
+static void tls_conn_allow_stall(struct net_conn *conn, uint32_t stalled_s)
+{
+	net_allow_stall(container_of(conn, struct tls_conn, conn)->below, stalled_s);
+}
+
+static void tls_conn_discard_unsent(struct net_conn *conn)
+{
+	net_discard_unsent(container_of(conn, struct tls_conn, conn)->below);
+}
+
 const struct net_ops tls_conn_ops = {
 	.send = tls_conn_send,
 	.recv = tls_conn_recv,
@@ -137,6 +147,8 @@ const struct net_ops tls_conn_ops = {
 	.count_packets = tls_conn_count_packets,
 	.backlog = tls_conn_backlog,
 	.tolerate_loss = tls_conn_tolerate_loss,
+	.allow_stall = tls_conn_allow_stall,
+	.discard_unsent = tls_conn_discard_unsent,
 	.peer_subject = tls_conn_peer_subject,
 	.recv_stream = tls_recv_stream,
 };

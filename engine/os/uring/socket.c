@@ -39,6 +39,7 @@
 /* A TCP peer that answers nothing is given up after NET_SILENCE_S: asked when idle for half of it, then every PROBE_S. */
 #define IDLE_S (NET_SILENCE_S / 2)
 #define PROBE_S 4
+#define GOODBYE_BYTES 64u /* the window that a close_notify and a FIN need */
 #define PROBES ((NET_SILENCE_S - IDLE_S) / PROBE_S)
 
 struct conn {
@@ -135,6 +136,29 @@ bool socket_tolerate_loss(struct net_conn *conn)
 
 	return setsockopt(container_of(conn, struct conn, conn)->fd, IPPROTO_TCP, TCP_CONGESTION,
 			  name, sizeof(name) - 1) == 0;
+}
+
+/* TCP_USER_TIMEOUT also ends a connection whose window stays closed, although the peer answers each probe. */
+void socket_allow_stall(struct net_conn *conn, uint32_t stalled_s)
+{
+	int fd = container_of(conn, struct conn, conn)->fd;
+	int timeout_ms = (int)min_u64(((uint64_t)stalled_s + NET_SILENCE_S) * 1000, INT32_MAX);
+	const struct linger linger = {.l_onoff = stalled_s != 0};
+
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+	(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger));
+}
+
+/* Closing would not do: the nbd driver keeps its reference to the socket for as long as the device is open. */
+void socket_discard_unsent(struct net_conn *conn)
+{
+	int fd = container_of(conn, struct conn, conn)->fd;
+	struct tcp_info info = {.tcpi_snd_wnd = UINT32_MAX};
+	socklen_t bytes = sizeof(info);
+
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &bytes) == 0 &&
+	    (info.tcpi_notsent_bytes != 0 || info.tcpi_snd_wnd < GOODBYE_BYTES))
+		(void)connect(fd, &(struct sockaddr){.sa_family = AF_UNSPEC}, sizeof(struct sockaddr));
 }
 
 void socket_close(struct net_conn **conn)
