@@ -19,6 +19,7 @@ RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
 KEPT_SPACE = "tests/process/stores/kept_space_test.py BUILD"
 SERVICE = "tests/process/services/service_model_test.py BUILD"
 KERNEL = "tests/vm/kernel_test.py BUILD"
+FULL_STORE = "tests/vm/full_store_test.py BUILD"
 PROGRAMS = [
     ("lint", "lint", "tools/dev/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
@@ -28,6 +29,7 @@ PROGRAMS = [
     ("csi-encryption-short", "", "tests/csi/encryption_test.py BUILD a_filesystem_is_encrypted_expanded_and_trimmed"),
     ("kernel-6.1", "", f"{KERNEL} 6.1"),
     ("kernel-6.12-freezing", "may_skip", f"{KERNEL} 6.12-freezing"),  # only Debian 12's backports have it
+    ("full-store", "", f"{FULL_STORE} 6.1 --wait 0 --only wait"),
     ("failover", "root", f"{FAILOVER} --rounds 12"),
     ("many-100", "", "tests/process/failover/many_test.py BUILD --groups 100"),
     ("operations", "", f"{OPERATIONS} --seeds 1 --steps 30"),
@@ -76,6 +78,7 @@ PROGRAMS = [
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),
     ("vm", "vm", "tests/vm/vm_test.py BUILD"),
     *((f"kernel-{name}", "vm", f"{KERNEL} {name}") for name in ("oldest", "6.12-early", "6.12-late", "newest")),
+    *((f"full-store-{name}", "vm", f"{FULL_STORE} {name}") for name in ("6.1", "6.12-freezing")),
     ("vm-identity", "vm", "tests/vm/identity_test.py BUILD"),
     ("vm-boot-mount", "vm", "tests/vm/boot_mount_test.py BUILD"),
     ("vm-service", "vm", "tests/vm/service_test.py BUILD"),

@@ -263,7 +263,7 @@ def flush_that_hangs(v):
           "mount $D $M; echo kept > $M/file; sync $M/file $M; echo lost > $M/cached")
     for name in SERVERS:
         v.lab.stop(name)
-    v.run("twinshore detach $V --force 2>&1 | grep 'no site serves.*may be lost'; umount $M")
+    v.run("twinshore detach $V --force 2>&1 | grep 'no site serves.*unsynced data is lost'; umount $M")
     v.lab.start_sites()
     wait_for("a primary", 120, lambda: v.lab.succeeds("wait", "pg", "--for", "primary", "--for", "in-sync"))
     v.expect_files("file", clean=False)

@@ -421,6 +421,85 @@ START_TEST(a_request_that_always_takes_longer_than_the_timeout_completes)
 }
 END_TEST
 
+static void run_out_of_space(bool is_full)
+{
+	sites[0].conductor->hold = is_full;
+	snprintf(sites[0].volume->info.waiting, sizeof(sites[0].volume->info.waiting), "%s",
+		 is_full ? "g/v lacks 1 MiB" : "");
+}
+
+START_TEST(a_site_whose_writes_wait_for_space_is_not_silent)
+{
+	struct remote_view view;
+
+	run_out_of_space(true);
+	ask(&asks[0], VOLUME_WRITE, 0, 4096, 1);
+	fake_run_for(f, 600 * SEC_NS);
+	remote_view(remote, &view);
+	ck_assert_str_eq(view.waiting_for_space, "g/v lacks 1 MiB");
+	ck_assert_uint_eq(view.pauses, 0);
+	ck_assert_uint_lt(sites[1].conductor->finds, 100);
+	run_out_of_space(false);
+	fake_release(sites[0].conductor, ASKS_MAX, 0);
+	ck_assert_int_eq(answer(&asks[0]), 0);
+	fake_run_for(f, SEC_NS);
+	remote_view(remote, &view);
+	ck_assert_str_eq(view.waiting_for_space, "");
+}
+END_TEST
+
+START_TEST(a_site_that_falls_silent_while_writes_wait_is_left)
+{
+	uint64_t began;
+
+	run_out_of_space(true);
+	ask(&asks[0], VOLUME_WRITE, 0, 4096, 1);
+	fake_run_for(f, 30 * SEC_NS);
+	began = f->world->now;
+	take_over(0, true);
+	ck_assert_int_eq(answer(&asks[0]), 0);
+	ck_assert_uint_lt(f->world->now - began, 3 * SEC_NS);
+	ck_assert_uint_eq(sites[1].volume->data[0], 1);
+	run_out_of_space(false);
+}
+END_TEST
+
+START_TEST(a_shutdown_gives_up_waiting_writes_and_all_later_ones)
+{
+	run_out_of_space(true);
+	ask(&asks[0], VOLUME_WRITE, 0, 4096, 1);
+	fake_run_for(f, 60 * SEC_NS);
+	remote_limit_pauses(remote, 20 * SEC_NS);
+	fake_run_for(f, 19 * SEC_NS);
+	ck_assert(!answered(&asks[0]));
+	ck_assert_int_eq(answer(&asks[0]), -ERR_IO);
+	run_out_of_space(false);
+	fake_release(sites[0].conductor, ASKS_MAX, -ERR_CLOSED);
+	ask(&asks[0], VOLUME_WRITE, 8192, 4096, 1);
+	ck_assert_int_eq(answer(&asks[0]), -ERR_IO);
+}
+END_TEST
+
+START_TEST(the_write_of_a_client_that_has_gone_is_dropped_only_if_it_waits_for_space)
+{
+	struct volume_client gone;
+
+	sites[0].conductor->hold = true;
+	ask(&asks[0], VOLUME_WRITE, 0, 4096, 1);
+	ask(&asks[1], VOLUME_WRITE, 0, 4096, 2);
+	asks[0].io.client = &gone;
+	remote_forsake(remote, &gone);
+	fake_run_for(f, 5 * SEC_NS);
+	ck_assert(!answered(&asks[0]));
+	run_out_of_space(true);
+	ck_assert_int_eq(answer(&asks[0]), -ERR_CLOSED);
+	run_out_of_space(false);
+	fake_release(sites[0].conductor, ASKS_MAX, -ERR_CLOSED);
+	ck_assert_int_eq(answer(&asks[1]), 0);
+	ck_assert_uint_eq(sites[0].volume->data[0], 2);
+}
+END_TEST
+
 START_TEST(a_volume_that_has_grown_is_known_by_its_new_size)
 {
 	struct remote_view view;
@@ -610,6 +689,10 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(tc, after_a_loss_everything_is_answered_with_an_error_for_good);
 	tcase_add_test(tc, only_a_whole_pause_after_the_limit_was_set_fails_the_volume);
 	tcase_add_test(tc, a_site_that_does_nothing_is_not_asked_without_end);
+	tcase_add_test(tc, a_site_whose_writes_wait_for_space_is_not_silent);
+	tcase_add_test(tc, a_site_that_falls_silent_while_writes_wait_is_left);
+	tcase_add_test(tc, a_shutdown_gives_up_waiting_writes_and_all_later_ones);
+	tcase_add_test(tc, the_write_of_a_client_that_has_gone_is_dropped_only_if_it_waits_for_space);
 	tcase_add_test(tc, a_volume_that_has_grown_is_known_by_its_new_size);
 	tcase_add_test(tc, large_reads_are_received_in_place);
 	tcase_add_test(tc, closing_ends_what_waits_without_an_answer);

@@ -876,7 +876,9 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 				"'%.140s' is not attached to this machine", what);
 	}
 	had_device = attachment_owns_device(&a);
-	if (had_device && (rc = detach_device(ctl, folder, &a, force, no_flush)) != 0)
+	rc = had_device ? detach_device(ctl, folder, &a, force, no_flush)
+			: detach_socket(ctl, folder, &a, force);
+	if (rc != 0)
 		return rc;
 	attachment_mark_ending(folder, &a);
 	if (!end_helper(folder, &a, ctl->timeout_ms))

@@ -34,6 +34,8 @@ static void show_json(struct json *j, const struct attachment *a)
 	json_text(j, "site", !a->running ? "" : a->site);
 	json_text_or_null(j, "path", !a->running ? "" : a->path);
 	json_text(j, "reason", !a->running ? "its helper is not running" : a->reason);
+	json_text_or_null(j, "waiting_for_space",
+			  attachment_waits_for_space(a) ? a->waiting_for_space : "");
 	json_time(j, "since", a->since_ns);
 	json_number(j, "pauses", a->pauses);
 	json_number(j, "content_generation", a->export.content);
@@ -56,6 +58,8 @@ static void show(const struct attachment *a)
 	       a->direct ? " (direct)" : "");
 	if (!a->running)
 		printf("  (its helper is not running; attach it again or detach it)\n");
+	else if (attachment_waits_for_space(a))
+		printf("  by %s; %s\n", a->site, a->waiting_for_space);
 	else if (a->state == REMOTE_SERVED && a->path[0] != '\0')
 		printf("  by %s, path %s\n", a->site, a->path);
 	else if (a->state == REMOTE_SERVED)

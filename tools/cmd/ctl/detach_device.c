@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The part of `detach` that ends a kernel device.
+ * The part of `detach` that ends a kernel device, or the waiting writes of a socket's clients.
  *
  * A disconnect drops whatever the machine has cached, so a flush comes first.  A plain detach stops if that fails or
  * the device has a user.  A forced one goes on, and its note on the flush is what the runner of a service reports.
@@ -35,12 +35,21 @@ static int disconnect_by_force(const struct ctl *ctl, const char *folder,
 					    ctl->timeout_given ? ctl->timeout_ms : FAILOVER_MS};
 	char reason[DEVICE_REASON_BYTES] = "";
 
-	if (attachment_flush(folder, a, flush, reason) == 0)
-		ctl_note("flushed %s before disconnecting it", a->device);
+	if (attachment_flush(folder, a, flush, reason) < 0)
+		ctl_note("cannot flush %s: %s; unsynced data is lost", a->device, reason);
+	else if (attachment_has_lost_writes(folder, a))
+		ctl_note("cannot flush %s: an earlier write-back has failed; unsynced data is lost",
+			 a->device);
 	else
-		ctl_note("cannot flush %s: %s; writes that were not synced may be lost", a->device,
-			 reason);
+		ctl_note("flushed %s before disconnecting it", a->device);
 	return disconnect(ctl, folder, a);
+}
+
+static int refuse_waiting(const struct ctl *ctl, const struct attachment *a)
+{
+	return ctl_fail(ctl, CTL_TIMEOUT, "timeout",
+			"Free space, or use --force, which loses unsynced data.",
+			"cannot detach %s: %s", a->volume, a->waiting_for_space);
 }
 
 /* A device in use is flushed too, because twinshore-attach@ stops the helper after a refusal. */
@@ -49,11 +58,15 @@ static int disconnect_unused(const struct ctl *ctl, const char *folder, const st
 	char reason[DEVICE_REASON_BYTES] = "", user[DEVICE_REASON_BYTES] = "";
 	int claim = device_claim_unused(a->device, user), rc = 0;
 	const struct flush_options flush = {ctl->timeout_ms, ctl->timeout_ms, claim >= 0};
+	struct attachment now;
 
 	/* A flush would wait for a stopped helper, and for a direct device that has no site. */
 	if (a->running && (!attachment_bypasses_helper(a) || a->state == REMOTE_SERVED))
 		rc = attachment_flush(folder, a, flush, reason);
-	if (rc < 0 && rc != -ERR_STALE)
+	if (rc == -ERR_TIMEOUT && attachment_load(folder, a->key, &now) == 0 &&
+	    attachment_waits_for_space(&now))
+		rc = refuse_waiting(ctl, &now);
+	else if (rc < 0 && rc != -ERR_STALE)
 		rc = ctl_fail(ctl, rc == -ERR_TIMEOUT ? CTL_TIMEOUT : CTL_FAILED,
 			      err_admin_code(rc), "Use --force to detach it without flushing.",
 			      "cannot flush %s: %s", a->device, reason);
@@ -93,5 +106,27 @@ int detach_device(const struct ctl *ctl, const char *folder, const struct attach
 				"cannot flush %s: no site serves %s", a->device, a->volume);
 	if (!force)
 		return disconnect_unused(ctl, folder, a);
-	return no_flush ? disconnect(ctl, folder, a) : disconnect_by_force(ctl, folder, a);
+	if (!no_flush)
+		return disconnect_by_force(ctl, folder, a);
+	ctl_note("not flushing %s; unsynced data is lost", a->device);
+	return disconnect(ctl, folder, a);
+}
+
+/* The helper needs a moment to drop the writes of a client that has just gone. */
+int detach_socket(const struct ctl *ctl, const char *folder, const struct attachment *a, bool force)
+{
+	uint64_t end_ns = system_clock_ns(CLOCK_MONOTONIC) + ctl->timeout_ms * MS_NS;
+	struct attachment now = *a;
+
+	while (!force && attachment_waits_for_space(&now)) {
+		if (system_clock_ns(CLOCK_MONOTONIC) >= end_ns)
+			return refuse_waiting(ctl, &now);
+		(void)poll(NULL, 0, POLL_MS);
+		if (attachment_load(folder, a->key, &now) < 0)
+			return 0;
+	}
+	if (attachment_waits_for_space(&now))
+		ctl_note("dropping the writes of %s that wait for space; unsynced data is lost",
+			 a->volume);
+	return 0;
 }

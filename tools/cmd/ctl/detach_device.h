@@ -9,5 +9,8 @@
 /* Returns 0, or an exit code after it has printed the error.  `no_flush` applies only with `force`. */
 int detach_device(const struct ctl *ctl, const char *folder, const struct attachment *a, bool force,
 		  bool no_flush);
+/* The same for an attachment without a device.  Only `force` gives up writes that wait for space. */
+int detach_socket(const struct ctl *ctl, const char *folder, const struct attachment *a,
+		  bool force);
 
 #endif

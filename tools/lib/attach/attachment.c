@@ -155,6 +155,8 @@ static bool take(struct attachment *a, const char *key, const char *value)
 		copy(a->path, sizeof(a->path), value);
 	else if (strcmp(key, "reason") == 0)
 		copy(a->reason, sizeof(a->reason), value);
+	else if (strcmp(key, "waiting_for_space") == 0)
+		copy(a->waiting_for_space, sizeof(a->waiting_for_space), value);
 	else if (strcmp(key, "since_ns") == 0)
 		a->since_ns = number;
 	else if (strcmp(key, "pauses") == 0)
@@ -227,6 +229,7 @@ int attachment_save(const char *folder, const struct attachment *a)
 	fprintf(f, "holder_token %s\npath %s\nforwarded %d\n", a->holder_token, a->path, a->forwarded);
 	fprintf(f, "state %s\nserved_by %s\nreason %s\nsince_ns %" PRIu64 "\npauses %" PRIu64 "\n",
 		attachment_state_word(a->state), a->site, a->reason, a->since_ns, a->pauses);
+	fprintf(f, "waiting_for_space %s\n", a->waiting_for_space);
 	rc = fclose(f) != 0 ? -ERR_NOMEM : 0;
 	path_of(folder, key_of(a), "", path);
 	if (rc == 0)
@@ -244,6 +247,8 @@ void attachment_forget(const char *folder, const char *volume)
 	path_of(folder, volume, "@stop", path);
 	(void)unlink(path);
 	path_of(folder, volume, "@ending", path);
+	(void)unlink(path);
+	path_of(folder, volume, "@lost", path);
 	(void)unlink(path);
 	path_of(folder, volume, ".lock", path);
 	(void)unlink(path);
@@ -326,6 +331,22 @@ bool attachment_is_ending(const char *folder, const struct attachment *a)
 	char path[PATH_MAX];
 
 	path_of(folder, key_of(a), "@ending", path);
+	return access(path, F_OK) == 0;
+}
+
+void attachment_mark_lost_writes(const char *folder, const struct attachment *a)
+{
+	char path[PATH_MAX];
+
+	path_of(folder, key_of(a), "@lost", path);
+	(void)mknod(path, S_IFREG | 0600, 0);
+}
+
+bool attachment_has_lost_writes(const char *folder, const struct attachment *a)
+{
+	char path[PATH_MAX];
+
+	path_of(folder, key_of(a), "@lost", path);
 	return access(path, F_OK) == 0;
 }
 

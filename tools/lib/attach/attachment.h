@@ -48,6 +48,7 @@ struct attachment {
 	bool forwarded; /* a direct device is connected to the helper */
 	char path[16]; /* one of NBD_PATH_..., or "" */
 	char reason[2 * TALK_MESSAGE_BYTES];
+	char waiting_for_space[TALK_WAITING_BYTES]; /* the primary's sentence while writes do, or "" */
 	uint64_t since_ns; /* UTC */
 	uint64_t pauses;
 	/* not in the file */
@@ -85,6 +86,11 @@ static inline bool attachment_bypasses_helper(const struct attachment *a)
 	return a->direct && !a->forwarded;
 }
 
+static inline bool attachment_waits_for_space(const struct attachment *a)
+{
+	return a->running && a->state == REMOTE_SERVED && a->waiting_for_space[0] != '\0';
+}
+
 /* In the helper: receive SIGTERM when any process calls attachment_stop. */
 MUST_CHECK int attachment_accept_stop(const char *folder, const char *volume);
 
@@ -94,6 +100,10 @@ MUST_CHECK int attachment_accept_stop(const char *folder, const char *volume);
  */
 void attachment_mark_ending(const char *folder, const struct attachment *a);
 bool attachment_is_ending(const char *folder, const struct attachment *a);
+
+/* The kernel reports a failed write-back only once, so the flush that learns of it leaves this mark. */
+void attachment_mark_lost_writes(const char *folder, const struct attachment *a);
+bool attachment_has_lost_writes(const char *folder, const struct attachment *a);
 
 /* Ask the helper to exit, from any PID namespace. */
 void attachment_stop(const char *folder, const struct attachment *a);

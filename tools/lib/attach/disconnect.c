@@ -8,8 +8,8 @@
  * a second thread asks the helper to exit, and at last kills one that does not react.  The helper is not
  * stopped beforehand, because a supervisor would restart it for a device that is still connected.
  *
- * The socket of a direct device leads to the site.  Its helper breaks that when the site is silent, so it
- * must keep running.
+ * The socket of a direct device leads to the site, which stops reading while writes wait for space.  Its helper
+ * breaks that socket when it exits for a detach.
  */
 #include "tools/lib/attach/disconnect.h"
 
@@ -58,14 +58,13 @@ static void *watch(void *arg)
 int attachment_disconnect(const char *folder, const struct attachment *a,
 			  char reason[DEVICE_REASON_BYTES])
 {
-	bool bypasses = attachment_bypasses_helper(a);
-	struct watchdog w = {folder, a, bypasses ? -1 : eventfd(0, EFD_CLOEXEC)};
+	struct watchdog w = {folder, a, eventfd(0, EFD_CLOEXEC)};
 	pthread_t thread;
 	bool watched = w.done_fd >= 0 && pthread_create(&thread, NULL, watch, &w) == 0;
 	int rc;
 
 	attachment_mark_ending(folder, a);
-	if (!watched && !bypasses)
+	if (!watched)
 		attachment_stop(folder, a);
 	rc = device_end(a->device, reason);
 	if (watched) {

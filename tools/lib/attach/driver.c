@@ -143,6 +143,21 @@ void driver_set_size(struct driver *driver, uint64_t bytes)
 	driver->served_bytes = bytes;
 }
 
+void driver_allow_stall(struct driver *driver, uint32_t stalled_s)
+{
+	if (driver->conn != NULL)
+		net_allow_stall(driver->conn, stalled_s);
+}
+
+void driver_hang_up(struct driver *driver)
+{
+	if (driver->conn == NULL)
+		return;
+	net_discard_unsent(driver->conn);
+	net_shutdown(driver->conn);
+	net_close(&driver->conn);
+}
+
 bool driver_has_device(const struct driver *driver)
 {
 	return driver->connected;
@@ -310,8 +325,7 @@ static void driver_cut(struct direct_driver *port)
 
 	if (d->conn == NULL)
 		return;
-	net_shutdown(d->conn);
-	net_close(&d->conn);
+	driver_hang_up(d);
 	if (device_backend(d->index, present)) /* it may have been detached */
 		set_timeout(d, LOST_SECONDS);  /* DR1 */
 }
@@ -322,9 +336,7 @@ static void driver_end(struct direct_driver *port)
 	struct genl_message m;
 	char present[DEVICE_BACKEND_BYTES];
 
-	if (d->conn != NULL)
-		net_shutdown(d->conn);
-	net_close(&d->conn);
+	driver_hang_up(d);
 	if (!device_backend(d->index, present) || strcmp(present, d->backend) != 0)
 		return;
 	genl_begin(&m, d->family, NBD_CMD_DISCONNECT);

@@ -33,4 +33,10 @@ void driver_set_size(struct driver *driver, uint64_t bytes);
 /* Is the device there already, from an earlier helper?  Then whoever uses it waits already. */
 MUST_CHECK bool driver_has_device(const struct driver *driver);
 
+/* net_allow_stall for the driver's connection. */
+void driver_allow_stall(struct driver *driver, uint32_t stalled_s);
+
+/* Ends that connection so that the site notices at once, even if it has stopped reading. */
+void driver_hang_up(struct driver *driver);
+
 #endif

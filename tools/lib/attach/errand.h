@@ -30,6 +30,7 @@ struct errand {
 	uint64_t number; /* also the cookie */
 	struct mono_ns sent;
 	uint64_t covered; /* READ: bytes that have come */
+	bool forsaken;	  /* its client has gone */
 	int rc;		  /* what its answer said so far */
 };
 _Static_assert(sizeof(struct errand) <= sizeof(((struct volume_io *)0)->private),

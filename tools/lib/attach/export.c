@@ -68,6 +68,8 @@ static bool export_list_snapshots(void *context, const char *name, uint32_t *cur
 static int export_attach(struct volume *v, struct volume_client *client)
 {
 	client->volume = v;
+	list_link_init(&client->link);
+	list_push_back(&((struct export *)(void *)v)->clients, &client->link);
 	return 0;
 }
 
@@ -75,13 +77,16 @@ static void export_detach(struct volume_client *client)
 {
 	if (completion_armed(&client->revoked))
 		completion_fire(&client->revoked, -ERR_CANCELED);
+	list_remove(&client->link);
 	client->volume = NULL;
 }
 
-/* Nothing waits for a turn here: what was asked for goes on to the server, and ends. */
 static void export_forsake(struct volume_client *client)
 {
-	assert(client->volume != NULL);
+	struct export *v = (void *)client->volume;
+
+	if (v->remote != NULL)
+		remote_forsake(v->remote, client);
 }
 
 static void export_submit(struct volume_client *client, struct volume_io *io)
@@ -89,10 +94,17 @@ static void export_submit(struct volume_client *client, struct volume_io *io)
 	struct export *v = (void *)client->volume;
 
 	memory_use(&v->memory);
+	io->client = client;
 	if (v->remote != NULL)
 		remote_submit(v->remote, io);
 	else
 		completion_fire(&io->done, -ERR_CLOSED);
+}
+
+void export_set_waiting(struct export *export, bool is_waiting)
+{
+	LIST_FOR_EACH(n, &export->clients)
+		container_of(n, struct volume_client, link)->waiting_count = is_waiting;
 }
 
 struct bdev export_bdev(struct export *export)
@@ -105,8 +117,10 @@ struct bdev export_bdev(struct export *export)
 		.attach = export_attach,
 		.detach = export_detach,
 		.forsake = export_forsake,
+		.drain = export_forsake,
 		.submit = export_submit,
 	};
 
+	list_init(&export->clients);
 	return (struct bdev){&ops, export};
 }

@@ -15,8 +15,12 @@ struct export {
 	char name[3 * NAME_BYTES_MAX + 3];
 	bool read_only;
 	struct helper_memory memory;
+	struct list clients; /* private */
 };
 
-struct bdev export_bdev(struct export *export);
+struct bdev export_bdev(struct export *export); /* once for each server */
+
+/* While writes wait for space, the server has to watch the clients that it has stopped reading. */
+void export_set_waiting(struct export *export, bool is_waiting);
 
 #endif

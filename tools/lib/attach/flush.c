@@ -7,6 +7,8 @@
  * device.  That does not reach every type, Btrfs for example, so for all but ext4 and XFS we also call sync(2).
  * That is the last resort, because it waits for every other filesystem too.
  *
+ * Neither reports a failed write-back.  Only syncfs(2) does, so we give the filesystem a detached mount for it.
+ *
  * A flush cannot be interrupted.  It therefore runs in a child process, which we abandon when the device has
  * completed no write for too long.  The child then ends when a site returns, or the device is disconnected.
  */
@@ -15,6 +17,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <linux/fs.h>
+#include <mntent.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -29,18 +32,41 @@
 #include "engine/os/posix/file.h"
 #include "engine/os/posix/system_clock.h"
 #include "tools/lib/attach/stack.h"
+#include "tools/lib/attach/superblock.h"
 
 #define POLL_MS 20U
 #define PROGRESS_MS_MAX 600000U /* another writer can pass for progress forever */
 #define STAT_FIELD_WRITES 5U
 
-static bool has_known_filesystem(const struct stack_layer *layer)
+/* "ext4", "xfs" or NULL. */
+static const char *known_filesystem(const struct stack_layer *layer)
 {
 	char ext4[PATH_MAX], xfs[PATH_MAX];
 
 	snprintf(ext4, sizeof(ext4), "/sys/fs/ext4/%s", layer->name);
 	snprintf(xfs, sizeof(xfs), "/sys/fs/xfs/%s", layer->name);
-	return access(ext4, F_OK) == 0 || access(xfs, F_OK) == 0;
+	return access(ext4, F_OK) == 0 ? "ext4" : access(xfs, F_OK) == 0 ? "xfs" : NULL;
+}
+
+/* Of the other types, we find only those that are mounted in our namespace.  0 or an errno. */
+static int sync_filesystem(const struct stack_layer *layer)
+{
+	const char *type = known_filesystem(layer);
+	FILE *table = type == NULL ? setmntent("/proc/self/mounts", "re") : NULL;
+	char device[sizeof("/dev/") + STACK_NAME_BYTES], text[2 * PATH_MAX];
+	struct mntent entry;
+	struct stat source;
+
+	while (table != NULL && type == NULL &&
+	       getmntent_r(table, &entry, text, sizeof(text)) != NULL)
+		if (strncmp(entry.mnt_fsname, "/dev/", strlen("/dev/")) == 0 &&
+		    strncmp(entry.mnt_type, "fuse", strlen("fuse")) != 0 &&
+		    stat(entry.mnt_fsname, &source) == 0 && source.st_rdev == layer->number)
+			type = entry.mnt_type;
+	if (table != NULL)
+		endmntent(table);
+	snprintf(device, sizeof(device), "/dev/%s", layer->name);
+	return type != NULL ? superblock_sync(device, type) : 0;
 }
 
 /* A sandbox may deny access to the upper layers, which sync(2) covers too. */
@@ -51,26 +77,30 @@ static int flush_layer(const struct stack_layer *layer, bool is_lowest, bool is_
 	if (cause != 0)
 		return cause;
 	if (!is_unused && (fd < 0 || ioctl(fd, BLKFLSBUF, 0) < 0 ||
-			   (!has_known_filesystem(layer) && stack_layer_is_claimed(layer))))
+			   (known_filesystem(layer) == NULL && stack_layer_is_claimed(layer))))
 		sync();
 	if (fd < 0)
 		return 0;
-	cause = fsync(fd) < 0 ? errno : 0;
+	cause = is_unused ? 0 : sync_filesystem(layer);
+	if (fsync(fd) < 0 && cause == 0)
+		cause = errno;
 	close(fd);
 	return cause;
 }
 
-int device_flush(const char *device, bool is_unused)
+int device_flush(const char *folder, const struct attachment *a, bool is_unused)
 {
 	struct device_stack stack;
 	int first_cause = 0;
 
-	device_stack_read(device, &stack);
+	device_stack_read(a->device, &stack);
 	for (uint32_t i = stack.count; i-- > 0;) {
 		int cause = flush_layer(&stack.layers[i], i == 0, is_unused);
 
 		first_cause = first_cause != 0 ? first_cause : cause;
 	}
+	if (first_cause == EIO || first_cause == ENOSPC)
+		attachment_mark_lost_writes(folder, a);
 	return stack.count == 0 ? ENODEV : first_cause;
 }
 
@@ -88,7 +118,7 @@ static uint64_t completed_writes(const char *device)
 }
 
 /* The child closes its descriptors, so that nobody who reads our output waits for it. */
-static pid_t start_flusher(const char *device, bool is_unused)
+static pid_t start_flusher(const char *folder, const struct attachment *a, bool is_unused)
 {
 	pid_t pid = fork();
 
@@ -96,7 +126,7 @@ static pid_t start_flusher(const char *device, bool is_unused)
 		return pid;
 	(void)prctl(PR_SET_NAME, STACK_FLUSHER_NAME);
 	closefrom(0);
-	_exit(device_flush(device, is_unused));
+	_exit(device_flush(folder, a, is_unused));
 }
 
 static bool is_served(const struct attachment *a)
@@ -119,6 +149,8 @@ static int explain(const struct attachment *a, int cause, char reason[DEVICE_REA
 		snprintf(reason, DEVICE_REASON_BYTES, "its helper has stopped");
 	else if (a->state != REMOTE_SERVED)
 		snprintf(reason, DEVICE_REASON_BYTES, "no site serves %.200s", a->volume);
+	else if (attachment_waits_for_space(a))
+		snprintf(reason, DEVICE_REASON_BYTES, "its writes wait for space");
 	else
 		snprintf(reason, DEVICE_REASON_BYTES, "the writes have not completed in time");
 	return -ERR_TIMEOUT;
@@ -136,7 +168,7 @@ int attachment_flush(const char *folder, const struct attachment *a, struct flus
 		bool served = is_served(&now);
 		uint64_t before = writes, ms;
 
-		if (pid == 0 && served && (pid = start_flusher(a->device, options.is_unused)) < 0)
+		if (pid == 0 && served && (pid = start_flusher(folder, a, options.is_unused)) < 0)
 			return explain(&now, errno, reason);
 		(void)poll(NULL, 0, POLL_MS);
 		if (attachment_load(folder, a->key, &loaded) == 0)
@@ -150,7 +182,9 @@ int attachment_flush(const char *folder, const struct attachment *a, struct flus
 		writes = completed_writes(a->device);
 		if (writes != before && ms < PROGRESS_MS_MAX)
 			progress_ms = ms;
-		if (ms - progress_ms >= (served ? options.served_ms : options.unserved_ms))
+		if (ms - progress_ms >= (served && !attachment_waits_for_space(&now)
+						 ? options.served_ms
+						 : options.unserved_ms))
 			break;
 	}
 	if (pid != 0)

@@ -139,7 +139,7 @@ static void cache_sites(struct helper *h)
 	if (h->opts->site_cache == NULL || copy.no_follow ||
 	    memcmp(&h->cached, &copy.learned, sizeof(h->cached)) == 0)
 		return;
-	copy.holder_token[0] = '\0';
+	copy.holder_token[0] = copy.waiting_for_space[0] = '\0';
 	rc = attachment_save(h->opts->site_cache, &copy);
 	if (rc == 0)
 		h->cached = copy.learned;
@@ -168,6 +168,7 @@ static void save(struct helper *h, const struct remote_view *view)
 	snprintf(a->site, sizeof(a->site), "%s", view->site);
 	snprintf(a->path, sizeof(a->path), "%s", view->path);
 	snprintf(a->reason, sizeof(a->reason), "%s", view->reason);
+	snprintf(a->waiting_for_space, sizeof(a->waiting_for_space), "%s", view->waiting_for_space);
 	if (view->denied && !h->denied)
 		log_error(h->env->log, "attach", "%s waits until this client is admitted again: %s",
 			  a->volume, view->reason);
@@ -357,12 +358,16 @@ static void step_serve(struct helper *h)
 	    grown || view.pauses != h->a->pauses || strcmp(view.site, h->a->site) != 0 ||
 	    (view.refusal == NBD_REP_ERR_TLS_REQD && strcmp(view.reason, h->a->reason) != 0) ||
 	    forwards_device(h) != h->a->forwarded ||
+	    strcmp(view.waiting_for_space, h->a->waiting_for_space) != 0 ||
 	    view.denied != h->denied || strcmp(view.path, h->a->path) != 0 ||
 	    (view.state == REMOTE_FAILED) != (h->a->state == REMOTE_FAILED))
 		save(h, &view);
 	h->must_grow |= grown;
-	if (h->driver != NULL)
-		driver_set_size(h->driver, view.state == REMOTE_SERVED ? view.export.bytes : 0);
+	export_set_waiting(&h->export, view.waited_s != 0);
+	if (h->driver == NULL)
+		return;
+	driver_set_size(h->driver, view.state == REMOTE_SERVED ? view.export.bytes : 0);
+	driver_allow_stall(h->driver, view.waited_s);
 }
 
 /* What waits is answered, for as long as that may take; then the rest is let go, unanswered. */
@@ -376,6 +381,8 @@ static void step_close(struct helper *h)
 			clock_timer_disarm(h->env->clock, &h->timer);
 		timer_set(h, CLOSE_NS);
 	}
+	if (h->direct != NULL && attachment_is_ending(h->opts->folder, h->a))
+		driver_hang_up(h->driver);
 	if (h->direct != NULL || h->handoffs != NULL)
 		completion_arm(&h->direct_closed, &h->op, WAIT_DIRECT);
 	if (h->direct != NULL) /* nothing waits here: HP3 */
@@ -415,7 +422,7 @@ static void take_signals(struct helper *h)
 			pass_renew(h->pass);
 		} else if (sig == SIGURG && h->phase < HELPER_CLOSE) {
 			log_info(h->env->log, "attach",
-				 "shutting down: %s fails if no site serves it for %u s",
+				 "shutting down: %s fails if it lacks a site or space for %u s",
 				 h->a->volume, (unsigned)(SHUTDOWN_PAUSE_NS / SEC_NS));
 			remote_limit_pauses(h->remote, SHUTDOWN_PAUSE_NS);
 		} else if (sig != SIGHUP && h->phase < HELPER_CLOSE) {
@@ -467,6 +474,7 @@ static int helper_begin(struct helper *h)
 				.follow = !a->no_follow,
 				.learned = &a->learned,
 				.local_path = !a->no_local_path,
+				.is_bypassed = a->direct,
 				.silent_ns = a->silent_ms * MS_NS,
 				.write_through = a->direct ? WRITE_THROUGH_NEVER : WRITE_THROUGH_IF_FREE,
 				.session = a->session,

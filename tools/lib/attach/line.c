@@ -203,6 +203,8 @@ void line_end(struct line *l, const char *why)
 	if (l->keeps_reservation && l->state != LINE_TALK && !line_is_plain(l))
 		tls_omit_close_notify(l->net);
 	l->disconnecting = disconnect(l);
+	if (l->state == LINE_SERVE && l->errands->count != 0)
+		net_discard_unsent(l->net);
 	line_move(l, LINE_ENDING);
 	if (!l->disconnecting)
 		net_shutdown(l->net);
@@ -366,7 +368,8 @@ static bool switch_to_local(struct line *l, struct cursor *out)
 static void refused(struct line *l)
 {
 	l->refusal = l->talk.refusal;
-	if (!l->reuse || l->refusal != NBD_REP_ERR_POLICY || l->stage_at != l->stage_end) {
+	if (!l->reuse || (l->refusal != NBD_REP_ERR_POLICY && !l->talk.informed) ||
+	    l->stage_at != l->stage_end) {
 		line_end(l, l->talk.message);
 		return;
 	}

@@ -14,7 +14,9 @@
  *                  is told so, and decides.
  *              R7  A learned site is tried only after a short pause, and not while another line reaches it.  Its address may be
  *                  outdated, so its word alone never fails the volume as unknown or replaced.
- * States.      SEEKING <-> SERVED     both -> FAILED [R2]     SEEKING -> FAILED [remote_limit_pauses]
+ *              R8  A site that says that writes wait for space is not silent.  It drops such writes only with their
+ *                  connection, so that is ended once one of them has lost its client.
+ * States.      SEEKING <-> SERVED     both -> FAILED [R2, remote_limit_pauses]
  * Failure.     Seeking never ends by itself: a volume that is away is a pause, until it is detached.
  * Limits.      Between two attempts at a site passes a tenth of the pause so far: RETRY_NS_MIN to RETRY_NS_MAX.
  */
@@ -28,10 +30,12 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/saturate.h"
 #include "engine/port/clock.h"
 #include "proto/nbd.h"
 #include "tools/lib/attach/discovery.h"
 #include "tools/lib/attach/errand.h"
+#include "tools/lib/attach/heartbeat.h"
 #include "tools/lib/attach/line.h"
 
 #define RETRY_NS_MIN (10 * MS_NS)
@@ -40,6 +44,7 @@
 #define WATCH_TICK_NS (100 * MS_NS)
 #define ASK_OTHERS_NS (500 * MS_NS) /* a request without an answer for so long */
 #define TIMEOUT_DOUBLINGS 5u
+#define BYPASSED_HEARTBEAT_NS (10 * SEC_NS) /* we do not see the writes, so we have to ask */
 
 #define RIVAL_NS SEC_NS /* how long an offer waits for a site that may have a newer epoch */
 #define LOOK_NS (2 * SEC_NS)
@@ -104,6 +109,9 @@ struct remote {
 	} listed[LINES_MAX];
 	uint32_t witnesses; /* one bit for each given line, and each learned one that has had the volume */
 	struct discovery discovery;
+	struct heartbeat heartbeat;
+	bool is_bypassed;
+	bool drops_forsaken; /* the serving line ends for that: R8 */
 	uint8_t *stages;
 };
 
@@ -161,6 +169,8 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 			r->lines[i].tls = o->tls;
 	}
 	discovery_init(&r->discovery, &r->env, &r->op, o->follow ? o->learned : NULL);
+	heartbeat_init(&r->heartbeat, &r->env, &r->op);
+	r->is_bypassed = o->is_bypassed;
 	r->look.io.done.rc = -ERR_RANGE; /* none was answered */
 	op_wake(&r->op);
 	*ret_remote = r;
@@ -196,6 +206,8 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 				    .export = r->export,
 				    .pauses = r->pauses,
 				    .waiting = r->errands.count,
+				    .waiting_for_space = r->heartbeat.waiting,
+				    .waited_s = heartbeat_waited_s(&r->heartbeat),
 				    .learned = &r->discovery.sites,
 				    .exploring = is_exploring(r)};
 	if (r->serving == NULL)
@@ -232,6 +244,59 @@ void remote_submit(struct remote *r, struct volume_io *io)
 		line_poke(r->serving);
 	if ((r->op.waits & WAIT_TIMER) == 0)
 		op_wake(&r->op);
+}
+
+/* --- waiting for space: R8 --- */
+
+void remote_forsake(struct remote *r, const struct volume_client *client)
+{
+	LIST_FOR_EACH(n, &r->errands.all) {
+		struct errand *e = container_of(n, struct errand, all);
+
+		e->forsaken |= errand_io(e)->client == client;
+	}
+	op_wake(&r->op);
+}
+
+/* Returns true if a forsaken change remains, because it is at the site. */
+static bool drop_forsaken(struct remote *r)
+{
+	bool remains = false;
+
+	LIST_FOR_EACH_SAFE(n, &r->errands.all) {
+		struct errand *e = container_of(n, struct errand, all);
+
+		if (e->forsaken && e->state == ERRAND_SENT && r->serving != NULL) {
+			remains |= list_linked(&e->change);
+		} else if (e->forsaken) {
+			errands_remove(&r->errands, e);
+			completion_fire(&errand_io(e)->done, -ERR_CLOSED);
+		}
+	}
+	return remains;
+}
+
+static bool waits_for_space(const struct remote *r)
+{
+	return r->heartbeat.waiting[0] != '\0';
+}
+
+static void watch_space(struct remote *r)
+{
+	struct line *l = r->serving != NULL && r->serving->state == LINE_SERVE ? r->serving : NULL;
+	uint64_t interval_ns = r->is_bypassed ? BYPASSED_HEARTBEAT_NS : 0;
+
+	if (sub_or_zero(clock_now(r->env.clock).v, errands_oldest(&r->errands).v) > ASK_OTHERS_NS)
+		interval_ns = HEARTBEAT_NS;
+	if (heartbeat_step(&r->heartbeat, l, interval_ns)) {
+		if (l != NULL)
+			net_allow_stall(l->net, heartbeat_waited_s(&r->heartbeat));
+		op_wake(r->owner);
+	}
+	if (l != NULL && waits_for_space(r) && drop_forsaken(r)) {
+		r->drops_forsaken = true;
+		line_end(l, "dropping the waiting writes of a client that has gone");
+	}
 }
 
 /* --- learned sites: R7 --- */
@@ -426,6 +491,9 @@ static void let_go(struct remote *r)
 	struct line *l = r->serving;
 
 	r->serving = NULL;
+	if (r->drops_forsaken)
+		(void)drop_forsaken(r);
+	r->drops_forsaken = false;
 	r->pauses += !r->look.found;
 	if (r->look.found && r->state != REMOTE_FAILED) {
 		r->state = REMOTE_SEEKING;
@@ -488,6 +556,8 @@ static uint64_t pause_ns(const struct remote *r)
 
 	if (r->serving != NULL && r->serving->answered.v > from.v)
 		from = r->serving->answered;
+	if (r->serving != NULL && r->heartbeat.confirmed.v > r->found.v) /* R8 */
+		from.v = max_u64(from.v, r->heartbeat.confirmed.v + HEARTBEAT_NS);
 	return from.v < now.v ? now.v - from.v : 0;
 }
 
@@ -498,8 +568,10 @@ static bool is_silent(const struct remote *r, uint64_t ns)
 
 static bool has_paused_too_long(const struct remote *r)
 {
-	return r->pause_limit.ns != 0 && r->state == REMOTE_SEEKING &&
-	       pause_ns(r) > r->pause_limit.ns &&
+	uint64_t ns = r->state == REMOTE_SEEKING ? pause_ns(r)
+						 : heartbeat_waited_s(&r->heartbeat) * SEC_NS;
+
+	return r->pause_limit.ns != 0 && r->state != REMOTE_FAILED && ns > r->pause_limit.ns &&
 	       clock_now(r->env.clock).v - r->pause_limit.since.v > r->pause_limit.ns;
 }
 
@@ -703,7 +775,7 @@ static void tick(struct remote *r)
 	bool seeking = r->state == REMOTE_SEEKING || is_silent(r, ASK_OTHERS_NS);
 
 	if ((r->op.waits & WAIT_TIMER) != 0 || r->state == REMOTE_FAILED ||
-	    (!seeking && r->errands.count == 0))
+	    (!seeking && r->errands.count == 0 && !waits_for_space(r)))
 		return;
 	completion_arm(&r->timer.done, &r->op, WAIT_TIMER);
 	r->timer.deadline.v = clock_now(r->env.clock).v + (seeking ? SEEK_TICK_NS : WATCH_TICK_NS);
@@ -715,7 +787,7 @@ static bool is_quiet(const struct remote *r)
 	for (uint32_t i = 0; i < r->line_count; i++)
 		if (r->lines[i].state != LINE_IDLE)
 			return false;
-	return r->discovery.probe.state == LINE_IDLE;
+	return r->discovery.probe.state == LINE_IDLE && r->heartbeat.probe.state == LINE_IDLE;
 }
 
 static void step_closing(struct remote *r)
@@ -725,6 +797,7 @@ static void step_closing(struct remote *r)
 	for (uint32_t i = 0; i < r->line_count; i++)
 		line_end(&r->lines[i], "detached");
 	discovery_step(&r->discovery, NULL);
+	(void)heartbeat_step(&r->heartbeat, NULL, 0);
 	if (!is_quiet(r))
 		return; /* wait: connections end */
 	if (timer_armed(&r->timer))
@@ -739,6 +812,7 @@ static void step_closing(struct remote *r)
 	for (uint32_t i = r->given_count; i < r->line_count; i++)
 		free(r->lines[i].stage);
 	discovery_fini(&r->discovery);
+	heartbeat_fini(&r->heartbeat);
 	op_unqueue(&r->op);
 	free(r->stages);
 	free(r);
@@ -772,7 +846,10 @@ static void remote_step(struct op *op)
 	if (r->serving != NULL && r->serving->state == LINE_IDLE)
 		let_go(r);
 	if (has_paused_too_long(r))
-		fail(r, "no site has served it before the deadline of the shutdown");
+		fail(r, waits_for_space(r)
+				? "its writes still waited for space at the deadline of the shutdown; unsynced data is lost"
+				: "no site has served it before the deadline of the shutdown; unsynced data is lost");
+	watch_space(r);
 	if (r->state == REMOTE_FAILED) {
 		if (r->serving == NULL)
 			answer_all(r, -ERR_IO);

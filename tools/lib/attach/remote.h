@@ -40,6 +40,7 @@ struct remote_opts {
 	const struct endpoint_list *learned; /* what an earlier helper knew of those; may be NULL */
 	struct tls *tls;    /* for all sites that are not on this machine; NULL: in clear */
 	bool local_path;    /* leave TLS for a Unix socket where a site offers that */
+	bool is_bypassed;   /* the volume's writes may take another connection */
 	enum write_through_mode write_through;
 	uint64_t silent_ns; /* a site that answers no request for so long is given up */
 	struct uuid session;
@@ -64,6 +65,8 @@ struct remote_view {
 	struct talk_export export;
 	uint64_t pauses;  /* times that a site was lost */
 	uint64_t waiting; /* requests without an answer */
+	const char *waiting_for_space; /* SERVED: the primary's sentence while writes do, or "" */
+	uint32_t waited_s;	       /* for how long, rounded up; 0: they do not */
 	const struct endpoint_list *learned;
 	bool exploring; /* a learned site has yet to answer for the first time */
 };
@@ -86,10 +89,13 @@ void remote_view(const struct remote *remote, struct remote_view *ret);
 uint64_t remote_barrier(const struct remote *remote);
 bool remote_has_passed(const struct remote *remote, uint64_t barrier);
 
-/* From now on, the volume fails when no site has served it for `limit_ns`.  The past does not count. */
+/* From now on, the volume fails when it has lacked a site, or space, for `limit_ns`.  The past does not count. */
 void remote_limit_pauses(struct remote *remote, uint64_t limit_ns);
 
 /* The contract of volume_submit, but that no client is attached: never synchronously, io is borrowed until done. */
 void remote_submit(struct remote *remote, struct volume_io *io);
+
+/* The requests with this `io->client` end with -ERR_CLOSED as soon as writes wait for space. */
+void remote_forsake(struct remote *remote, const struct volume_client *client);
 
 #endif

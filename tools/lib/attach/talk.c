@@ -109,7 +109,7 @@ static void ask_go(const struct talk *t, struct cursor *out)
 {
 	char name[NAME_BYTES], session[UUID_TEXT_BYTES];
 	bool hands_off = t->handoff.slot != 0, sends_disc = !t->tls && !t->for_kernel;
-	uint16_t infos = (uint16_t)(4 + t->resumes + hands_off + t->handoff.read_only + sends_disc);
+	uint16_t infos = (uint16_t)(5 + t->resumes + hands_off + t->handoff.read_only + sends_disc);
 	int bytes;
 
 	uuid_format(&t->session, session);
@@ -128,14 +128,32 @@ static void ask_go(const struct talk *t, struct cursor *out)
 		put_u16_be(out, NBD_INFO_TWINSHORE_READ_ONLY);
 	if (sends_disc)
 		put_u16_be(out, NBD_INFO_TWINSHORE_SENDS_DISC);
+	put_u16_be(out, NBD_INFO_TWINSHORE_WAITING); /* promises the heartbeats of heartbeat.c */
 	put_u16_be(out, NBD_INFO_TWINSHORE_FREE_FUA);
 	put_u16_be(out, NBD_INFO_TWINSHORE_GROUP);
 	put_u16_be(out, NBD_INFO_DESCRIPTION);
 	put_u16_be(out, NBD_INFO_BLOCK_SIZE);
 }
 
+static void ask_waiting(const struct talk *t, struct cursor *out)
+{
+	uint32_t name = (uint32_t)strlen(t->volume);
+
+	nbd_put_option(out, NBD_OPT_INFO, 4 + name + 2 + 2 * 2);
+	put_u32_be(out, name);
+	put_bytes(out, t->volume, name);
+	put_u16_be(out, 2);
+	put_u16_be(out, NBD_INFO_TWINSHORE_WAITING);
+	put_u16_be(out, NBD_INFO_BLOCK_SIZE);
+}
+
 static void ask(struct talk *t, struct cursor *out)
 {
+	t->state = TALK_OPTIONS;
+	if (t->purpose == TALK_FOR_HEARTBEAT) {
+		ask_waiting(t, out);
+		return;
+	}
 	if (t->has_host_id && !t->local.answered)
 		ask_local(t, out);
 	if (t->purpose != TALK_FOR_VOLUME)
@@ -154,7 +172,6 @@ static void ask(struct talk *t, struct cursor *out)
 	else
 		nbd_put_option(out, NBD_OPT_ABORT, 0);
 	assert(cursor_ok(out));
-	t->state = TALK_OPTIONS;
 }
 
 void talk_sealed(struct talk *t, struct cursor *out)
@@ -246,14 +263,21 @@ static void take_info(struct talk *t, const uint8_t *at, uint32_t bytes)
 }
 
 /* The site's sentence, as far as it is text. */
-static void take_refusal(struct talk *t, uint32_t type, const uint8_t *at, uint32_t bytes)
+static uint32_t take_text(char *text, uint32_t text_bytes, const uint8_t *at, uint32_t bytes)
 {
-	char text[TALK_MESSAGE_BYTES];
-	uint32_t n = bytes < sizeof(text) - 1 ? bytes : (uint32_t)sizeof(text) - 1;
+	uint32_t n = bytes < text_bytes - 1 ? bytes : text_bytes - 1;
 
 	for (uint32_t i = 0; i < n; i++)
 		text[i] = at[i] < 0x20 || at[i] == 0x7f ? '?' : (char)at[i];
 	text[n] = '\0';
+	return n;
+}
+
+static void take_refusal(struct talk *t, uint32_t type, const uint8_t *at, uint32_t bytes)
+{
+	char text[TALK_MESSAGE_BYTES];
+	uint32_t n = take_text(text, sizeof(text), at, bytes);
+
 	if (type == NBD_REP_ERR_TLS_REQD)
 		refuse(t, type, "the site requires TLS; attach with --tls-certs");
 	else
@@ -272,6 +296,18 @@ static void take_go(struct talk *t, uint32_t type, const uint8_t *at, uint32_t b
 		refuse(t, 0, "the server is not Twinshore, or its version is too old"); /* T1 */
 	else
 		t->state = TALK_READY;
+}
+
+static void take_heartbeat(struct talk *t, uint32_t type, const uint8_t *at, uint32_t bytes)
+{
+	struct cursor c;
+
+	cursor_init_read(&c, at, bytes);
+	t->informed = type == NBD_REP_ACK;
+	if (type != NBD_REP_INFO)
+		take_refusal(t, t->informed ? 0 : type, at, bytes);
+	else if (bytes > 2 && get_u16_be(&c) == NBD_INFO_TWINSHORE_WAITING)
+		take_text(t->waiting, sizeof(t->waiting), at + 2, bytes - 2);
 }
 
 /* A list with an invalid entry is ignored.  Entries beyond ENDPOINT_SITES_MAX are dropped. */
@@ -345,6 +381,8 @@ static uint32_t step_option(struct talk *t, const uint8_t *in, uint32_t bytes)
 		return 0;
 	if (t->state == TALK_CLEAR) {
 		take_starttls(t, option, type, length, bytes);
+	} else if (t->purpose == TALK_FOR_HEARTBEAT) {
+		take_heartbeat(t, type, in + NBD_REP_BYTES, length);
 	} else if (option == NBD_OPT_TWINSHORE_LOCAL) {
 		take_local(t, type, in + NBD_REP_BYTES, length);
 	} else if (option == NBD_OPT_TWINSHORE_SITES && type == NBD_REP_TWINSHORE_SITES) {

@@ -26,6 +26,7 @@
 #define TALK_TOKEN_BYTES 16u
 #define TALK_VOLUME_BYTES (3 * NAME_BYTES_MAX + 2) /* GROUP/VOLUME[+TOKEN|@SNAPSHOT] */
 #define TALK_MESSAGE_BYTES 256u
+#define TALK_WAITING_BYTES 401u
 
 enum talk_state { TALK_GREETING, TALK_CLEAR, TALK_SEAL, TALK_OPTIONS, TALK_SWITCH, TALK_READY, TALK_REFUSED };
 
@@ -33,6 +34,7 @@ enum talk_purpose {
 	TALK_FOR_VOLUME,
 	TALK_FOR_VOLUME_AND_SITES,
 	TALK_FOR_SITES, /* opens no export, and so always ends in TALK_REFUSED */
+	TALK_FOR_HEARTBEAT, /* the same: it only asks for information on the volume */
 };
 
 /* What the site says of the volume. */
@@ -75,6 +77,8 @@ struct talk {
 	struct endpoint_list sites;
 	bool structured, extended, described;
 	bool has_map, fua_is_free;
+	bool informed; /* a heartbeat was answered */
+	char waiting[TALK_WAITING_BYTES]; /* why the volume's writes wait for space, or "" */
 	uint32_t map_id; /* context of BLOCK_STATUS answers */
 	struct talk_export export;
 	uint16_t flags;	  /* NBD_FLAG_... of the transmission */

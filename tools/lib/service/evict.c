@@ -157,7 +157,7 @@ static enum round_result remove_mounts(const struct eviction *e)
 	enum round_result result = ROUND_FUTILE;
 
 	if (!e->is_disconnected)
-		(void)device_flush(e->attachment->device, false);
+		(void)device_flush(ATTACHMENT_FOLDER, e->attachment, false);
 	for (size_t i = e->mounts.count; i-- > 0;) {
 		const struct mount_entry *m = &e->mounts.items[i];
 
