@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-# The guest of test_service_guest.py: a boot sector that keeps incrementing the number in sector 1.  After each write
-# it sends the number's four bytes to the serial port.  It stops at the first error.
+# The guest of test_service_guest.py: a boot sector that keeps incrementing the number in sector 1.  It also writes it
+# to a new block, and then sends the number's four bytes to the serial port.  It stops at the first error.
 	.code16
 	xor	%ax, %ax
 	mov	%ax, %ds
@@ -12,6 +12,12 @@
 next:	incl	0x8000
 	mov	$0x4300, %ax		# extended write
 	call	disk
+	mov	0x8000, %eax		# and to a block that it has not used yet
+	shl	$3, %eax
+	mov	%eax, packet + 8
+	mov	$0x4300, %ax
+	call	disk
+	movl	$1, packet + 8
 	mov	$0x8000, %si
 	mov	$0x3f8, %dx
 	mov	$4, %cx

@@ -53,6 +53,22 @@ def await_writes(m):
     wait_for(f"the guest writes on {m.name}", 180, lambda: len(numbers(m)) > seen + 20)
 
 
+def reach_the_quota_for_a_moment(bed, m, on_full):
+    def service():
+        return bed.ok("service", "list")["services"][0]
+    pid = m.sh("cat /run/libvirt/qemu/wiki.pid")
+    bed.ok("group", "set", "vms", "--on-full", on_full, "--quota", "1MiB")
+    if on_full == "enospc":
+        wait_for("the pause is reported", 180, lambda: "is paused" in str(service()))
+        assert service()["state"] != "running"
+    else:
+        wait_for("the write waits", 180, lambda: "quota" in m.sh(f"{bed.twinshore} attached"))
+    bed.ok("group", "set", "vms", "--quota", "off")
+    await_writes(m)
+    wait_for("it is running", 180, lambda: service()["state"] == "running")
+    assert m.sh("cat /run/libvirt/qemu/wiki.pid") == pid
+
+
 @pytest.mark.full
 @pytest.mark.skipif(not shutil.which("libvirtd") or platform.machine() != "x86_64", reason="needs libvirt on x86")
 def test_a_guest_boots_on_the_other_host_with_its_writes():
@@ -60,7 +76,7 @@ def test_a_guest_boots_on_the_other_host_with_its_writes():
         east, west = bed["east"], bed["west"]
         prelude = f"cd /root; PATH=$(dirname {bed.twinshore}):$PATH\n"
         bed.ok("group", "create", "vms", "--primary", "east", "--sync", "west")
-        bed.ok("volume", "create", "vms/wiki", "--size", "8MiB")
+        bed.ok("volume", "create", "vms/wiki", "--size", "1GiB")
         east.sh(f"""{prelude} as --32 -o guest.o {HERE}/guest.s
             ld -m elf_i386 -Ttext=0x7c00 -e 0x7c00 --oformat=binary -o guest guest.o; truncate -s 4096 guest
             twinshore attach vms/wiki --socket /run/image; nbdcopy --flush guest nbd+unix:///?socket=/run/image
@@ -70,6 +86,8 @@ def test_a_guest_boots_on_the_other_host_with_its_writes():
             m.sh(prelude + ADD.commands)
         run_block(CHECK, lambda script: west.sh(prelude + script))
         await_writes(east)
+        for on_full in "enospc", "stop":
+            reach_the_quota_for_a_moment(bed, east, on_full)
         bed.ok("wait", "vms", "--for", "in-sync")
         east.power_off()
         await_writes(west)

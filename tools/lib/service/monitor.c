@@ -242,6 +242,7 @@ void service_monitor_poll(struct service_monitor *m, const struct service_facts 
 	s->storage_paused = is_stalled(m, f) || !is_served;
 	unit_watch_poll(&m->units, s->is_started ? PROBE_NS : STANDBY_PROBE_NS);
 	s->units = m->units.symptoms;
+	s->storage_paused |= s->units.state == UNIT_PAUSED;
 	if (s->is_started && s->has_check && !s->in_maintenance && s->units.state != UNIT_BUSY)
 		poll_check(m);
 	else

@@ -23,6 +23,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/saturate.h"
 #include "engine/base/utf8.h"
+#include "tools/lib/attach/superblock.h"
 #include "tools/lib/service/address.h"
 #include "tools/lib/service/evict.h"
 
@@ -32,12 +33,12 @@
 #define ABORT_NS (10 * SEC_NS)
 #define FSCK_CORRECTED 1
 #define FSCK_UNCORRECTED 4
-#define FSCK_NO_REPLAY 64   /* of our script */
 #define EXIT_CANNOT_RUN 126 /* and above, of a shell */
 #define EXIT_TIMEOUT 5	    /* of twinshore */
 
 enum step_kind {
 	STEP_ATTACH,
+	STEP_REPLAY_JOURNAL,
 	STEP_FSCK,
 	STEP_MOUNT,
 	STEP_ADD_ADDRESSES,
@@ -202,12 +203,13 @@ static void write_plan(struct resources *r, enum resource_plan plan)
 
 	r->plan = plan;
 	r->step_count = r->next = 0;
-	r->began = r->timed_out = false;
+	r->began = r->timed_out = r->repeats = false;
 	r->leased_ns = monotonic_ns();
 	if (plan == PLAN_START) {
 		r->forced[0] = '\0';
 		r->volume_is_at_fault = false;
 		add_forward(r, STEP_ATTACH, volumes);
+		add_forward(r, STEP_REPLAY_JOURNAL, volumes);
 		add_forward(r, STEP_FSCK, volumes);
 		add_forward(r, STEP_MOUNT, volumes);
 		add_forward(r, STEP_ADD_ADDRESSES, !r->definition->address_last);
@@ -373,25 +375,21 @@ static bool check_mount(struct resources *r, uint32_t index)
 /*
  * As at a boot, e2fsck makes only the repairs that are safe without a human.  XFS and Btrfs check themselves when they
  * are mounted, and the automatic repairs of other checkers, such as that for FAT, may truncate files.
- *
- * The kernel replays the journal first, in a brief read-only mount.  On a full store some of those writes fail.  The
- * kernel then keeps the journal, whereas e2fsck may go on to clear it, with its committed transactions.
  */
-static bool start_fsck(struct resources *r, uint32_t index)
+static bool start_fsck(struct resources *r, enum step_kind kind, uint32_t index)
 {
 	static const char script[] =
-		"case $(blkid -p -o value -s TYPE $0) in ext[234]) ;; *) exit 0 ;; esac\n"
-		"if dumpe2fs -h $0 2>/dev/null | grep -qw needs_recovery; then\n"
-		"  dir=" SERVICE_RUN_DIRECTORY "/${0##*/}\n"
-		"  mkdir -p $dir && mount -o ro $0 $dir && umount $dir || exit 64\n"
-		"fi\n"
-		"exec e2fsck -p $0";
+		"case $(blkid -p -o value -s TYPE $0) in ext[234]) exec e2fsck -p $0 ;; esac";
 	struct attachment a;
 
 	if (r->definition->mounts.items[index][0] == '\0' || check_mount(r, index) ||
 	    !find_attachment(r, index, &a))
 		return false;
-	service_task_start(&r->task, (const char *[]){"/bin/sh", "-c", script, a.device, NULL});
+	if (kind == STEP_FSCK)
+		service_task_start(&r->task,
+				   (const char *[]){"/bin/sh", "-c", script, a.device, NULL});
+	else if (service_task_fork(&r->task))
+		_exit(superblock_replay_journal(a.device));
 	return true;
 }
 
@@ -513,8 +511,9 @@ static bool begin_step(struct resources *r, struct resource_step step)
 	switch ((enum step_kind)step.kind) {
 	case STEP_ATTACH:
 		return start_attach(r, step.index);
+	case STEP_REPLAY_JOURNAL:
 	case STEP_FSCK:
-		return start_fsck(r, step.index);
+		return start_fsck(r, step.kind, step.index);
 	case STEP_MOUNT:
 		return start_mount(r, step.index);
 	case STEP_ADD_ADDRESSES:
@@ -572,22 +571,33 @@ static void judge_fsck(struct resources *r, uint32_t index)
 
 	fputs(r->task.output, stderr);
 	/* An e2fsck that is too old for the filesystem sets a further bit. */
-	r->volume_is_at_fault = (status & ~FSCK_CORRECTED) == FSCK_UNCORRECTED ||
-				(status == FSCK_NO_REPLAY && r->was_mounted[index]);
-	if (status == FSCK_NO_REPLAY)
-		fail(r, "cannot replay the journal of %s (is the store full?): %s",
-		     r->definition->mounts.items[index], r->task.output);
-	else if (status < 0 || (status < EXIT_CANNOT_RUN && (status & FSCK_UNCORRECTED) != 0))
+	r->volume_is_at_fault = (status & ~FSCK_CORRECTED) == FSCK_UNCORRECTED;
+	if (status < 0 || (status < EXIT_CANNOT_RUN && (status & FSCK_UNCORRECTED) != 0))
 		fail(r, "cannot mount %s: its filesystem needs e2fsck by hand: %s",
 		     r->definition->mounts.items[index], r->task.output);
 }
 
-/* False if the step is to be repeated.  If the primary stays out of reach, decide.c ends that. */
+static void fail_replay(struct resources *r, uint32_t index)
+{
+	r->volume_is_at_fault = r->was_mounted[index];
+	fail(r, "cannot replay the journal of %s (is the store full?): %s",
+	     r->definition->mounts.items[index],
+	     r->task.status > 0 ? strerror(r->task.status) : "it did not finish");
+}
+
+/*
+ * False if the step is to be repeated.  If the primary stays out of reach, decide.c ends that.  A mount or unit that has
+ * waited for space may have run into a timeout of systemd, and would do so on any machine.
+ */
 static bool judge_start(struct resources *r, struct resource_step step)
 {
 	const struct service_definition *d = r->definition;
 	const char *output = r->task.output;
 
+	r->repeats = r->task.status != 0 && r->has_waited &&
+		     (step.kind == STEP_MOUNT || step.kind == STEP_START_UNIT);
+	if (r->repeats)
+		return false;
 	if (r->task.status == 0 && step.kind == STEP_MOUNT && !check_mount(r, step.index))
 		fail(r, "cannot mount %s: its unit has mounted nothing",
 		     d->mounts.items[step.index]);
@@ -599,6 +609,8 @@ static bool judge_start(struct resources *r, struct resource_step step)
 		return false;
 	if (step.kind == STEP_ATTACH)
 		fail(r, "%s", task_message(r));
+	else if (step.kind == STEP_REPLAY_JOURNAL)
+		fail_replay(r, step.index);
 	else if (step.kind == STEP_MOUNT)
 		fail(r, "cannot mount %s (does the volume have a filesystem?): %s",
 		     d->mounts.items[step.index], output);
@@ -616,7 +628,7 @@ static void judge_stop(struct resources *r, struct resource_step step)
 		note_force(r, "it did not finish in time");
 		resources_plan(r, PLAN_FORCE);
 	} else {
-		note_force(r, "cannot flush in time; writes that were not synced may be lost");
+		note_force(r, "cannot flush in time; unsynced data is lost");
 		resources_plan(r, PLAN_ABORT);
 	}
 }
@@ -640,6 +652,10 @@ bool resources_advance(struct resources *r, bool leased)
 {
 	if (leased)
 		r->leased_ns = monotonic_ns();
+	if (r->plan == PLAN_START && r->waits_for_space) {
+		r->step_ns = monotonic_ns();
+		r->has_waited = true;
+	}
 	while (r->next < r->step_count && (r->plan != PLAN_START || r->failure[0] == '\0')) {
 		struct resource_step step = r->steps[r->next];
 
@@ -652,9 +668,11 @@ bool resources_advance(struct resources *r, bool leased)
 		}
 		if (!r->began) {
 			if (service_task_is_running(&r->task) ||
+			    (r->repeats && r->waits_for_space) ||
 			    (r->plan == PLAN_START && step.kind != STEP_ATTACH && !leased))
 				return false;
 			r->step_ns = monotonic_ns();
+			r->has_waited = r->repeats = false;
 			r->began = begin_step(r, step);
 			r->next += !r->began;
 			/* The units may need the addresses, which the runner adds next. */
@@ -683,7 +701,7 @@ void resources_watch(struct resources *r)
 {
 	bool lacks_helper = false;
 
-	r->attachment_failed = false;
+	r->attachment_failed = r->waits_for_space = false;
 	r->is_served = true;
 	for (uint32_t i = 0; i < r->definition->volumes.count && is_past_attach(r); i++) {
 		char volume[SERVICE_NAME_BYTES];
@@ -692,6 +710,7 @@ void resources_watch(struct resources *r)
 		if (find_attachment(r, i, &a)) {
 			r->attachment_failed |= a.state == REMOTE_FAILED;
 			r->is_served &= a.running && a.state == REMOTE_SERVED;
+			r->waits_for_space |= attachment_waits_for_space(&a);
 			lacks_helper |= !a.running && a.state != REMOTE_FAILED;
 		} else if (r->plan == PLAN_START) {
 			fail(r, "%s was detached", volume_name(r, i, volume));

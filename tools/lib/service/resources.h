@@ -21,7 +21,7 @@ struct resources {
 	uint64_t kill_ns;    /* when a stop kills the units that have not stopped; 0: never */
 	/* The results. */
 	bool has_addresses; /* they are to be renewed */
-	bool attachment_failed, is_served;
+	bool attachment_failed, is_served, waits_for_space;
 	bool volume_is_at_fault;		     /* the start would fail on any machine */
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1]; /* "": none */
 	char forced[SERVICE_FAILURE_BYTES_MAX + 1];  /* how the stop was forced; "": it was not */
@@ -32,6 +32,8 @@ struct resources {
 	} steps[RESOURCE_STEPS_MAX];
 	uint32_t step_count, next;
 	bool began, timed_out;
+	bool has_waited;		       /* for space, since the step began */
+	bool repeats;			       /* the step has failed because of that */
 	bool was_mounted[SERVICE_VOLUMES_MAX]; /* so this kernel supports its filesystem */
 	struct service_task task;
 	uint64_t step_ns, leased_ns;

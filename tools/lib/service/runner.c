@@ -338,7 +338,7 @@ static void update_verdict(struct runner *r)
 
 	service_tasks_collect((const struct service_task *[]){
 		&r->resources.task, &m->units.task, &m->check, &m->filesystem_probe, NULL});
-	service_monitor_poll(m, f, r->resources.is_served);
+	service_monitor_poll(m, f, r->resources.is_served && !r->resources.waits_for_space);
 	if (health_port_open(&r->health_port, r->definition->health_listen, &error) < 0)
 		COPY(m->symptoms.machine_fault, error.message);
 	f->verdict = service_judge(&m->symptoms, &r->history);
@@ -392,7 +392,10 @@ static void advance(struct runner *r)
 	if (f->phase == SERVICE_IDLE)
 		return;
 	renew_addresses(r);
-	if (!resources_advance(&r->resources, lease_now_s(r) != 0))
+	/* A shutdown waits no longer for space than for a primary. */
+	if (!resources_advance(&r->resources,
+			       lease_now_s(r) != 0 &&
+				       !(f->exit_ns != 0 && r->resources.waits_for_space)))
 		return;
 	if (f->phase == SERVICE_STOPPING) {
 		end_stop(r);

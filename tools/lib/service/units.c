@@ -12,8 +12,9 @@
 
 #define ANSWER_NS (60 * SEC_NS)
 #define STATUS_AFTER_SIGTERM "143" /* of Java and shells; systemd calls such a stop a failure */
+#define STATUS_NO_SPACE "28"	   /* ENOSPC, from ERRNO= of sd_notify(3) */
 #define PROPERTIES \
-	"--property=LoadState,ActiveState,SubState,ExecMainStatus,Job,NRestarts,InvocationID,ConsistsOf,Wants,Requires"
+	"--property=LoadState,ActiveState,SubState,ExecMainStatus,StatusErrno,Job,NRestarts,InvocationID,ConsistsOf,Wants,Requires"
 
 const char *unit_property(const char *properties, const char *name)
 {
@@ -85,7 +86,7 @@ static enum unit_state state_of(struct watched_unit *u, const char *properties, 
 	if (has_word(properties, "ActiveState", "active") ||
 	    has_word(properties, "ActiveState", "reloading")) {
 		u->was_active = true;
-		return UNIT_UP;
+		return has_word(properties, "StatusErrno", STATUS_NO_SPACE) ? UNIT_PAUSED : UNIT_UP;
 	}
 	if (has_word(properties, "SubState", "auto-restart"))
 		return UNIT_RESTARTING;
@@ -101,11 +102,12 @@ static enum unit_state state_of(struct watched_unit *u, const char *properties, 
 /* NRestarts increases only after RestartSec, and returns to 0 at a start by hand. */
 static void read_unit(struct unit_watch *w, uint32_t index, const char *properties)
 {
-	static const char *const phrases[] = {[UNIT_BUSY] = "is starting or stopping",
-					      [UNIT_RESTARTING] =
-						      "has ended, and awaits its restart",
-					      [UNIT_STOPPED] = "has stopped",
-					      [UNIT_FAILED] = "has failed"};
+	static const char *const phrases[] = {
+		[UNIT_PAUSED] = "is paused until its volume has space",
+		[UNIT_BUSY] = "is starting or stopping",
+		[UNIT_RESTARTING] = "has ended, and awaits its restart",
+		[UNIT_STOPPED] = "has stopped",
+		[UNIT_FAILED] = "has failed"};
 	struct watched_unit *u = &w->units[index];
 	struct unit_symptoms *s = &w->symptoms;
 	enum unit_state state = state_of(u, properties, index >= w->named);

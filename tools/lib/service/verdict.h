@@ -10,6 +10,7 @@
 /* From good to bad. */
 enum unit_state {
 	UNIT_UP,
+	UNIT_PAUSED,  /* it has told systemd that it waits for space */
 	UNIT_BUSY,    /* it has a job, or has not been looked at yet */
 	UNIT_UNKNOWN, /* systemd does not answer */
 	UNIT_RESTARTING,
