@@ -118,7 +118,8 @@ def check_driver_monitoring():
     for values, wanted in ({}, True), ({"sidecars.health-monitor.image": ""}, False):
         found = objects({**values, "nodeFailover.enabled": False})
         names = [c["name"] for c in found["Deployment", "t-controller"]["spec"]["template"]["spec"]["containers"]]
-        rights = any("pods" in rule["resources"] for rule in found["ClusterRole", "t-controller"]["rules"])
+        rights = any("pods" in rule["resources"] and "watch" in rule["verbs"]
+                     for rule in found["ClusterRole", "t-controller"]["rules"])
         expect("the health monitor comes with its rights", ("health-monitor" in names) == rights == wanted)
 
 
@@ -129,6 +130,8 @@ def check_node_failover():
         spec = found["Deployment", "t-controller"]["spec"]
         expect("the loop runs in two controllers", spec["replicas"] == 1 + enabled and (
             "--node-failover=1m" in spec["template"]["spec"]["containers"][0].get("args", [])) == enabled, spec)
+        expect("deleted pods never wait for space without end",
+               "--space-wait=2m" in spec["template"]["spec"]["containers"][0]["args"], spec)
         expect("only it may delete pods", enabled == any(
             "pods" in rule["resources"] and "delete" in rule["verbs"]
             for rule in found["ClusterRole", "t-controller"]["rules"]))

@@ -377,12 +377,65 @@ def a_shutdown_never_leaves_umount_waiting(csi):
     csi.start("supervisor")
 
 
+def set_group(csi, v, *options):
+    group = v.id.split("/")[0]
+    csi.pool.ctl(csi.pool.groups()[group]["primary"], "group", "set", group, *options)
+
+
+def replay_at_a_quota(csi, on_full, stage):
+    """The files are only in the journal when the node is fenced."""
+    v = Claim(csi, "journal", size=1 << 30).mount()
+    csi.sh(f"cd {v.path}; for n in $(seq 400); do echo $n > $n; done; sync $(seq 400) .")
+    csi.ControllerUnpublishVolume(volume_id=v.id, node_id=NODE)
+    wait_for("the node is fenced", 60, lambda: "fenced" in v.stats().volume_condition.message)
+    v.unmount()
+    set_group(csi, v, "--on-full", on_full, "--quota", "1MiB")
+    v.stage["publish_context"] = csi.publish(v.id, NODE)
+    stage(v)
+    expect("every synced file is whole", csi.sh(f"cd {v.mount().path}; cat $(seq 400) | uniq | wc -l") == "400")
+    v.unmount()
+
+
+def a_journal_that_cannot_be_replayed_is_kept(csi):
+    def stage(v):
+        expect("the staging fails", csi.code("NodeStageVolume", **v.stage) != "OK")
+        set_group(csi, v, "--quota", "off")
+        csi.retry("NodeUnstageVolume", **v.unstage)
+    replay_at_a_quota(csi, "enospc", stage)
+
+
+def the_replay_of_a_journal_waits_for_space(csi):
+    def stage(v):
+        finish = csi.begin("NodeStageVolume", **v.stage)
+        csi.sh(f"until twinshore attached --state {STATE}/attached | grep -q quota; do sleep 0.5; done")
+        set_group(csi, v, "--quota", "off")
+        finish()
+    replay_at_a_quota(csi, "stop", stage)
+
+
+def a_forced_detach_frees_a_pod_that_waits_for_space(csi):
+    """The node's side of tests/kubernetes/test_space_wait.py."""
+    v = Claim(csi, "waiting").mount()
+    expect("written", v.write("synced"))
+    set_group(csi, v, "--quota", "1MiB")
+    csi.sh(f"(dd if=/dev/urandom of={v.path}/large bs=1M count=4 conv=fsync; echo $? > /run/status) 2> /dev/null &")
+    wait_for("the condition says why", 120, lambda: "quota" in v.stats().volume_condition.message)
+    csi.ControllerUnpublishVolume(volume_id=v.id, node_id=NODE)
+    csi.sh("until [ -s /run/status ]; do sleep 0.3; done; [ $(cat /run/status) != 0 ]")
+    v.unmount(csi.retry)
+    set_group(csi, v, "--quota", "off")
+    v.stage["publish_context"] = csi.publish(v.id, NODE)
+    expect("what was synced is kept", v.mount().read() == "synced")
+    v.unmount()
+
+
 CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, every_call_survives_a_kill,
          *unless_sampled(xfs_restores_beside_its_source, an_interrupted_format_never_erases_later_data,
                          attachments_resume_unless_they_are_revoked, a_deleted_volume_can_be_unstaged,
                          publishing_replaces_a_failed_staging, a_missing_nbd_module_is_named,
                          a_direct_volume_resumes_and_is_fenced, a_device_in_use_is_flushed_and_not_unstaged,
-                         a_raw_volume_has_statistics_where_kubelet_binds_it,
+                         a_raw_volume_has_statistics_where_kubelet_binds_it, a_journal_that_cannot_be_replayed_is_kept,
+                         the_replay_of_a_journal_waits_for_space, a_forced_detach_frees_a_pod_that_waits_for_space,
                          a_raw_volume_is_shared_with_another_node, a_shutdown_never_leaves_umount_waiting))
 
 

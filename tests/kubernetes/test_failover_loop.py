@@ -95,12 +95,12 @@ class Bed:
              lambda: not self.pod(pod) and not any(map(self.token, claims)), PATIENCE_S)
 
 
-@pytest.fixture(scope="module", name="bed")
-def make_bed() -> Iterator[Bed]:
+@contextlib.contextmanager
+def open_bed(node_failover: bool) -> Iterator[Bed]:
     install(CLUSTER)
     with Pool(BUILD, host="127.0.0.1", stores=1) as pool, ControlPlane() as plane, \
             Controller(BUILD, pool.entry(local=True)) as csi:
-        values = {"cluster": "test", "image": IMAGE, "nodeFailover": {"enabled": True},
+        values = {"cluster": "test", "image": IMAGE, "nodeFailover": {"enabled": node_failover},
                   "storageClasses": {"apart": {"parameters": {"replication": "sync", "grouping": "volume"}},
                                      "async": {"parameters": {"replication": "async", "primary": "east"}}},
                   "pools": [{"name": pool.name, "adminSecret": "csi-admin", "sites": pool.entry()["sites"]}]}
@@ -108,6 +108,12 @@ def make_bed() -> Iterator[Bed]:
                        "-f", write(f"{plane.dir}/values.json", values))
         with StandIn(plane, plane.as_account(SYSTEM, f"{SYSTEM}-controller"), csi) as sidecars:
             yield Bed(pool, plane, sidecars)
+
+
+@pytest.fixture(scope="module", name="bed")
+def make_bed() -> Iterator[Bed]:
+    with open_bed(node_failover=True) as bed:
+        yield bed
 
 
 def test_pods_that_share_a_failed_volume_restart_together(bed: Bed) -> None:

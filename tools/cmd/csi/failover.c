@@ -63,12 +63,6 @@ static bool is_attached(const json_t *attachment)
 	return json_is_true(at(attachment, "status.attached")) && !is_terminating(attachment);
 }
 
-static const char *token_of(const json_t *attachment)
-{
-	return or_else(text_at(attachment, "status.attachmentMetadata.token"),
-		       text_at(attachment, "status.attachmentMetadata.encrypted-token"));
-}
-
 static void record(struct suspect *s, struct kube_event event)
 {
 	event.component = "twinshore-csi";
@@ -135,7 +129,7 @@ static int examine(struct suspect *s, json_t *attachment)
 	if (get_optional(l->kube, format(ATTACHMENTS "/%s", text_at(attachment, "metadata.name")),
 			 &now) < 0)
 		return -1;
-	if (is_attached(now) && equal(token_of(now), token_of(attachment)))
+	if (is_attached(now) && equal(attachment_token(now), attachment_token(attachment)))
 		json_object_set(s->volumes, name,
 				PACK("{sO sO ss si so}", "volume", volume, "attachment", now,
 				     "handle", handle, "state", (int)state, "detail",
@@ -530,7 +524,7 @@ static void add_token(void *tokens, const char *token)
 static bool has_suspect_hold(const json_t *attachments, const json_t *unsuspected)
 {
 	FOR_ITEMS(attachment, attachments)
-	if (!has_key(unsuspected, token_of(attachment)))
+	if (!has_key(unsuspected, attachment_token(attachment)))
 		return true;
 	return false;
 }

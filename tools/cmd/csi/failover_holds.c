@@ -21,6 +21,7 @@ struct listing {
 	uint32_t after_ms;
 	void (*visit)(void *arg, const char *token);
 	void *arg;
+	void (*visit_waiting)(void *arg, const char *token, const char *text);
 };
 
 static void visit_holders(struct call *call, const Adm__Object *volume, void *arg)
@@ -33,15 +34,37 @@ static void visit_holders(struct call *call, const Adm__Object *volume, void *ar
 			l->visit(l->arg, holder->token);
 }
 
-void holds_list_unsuspected(struct holds *h, void (*visit)(void *arg, const char *token), void *arg)
+static void visit_waiting(struct call *call, const Adm__Object *volume, void *arg)
+{
+	const struct listing *l = arg;
+	const Adm__Holder *holder;
+
+	if (!volume->current || volume->volume == NULL ||
+	    volume->volume->waiting_for_space[0] == '\0')
+		return;
+	for (size_t i = 0; (holder = object_holder(volume, i)) != NULL; i++)
+		l->visit_waiting(l->arg, holder->token, volume->volume->waiting_for_space);
+}
+
+static void list_volumes(struct holds *h, catalog_visitor *visit, struct listing listing)
 {
 	struct call call = {.config = discovery_config(h->config)};
 	struct survey survey;
 
 	catalog_survey(&call, &survey);
-	(void)!catalog_search(&call, &survey, ADM__OBJECT_KIND__VOLUME, "", visit_holders,
-			      &(struct listing){h->after_ms, visit, arg});
+	(void)!catalog_search(&call, &survey, ADM__OBJECT_KIND__VOLUME, "", visit, &listing);
 	call_end(&call);
+}
+
+void holds_list_unsuspected(struct holds *h, void (*visit)(void *arg, const char *token), void *arg)
+{
+	list_volumes(h, visit_holders, (struct listing){h->after_ms, visit, arg});
+}
+
+void holds_list_waiting(struct holds *h,
+			void (*visit)(void *arg, const char *token, const char *text), void *arg)
+{
+	list_volumes(h, visit_waiting, (struct listing){.arg = arg, .visit_waiting = visit});
 }
 
 static char *node_id(struct call *call, const char *node)
@@ -157,6 +180,11 @@ bool failover_node_has_volumes(const struct csi_config *config)
 void failover_log(const char *text)
 {
 	csi_log("node failover: %s", text);
+}
+
+void space_wait_log(const char *text)
+{
+	csi_log("waiting for space: %s", text);
 }
 
 void failover_count(bool restart)

@@ -25,6 +25,9 @@ struct holds {
 /* Visit the token of each hold that is not known to be silent. */
 void holds_list_unsuspected(struct holds *h, void (*visit)(void *arg, const char *token),
 			    void *arg);
+/* Visit the token of each hold on a volume whose writes wait for space, with its primary's explanation. */
+void holds_list_waiting(struct holds *h,
+			void (*visit)(void *arg, const char *token, const char *text), void *arg);
 /* The primary's answer.  It is never HOLD_UNATTACHED. */
 enum hold_state holds_examine(struct holds *h, const char *handle, const char *node);
 /* True if the node has no hold afterwards. */
@@ -36,17 +39,19 @@ bool failover_node_has_volumes(const struct csi_config *config);
 
 /* These use the driver's log and metrics. */
 void failover_log(const char *text);
+void space_wait_log(const char *text);
 void failover_count(bool restart);
 void failover_note_round(bool complete);
 
 /*
- * failover.c and node_lease.c.  These start threads, and return false if they cannot.  `namespace` has the Leases
+ * failover.c, node_lease.c and space_wait.c.  These start threads, and return false if they cannot.  `namespace` has the Leases
  * of fast failover; NULL turns that off in the loop.
  */
 bool failover_start(const struct csi_config *config, const char *driver, uint32_t after_ms,
 		    const char *namespace);
 bool node_lease_start(const struct csi_config *config, const char *driver, const char *namespace,
 		      const char *node);
+bool space_wait_start(const struct csi_config *config, const char *driver, uint32_t limit_ms);
 bool failover_spawn(void *(*run)(void *arg), void *arg);
 
 #endif

@@ -48,6 +48,12 @@ bool is_ready(const json_t *object)
 	return false;
 }
 
+const char *attachment_token(const json_t *attachment)
+{
+	return or_else(text_at(attachment, "status.attachmentMetadata.token"),
+		       text_at(attachment, "status.attachmentMetadata.encrypted-token"));
+}
+
 static int add_claim(struct kube *k, const char *driver, json_t *entry, const char *name,
 		     bool read_only)
 {

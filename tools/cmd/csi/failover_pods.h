@@ -16,6 +16,7 @@ json_t *failover_pods(struct kube *k, const char *driver, const char *node);
 MUST_CHECK int get_optional(struct kube *k, const char *path, json_t **ret);
 /* Returns 1 if the call has made the change, 0 if the object has changed or is gone, and -1 otherwise. */
 MUST_CHECK int run_conditional(struct kube *k, json_t *call);
-bool is_ready(const json_t *object); /* a Node or a Pod */
+bool is_ready(const json_t *object);			/* a Node or a Pod */
+const char *attachment_token(const json_t *attachment); /* of a VolumeAttachment's hold, or "" */
 
 #endif

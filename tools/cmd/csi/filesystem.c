@@ -8,6 +8,7 @@
 #include "tools/cmd/csi/filesystem.h"
 
 #include <blkid.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <sys/ioctl.h>
@@ -15,6 +16,7 @@
 
 #include "tools/cmd/csi/format.h"
 #include "tools/cmd/csi/system.h"
+#include "tools/lib/attach/superblock.h"
 
 #define PROGRAM_TIMEOUT_MS 3600000u
 #define FSCK_CORRECTED 3
@@ -68,6 +70,11 @@ static int prepare(struct call *call, const struct disk *disk, struct access *ac
 				 type);
 	if (streq(type, "xfs") || access->read_only)
 		return 0;
+	errno = superblock_replay_journal(disk->device);
+	if (errno != 0)
+		return call_fail(call, GRPC_INTERNAL,
+				 "cannot replay the journal of %s (is the store full?): %m",
+				 volume);
 	return program_run(call, (char *[]){"e2fsck", "-p", disk->device, NULL}, FSCK_CORRECTED,
 			   PROGRAM_TIMEOUT_MS, NULL);
 }

@@ -60,8 +60,8 @@ static const struct {
 struct arguments {
 	struct csi_config config;
 	char *sockets[SOCKET_COUNT]; /* NULL: not served */
-	char *node_name, *metrics, *node_failover, *fast_failover;
-	uint32_t failover_ms;
+	char *node_name, *metrics, *node_failover, *fast_failover, *space_wait;
+	uint32_t failover_ms, space_wait_ms;
 	bool controller, node, supervisor, check, check_upgrade, probe, help, version;
 };
 
@@ -85,6 +85,8 @@ static const struct {
 	 "Move pods off a node that is silent so long"},
 	{"fast-failover", "NAMESPACE", AT(fast_failover),
 	 "Find lost nodes by Leases in this namespace"},
+	{"space-wait", "DURATION", AT(space_wait),
+	 "Detach by force if deleted pods lack space so long"},
 	{"node-name", "NAME", AT(node_name), "Default: the host name"},
 	{"zone", "NAME", AT(config.zone), "This node's zone, if topology is on"},
 	{"state", "DIRECTORY", AT(config.state_dir), "Default: /run/twinshore-csi"},
@@ -154,20 +156,20 @@ static int parse_sockets(struct call *call, struct arguments *args)
 }
 
 /* An idle attachment is heard every two seconds. */
-static int parse_failover(struct call *call, struct arguments *args)
+static int parse_limit(struct call *call, const struct arguments *args, const char *option,
+		       const char *value, uint32_t *ret_ms)
 {
 	uint64_t ns;
 
-	if (args->node_failover == NULL)
+	if (value == NULL)
 		return 0;
-	if (duration_parse(args->node_failover, &ns) < 0 || ns < 5 * SEC_NS || ns > 86400 * SEC_NS)
-		return call_fail(
-			call, GRPC_INVALID_ARGUMENT,
-			"invalid --node-failover '%.80s': expected a duration from 5s to 1d",
-			args->node_failover);
+	if (duration_parse(value, &ns) < 0 || ns < 5 * SEC_NS || ns > 86400 * SEC_NS)
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "invalid %s '%.80s': expected a duration from 5s to 1d", option,
+				 value);
 	if (!args->controller)
-		return call_fail(call, GRPC_INVALID_ARGUMENT, "--node-failover needs --controller");
-	args->failover_ms = (uint32_t)(ns / MS_NS);
+		return call_fail(call, GRPC_INVALID_ARGUMENT, "%s needs --controller", option);
+	*ret_ms = (uint32_t)(ns / MS_NS);
 	return 0;
 }
 
@@ -296,6 +298,9 @@ static int serve(struct call *call, const struct arguments *args)
 	    !failover_start(call->config, call->config->driver, args->failover_ms,
 			    args->fast_failover))
 		rc = call_fail(call, GRPC_INTERNAL, "cannot start node failover");
+	if (rc == 0 && args->space_wait_ms != 0 &&
+	    !space_wait_start(call->config, call->config->driver, args->space_wait_ms))
+		rc = call_fail(call, GRPC_INTERNAL, "cannot watch for writes that wait for space");
 	if (rc == 0 && args->node && args->fast_failover != NULL &&
 	    !node_lease_start(call->config, call->config->driver, args->fast_failover,
 			      args->node_name))
@@ -344,7 +349,10 @@ int main(int argc, char **argv)
 	else if (args.check_upgrade)
 		rc = check_upgrade(&call, &args.config);
 	else if ((rc = parse_sockets(&call, &args)) == 0 &&
-		 (rc = parse_failover(&call, &args)) == 0 &&
+		 (rc = parse_limit(&call, &args, "--node-failover", args.node_failover,
+				   &args.failover_ms)) == 0 &&
+		 (rc = parse_limit(&call, &args, "--space-wait", args.space_wait,
+				   &args.space_wait_ms)) == 0 &&
 		 (rc = parse_fast_failover(&call, &args)) == 0)
 		rc = args.probe ? probe(&call) : configure(&call, &args);
 	if (rc == 0 && !args.help && !args.version && !args.probe && !args.check &&

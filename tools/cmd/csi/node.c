@@ -561,6 +561,8 @@ static int get_stats(struct call *call, const void *in, void *out)
 	if (rc != 0)
 		return rc;
 	rc = check_staged(call, staged, 0, &attachment);
+	if (rc == 0 && attachment_waits_for_space(&attachment))
+		rc = call_fail(call, GRPC_UNAVAILABLE, "%s", attachment.waiting_for_space);
 	if (rc == 0 && !is_block(staged) && statvfs(staged->path, &fs) < 0)
 		rc = system_fail(call, "read", "the filesystem");
 	if (rc != 0 || is_block(staged)) {

@@ -83,6 +83,8 @@ void shutdown_finish(struct call *call)
 		csi_log("cannot watch the mounts; waiting until the deadline");
 	while (!written_back && monotonic_ms() < deadline_ms)
 		poll(NULL, 0, POLL_MS);
+	if (!written_back)
+		csi_log("cannot flush the volumes before the deadline; unsynced data is lost");
 	for (void *at = NULL; attachment_next(directory, &at, &a);)
 		if (attachment_owns_device(&a) && attachment_disconnect(directory, &a, reason) < 0)
 			csi_log("cannot disconnect %s: %s", a.device, reason);

@@ -32,7 +32,7 @@ spec:
         - name: driver
           {{- include "twinshore.image" . | nindent 10 }}
           command: [twinshore-csi, --controller, --endpoint, {{ $sockets }}/csi.sock{{ if .Values.addons.enabled }}, --addons, {{ $sockets }}/addons.sock{{ end }}]
-          {{- $args := .Values.controller.extraArgs | default list }}
+          {{- $args := prepend (.Values.controller.extraArgs | default list) "--space-wait=2m" }}
           {{- if $failover.enabled }}
           {{- $args = append $args (printf "--node-failover=%s" ($failover.after | default "30s")) }}
           {{- end }}

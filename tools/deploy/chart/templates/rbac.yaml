@@ -1,4 +1,4 @@
-# These rights are for the sidecars. The driver uses the Kubernetes API only for nodeFailover.
+# These rights are for the sidecars. The driver uses the Kubernetes API only for nodeFailover, and while writes wait for space.
 {{- $name := printf "%s-controller" .Release.Name }}
 apiVersion: v1
 kind: ServiceAccount
@@ -13,17 +13,17 @@ rules:
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, watch, update]}
   - {apiGroups: [""], resources: [persistentvolumeclaims/status], verbs: [patch]}
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [events], verbs: [create, update, patch]}
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses, volumeattributesclasses, csinodes]
     verbs: [get, list, watch]
-  - {apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [get, list, watch, patch]}
+  - {apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [get, list, watch, patch, delete]}
   - {apiGroups: [storage.k8s.io], resources: [volumeattachments/status], verbs: [patch]}
   {{- if (.Values.nodeFailover | default dict).enabled }}
-  - {apiGroups: [""], resources: [pods], verbs: [list, delete]}
+  - {apiGroups: [""], resources: [pods], verbs: [delete]}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   - {apiGroups: [""], resources: [nodes], verbs: [patch]} # also without nodeFailover.fast, to remove the taints that it has left
-  - {apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [delete]}
   {{- end }}
   {{- if dig "health-monitor" "image" "" .Values.sidecars }}
   - {apiGroups: [""], resources: [pods, events], verbs: [get, list, watch]}
