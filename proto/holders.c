@@ -126,7 +126,6 @@ void holders_put_add(struct cursor *c, const struct label_set *set, const struct
 		clear_slots(c, set, volume, slot + 1); /* revoked holders must not count again */
 	}
 	put_slot(c, volume, slot, holder);
-	label_put(c, LABEL_SET, &(struct label){.key = LABEL_SHARED, .value = ""});
 }
 
 void holders_put_remove(struct cursor *c, const struct label_set *set, const struct uuid *volume,

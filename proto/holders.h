@@ -9,7 +9,6 @@
 
 #define LABEL_HOLDER_SLOT ".holder/" /* volume: followed by 1 to 31; as LABEL_HOLDER */
 #define LABEL_HOLDERS ".holders"     /* volume: the token of LABEL_HOLDER, while slots count */
-#define LABEL_SHARED ".shared"	     /* group: a volume has had several holders */
 
 /* Commands that keep all clients out while they replace a volume's content hold it by these names. */
 #define HOLDER_OF_ROLLBACK "rollback"

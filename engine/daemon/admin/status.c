@@ -319,8 +319,6 @@ static void group_texts(struct arena *a, const struct admin_server *s, const str
 	m->state = arena_text(a, group_state_word(g->state));
 	m->guarantee = arena_text(a, g->guarantee);
 	m->primary = arena_text(a, g->primary != 0 ? admin_site_name(s, g->primary) : "");
-	if (g->checksum_held_by != 0)
-		m->checksum_held_by = arena_text(a, admin_site_name(s, g->checksum_held_by));
 	sites_text(a, s, &g->in_sync, &m->n_in_sync, &m->in_sync);
 	sites_text(a, s, &g->ack_sites, &m->n_ack_set, &m->ack_set);
 }

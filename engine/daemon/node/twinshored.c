@@ -351,7 +351,9 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 	o->store.memory_bytes = store_memory_bytes(c->memory_bytes);
 	o->store.map_growth_bytes = memory_limit_growth_bytes(c, memory_limit_read());
 	o->scrub_bytes_s = c->scrub_bytes_s;
-	o->keep_crc32c = !c->xxh3;
+#ifdef TS_SEEDED_BUGS
+	o->keep_crc32c = getenv("TWINSHORE_TEST_CRC32C") != NULL;
+#endif
 	o->keep_sick_primary = !c->auto_switchover;
 	o->owner_uid = geteuid();
 	o->store.discard_delay_ms = c->discard ? STORE_DISCARD_DELAY_MS : 0;

@@ -398,7 +398,6 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->epoch = g->view.epoch;
 	s->cfg = g->view.cfg;
 	s->checksum = checksum_name(group_checksum(g));
-	s->checksum_held_by = group_xxh3_blocker(g);
 	s->content_generation =
 		r != NULL ? group_content_generation(g, r) : g->view.content_generation;
 	room_group_usage(g, &s->usage);

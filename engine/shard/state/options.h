@@ -52,7 +52,7 @@ struct conductor_opts {
 	struct op *site_op;    /* woken when the store turns out to be an older one; may be NULL */
 	uint32_t mutant;       /* enum rules_mutant; 0 in products */
 	uint32_t store_mutant; /* enum store_mutant, likewise */
-	bool keep_crc32c;      /* no group may start to use XXH3 */
+	bool keep_crc32c;      /* tests only: no group starts to use XXH3 */
 	const struct disk_activity *disk; /* of the store; may be NULL */
 	bool keep_sick_primary;		  /* auto_switchover is off */
 };

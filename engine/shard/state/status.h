@@ -266,8 +266,7 @@ struct group_status {
 	bool has_keep_deleted; /* otherwise the cluster's setting applies */
 	uint32_t keep_deleted_s;
 	uint64_t content_generation;
-	const char *checksum;	   /* of new writes */
-	uint32_t checksum_held_by; /* a site that prevents the switch to XXH3, or 0 */
+	const char *checksum; /* of new writes */
 	struct group_peer_status peers[SITES_MAX];
 	uint32_t peer_count;
 	uint32_t volume_count, snapshot_count;

@@ -11,19 +11,13 @@
 #include "engine/shard/volume/group_io.h"
 #include "engine/store/store.h"
 
-uint32_t group_xxh3_blocker(const struct group *g)
-{
-	const struct conductor *c = g->c;
-	const struct replica *r = replica_find(c->store, &g->uuid);
-
-	if (r != NULL && replica_checksum(r) == CHECKSUM_XXH3)
-		return 0;
-	if (c->o.keep_crc32c || SEEDED_BUG(c->o.store_mutant, STORE_MUTANT_CRC_ONLY))
-		return c->o.site;
-	return 0;
-}
-
 enum checksum_kind group_checksum(const struct group *g)
 {
-	return group_xxh3_blocker(g) == 0 ? CHECKSUM_XXH3 : CHECKSUM_CRC32C;
+	const struct conductor *c = g->c;
+	const struct replica *r;
+
+	if (!c->o.keep_crc32c && !SEEDED_BUG(c->o.store_mutant, STORE_MUTANT_CRC_ONLY))
+		return CHECKSUM_XXH3;
+	r = replica_find(c->store, &g->uuid);
+	return r != NULL ? replica_checksum(r) : CHECKSUM_CRC32C;
 }

@@ -141,7 +141,6 @@ uint64_t group_content_generation(const struct group *g, const struct replica *r
 
 /* checksum.c */
 enum checksum_kind group_checksum(const struct group *g); /* for the next write */
-uint32_t group_xxh3_blocker(const struct group *g);	  /* a site that keeps it on CRC32C, or 0 */
 
 /* room.c */
 const char *room_level_word(const struct conductor *c);

@@ -418,9 +418,6 @@ static void finish(struct checkpoint *cp, int rc)
 
 	if (rc == 0 && whole) {
 		cp->progress->seq++;
-		s->labels.enabled =
-			(supers_content(s->supers)->incompat & STORE_INCOMPAT_LABELS) != 0;
-		s->xxh3.enabled = (supers_content(s->supers)->incompat & STORE_INCOMPAT_XXH3) != 0;
 		s->cache->seq = cp->progress->seq + 1;
 		counter_add(s->env->counters, CTR_CHECKPOINTS, 1);
 		root_cache_durable(&cp->cache, s);
@@ -709,10 +706,6 @@ static void write_super(struct checkpoint *cp)
 	if (cp->snaps.entry_slots > 0)
 		next.incompat |= STORE_INCOMPAT_SNAPSHOTS | STORE_INCOMPAT_SNAPSHOT_SLOTS;
 	next.incompat |= cp->snaps.any_past ? STORE_INCOMPAT_PAST : 0;
-	next.incompat |= cp->s->labels.wanted ? STORE_INCOMPAT_LABELS : 0;
-	next.incompat |= cp->s->labels.renamed ? STORE_INCOMPAT_NAMES : 0;
-	next.incompat |= cp->s->labels.shared ? STORE_INCOMPAT_HOLDERS : 0;
-	next.incompat |= cp->s->xxh3.wanted ? STORE_INCOMPAT_XXH3 : 0;
 	next.incompat |= space_has_wide_counts(cp->s->space) ? STORE_INCOMPAT_WIDE_COUNTS : 0;
 	next.incompat |= space_overflow_pages(cp->s->space) > 0 ? STORE_INCOMPAT_OVERFLOW_PAGES : 0;
 	if (space_grown_bytes(cp->s->space) != 0) { /* the root counts these segments, too */

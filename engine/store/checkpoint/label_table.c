@@ -130,7 +130,6 @@ int labels_capture(struct store *s, struct table_capture *c, struct table *t)
 			rc = group_capture(e->r, c, &page);
 	if (rc == 0)
 		rc = released_capture(all, c);
-	all->wanted |= all->page_count > 0;
 	all->changed = false;
 	return rc < 0 ? rc : table_capture_assign(c, t, s->space, all->page_count);
 }

@@ -286,8 +286,6 @@ static int root_check(struct store_opening *o)
 		twins_suspect(o->s->twins, super->root_address);
 	/* A repair frees everything that was below the lost page. */
 	o->s->lost_page = (super->compat & STORE_COMPAT_LOST_PAGE) != 0 && o->s->opts.leaks == NULL;
-	o->s->labels.enabled = (super->incompat & STORE_INCOMPAT_LABELS) != 0;
-	o->s->xxh3.enabled = (super->incompat & STORE_INCOMPAT_XXH3) != 0;
 	o->s->scrub_bookmark = o->root->scrub;
 	checkpoint_set_durable(o->s->checkpoint, super->root_seq, super->root_address);
 	return snapshot_load_begin(&o->snaps, o->s, o->root);
@@ -460,7 +458,9 @@ static int raise_incarnation(struct store_opening *o)
 	next.incarnation += incarnation_step(o->s->env); /* O3 */
 	watermarks_open(o->s, supers_content(o->s->supers)->incarnation, next.incarnation);
 	next.incompat |= STORE_INCOMPAT_BLOCKS;
-	next.incompat |= STORE_INCOMPAT_BY_REFERENCE; /* before the first record that needs it */
+	/* Before the first record that needs them. */
+	next.incompat |= STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_LABELS | STORE_INCOMPAT_NAMES |
+			 STORE_INCOMPAT_HOLDERS | STORE_INCOMPAT_XXH3;
 	completion_arm(&o->part, &o->op, 1);
 	supers_write(o->s->supers, &next, &o->part);
 	return 1;

@@ -291,9 +291,6 @@ static void release_step(struct op *op)
 {
 	struct replica *r = container_of(op, struct replica, release_op);
 
-	if ((r->s->labels.wanted && !r->s->labels.enabled) ||
-	    (r->s->xxh3.wanted && !r->s->xxh3.enabled))
-		replica_space_freed(r); /* format_admits asks for another checkpoint */
 	op_wake(&r->op); /* someone may wait for us to be idle */
 }
 
@@ -357,27 +354,6 @@ static void make_room_wanted(struct replica *r)
 	store_kick(r->s);
 }
 
-/* An earlier version would truncate the journal at an extended or XXH3 record, so a checkpoint must
- * lock it out before the first one is written.  The caller waits as it does for journal space. */
-static bool format_admits(struct replica *r, const struct record *rec)
-{
-	struct record_extension x;
-
-	if (rec->view.checksum == CHECKSUM_XXH3 && !r->s->xxh3.enabled)
-		r->s->xxh3.wanted = true;
-	else if (rec->view.type != RECORD_WRITE && !r->s->labels.enabled &&
-		 record_extension_of(rec->head->data, &rec->view, &x))
-		r->s->labels.wanted = true;
-	else
-		return true;
-	r->was_full = true;
-	if (r->release_op.waits == 0) {
-		completion_arm(&r->released, &r->release_op, 1);
-		store_checkpoint(r->s, &r->released);
-	}
-	return false;
-}
-
 int replica_append(struct replica *r, struct record *rec, struct completion *done)
 {
 	int rc;
@@ -388,8 +364,6 @@ int replica_append(struct replica *r, struct record *rec, struct completion *don
 		return -ERR_READONLY;
 	replica_activate(r);
 	replica_note_checksum(r, rec->view.checksum);
-	if (!format_admits(r, rec))
-		return -ERR_JOURNAL_FULL;
 	rc = journal_append(r->journal, rec, done);
 	if (rc == -ERR_JOURNAL_FULL)
 		make_room_wanted(r);

@@ -46,8 +46,6 @@ static void note_change(struct replica *r)
 	r->labels.version = ++r->s->labels.version;
 	r->s->labels.changed = true;
 	r->labels.renamed = replica_label(r, NULL, LABEL_RENAMED) != NULL;
-	r->s->labels.renamed |= r->labels.renamed;
-	r->s->labels.shared |= replica_label(r, NULL, LABEL_SHARED) != NULL;
 }
 
 int labels_commit(struct replica *r, const struct record_extension *x)

@@ -3,7 +3,7 @@
  * Checksum kinds and block versions of a replica.
  *
  * A replica becomes an XXH3 replica through its data: by a record, by an import, or by sharing the
- * maps of another.  The checkpoint that stores this also sets STORE_INCOMPAT_XXH3.
+ * maps of another.
  *
  * A block was last written by the record that the index names, or else no later than its chunk's LSN
  * in the leaf.  A clone's leaves have LSNs of another group, which `newest_destaged` caps.
@@ -24,7 +24,6 @@ void replica_note_checksum(struct replica *r, enum checksum_kind kind)
 	if (kind != CHECKSUM_XXH3 || r->checksum == kind)
 		return;
 	r->checksum = kind;
-	r->s->xxh3.wanted = true;
 	if (r->entry != NULL)
 		replica_activate(r);
 }

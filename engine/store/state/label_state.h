@@ -8,10 +8,6 @@
 #include "proto/store.h"
 
 struct store_labels {
-	bool wanted;  /* the next superblock sets STORE_INCOMPAT_LABELS */
-	bool renamed; /* the next superblock sets STORE_INCOMPAT_NAMES */
-	bool shared;  /* the next superblock sets STORE_INCOMPAT_HOLDERS */
-	bool enabled; /* the durable superblock has it */
 	bool changed; /* since the table was captured */
 	uint64_t version;
 	uint32_t *

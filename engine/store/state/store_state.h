@@ -133,10 +133,6 @@ struct store {
 	struct snapshot_store snapshots;
 	struct store_labels labels;
 	struct unreadable_list unreadable;
-	struct {
-		bool wanted;  /* the next superblock sets STORE_INCOMPAT_XXH3 */
-		bool enabled; /* the durable one has it */
-	} xxh3;
 	bool lost_page; /* STORE_COMPAT_LOST_PAGE */
 
 	struct mono_ns history_given; /* when it had to make room last; 0: never */

@@ -182,6 +182,7 @@ class Cluster:
     timers          a preset and its exceptions, such as "default, peer_drop: 5s, lease: 6s"
     config          dotted keys for every site, such as {"scrub.bandwidth": "4MiB/s"}; None removes a key
     member_config   {member: dotted keys}
+    crc32c          the sites that start from now on keep their groups on CRC32C, as releases up to 0.4.0 did
     netns           gives each member a network namespace, for cut(), mend(), cut_link() and set_rate()
     rate            limits what each site sends and receives with tbf: "100mbit" or {site: rate}; implies netns
     link            passes replication through wan_relay: {"delay_us": 500, "jitter_us": 0, "loss": 0.1, "rate": bytes
@@ -194,7 +195,7 @@ class Cluster:
                  joining=(), stores=2, sizes=None, tls=True, versions=None, timers="default", config=None,
                  member_config=None, netns=False, rate=None, link=None, nbd_tcp=False, admin_tcp=False, base=None,
                  memory="128MiB", log_level="info", journal=None, io=None, before_exec=None, segment=None, image=None,
-                 stopped=()):
+                 stopped=(), crc32c=False):
         if stores not in (None, 1, 2) and not isinstance(stores, dict):
             raise ValueError(f"stores is {stores!r}; expected 1, 2 or file names by site")
         if isinstance(quorum, str) and quorum not in ("witness", "etcd"):
@@ -215,6 +216,7 @@ class Cluster:
         self.io = io or {}  # the key of that name, by site
         self.before_exec = before_exec or {}  # by member: runs in the child
         self.image, self.facts, self.stopped = image, {}, stopped
+        self.crc32c = crc32c
         self.keep = False  # True: the processes outlive this one
         self.dir = tempfile.mkdtemp(prefix="ts-", dir=base)
         self.tag = os.path.basename(self.dir)[3:]
@@ -435,7 +437,8 @@ class Cluster:
             if not self.keep:
                 die_with_parent()
             self.before_exec.get(m, lambda: None)()
-        self.procs[m] = Daemon(args, self.path(m, "log"), preexec_fn=prepare)
+        env = {**os.environ, "TWINSHORE_TEST_CRC32C": "1"} if self.crc32c else None
+        self.procs[m] = Daemon(args, self.path(m, "log"), preexec_fn=prepare, env=env)
 
     def restart(self, m):
         self.stop(m)

@@ -3,10 +3,11 @@
 import pytest
 
 from cluster import wait_for
+from releases import PREVIOUS
 from volume_data import BLOCK, crc32c, offsets_in_store, read_blocks, replace_in_store, self_checksummed, write_blocks
 
 ROTTEN = b"\xa5" * BLOCK
-EITHER_CHECKSUM = pytest.mark.parametrize("config", [{}, {"xxh3": False}], ids=["xxh3", "crc32c"])
+EITHER_CHECKSUM = pytest.mark.parametrize("crc_only", [False, True], ids=["xxh3", "crc32c"])
 
 
 def destage(c, site):
@@ -15,9 +16,9 @@ def destage(c, site):
     wait_for(f"{site} has destaged the writes", 60, lambda: c.group(site)["fold_lsn"] >= commit)
 
 
-def with_snapshot_peer(cluster, config, blocks):
+def with_snapshot_peer(cluster, crc_only, blocks):
     """south has the blocks, and gets no later write."""
-    c = cluster(south="pair", size="64MiB", config=config)
+    c = cluster(south="pair", size="64MiB", crc32c=crc_only)
     c.create_local()
     for number, data in blocks.items():
         write_blocks(c, "east", number, data)
@@ -33,9 +34,9 @@ def test_the_generated_blocks_end_in_their_crc():
 
 
 @EITHER_CHECKSUM
-def test_a_lagging_peer_repairs_only_blocks_that_are_unchanged(cluster, config):
+def test_a_lagging_peer_repairs_only_blocks_that_are_unchanged(cluster, crc_only):
     old, new, unchanged = (self_checksummed() for _ in range(3))
-    c = with_snapshot_peer(cluster, config, {0: old, 100: unchanged})
+    c = with_snapshot_peer(cluster, crc_only, {0: old, 100: unchanged})
     write_blocks(c, "east", 0, new)
     destage(c, "east")
     for block in new, unchanged:
@@ -45,9 +46,9 @@ def test_a_lagging_peer_repairs_only_blocks_that_are_unchanged(cluster, config):
 
 
 @EITHER_CHECKSUM
-def test_a_lagging_replica_is_not_repaired_with_newer_data(cluster, config):
+def test_a_lagging_replica_is_not_repaired_with_newer_data(cluster, crc_only):
     old, new = self_checksummed(), self_checksummed()
-    c = with_snapshot_peer(cluster, config, {0: old})
+    c = with_snapshot_peer(cluster, crc_only, {0: old})
     write_blocks(c, "east", 0, new)
     replace_in_store(c.store_of("south"), old, ROTTEN)
     c.run("south", "scrub", "pg")
@@ -57,7 +58,7 @@ def test_a_lagging_replica_is_not_repaired_with_newer_data(cluster, config):
 
 def test_a_block_is_not_repaired_with_data_that_was_rolled_back(cluster):
     kept, undone = self_checksummed(), self_checksummed()
-    c = cluster(south="pair", size="64MiB", config={"xxh3": False})
+    c = cluster(south="pair", size="64MiB", crc32c=True)
     c.create_local()
     write_blocks(c, "east", 0, kept)
     c.snapshot("east", "before")
@@ -101,8 +102,8 @@ def test_a_lost_write_without_a_peer_fails_the_read_and_the_offline_check(cluste
 
 
 @EITHER_CHECKSUM
-def test_diff_lists_a_block_that_kept_its_crc(cluster, config):
-    c = cluster(sites=("east",), size="64MiB", config=config)
+def test_diff_lists_a_block_that_kept_its_crc(cluster, crc_only):
+    c = cluster(sites=("east",), size="64MiB", crc32c=crc_only)
     c.create_local()
     write_blocks(c, "east", 0, self_checksummed())
     for name in "a", "b":
@@ -112,8 +113,8 @@ def test_diff_lists_a_block_that_kept_its_crc(cluster, config):
 
 
 @EITHER_CHECKSUM
-def test_an_incremental_archive_is_refused_on_content_with_only_the_same_crcs(cluster, config, tmp_path):
-    source, target = (cluster(sites=("east",), size="64MiB", config=config) for _ in range(2))
+def test_an_incremental_archive_is_refused_on_content_with_only_the_same_crcs(cluster, crc_only, tmp_path):
+    source, target = (cluster(sites=("east",), size="64MiB", crc32c=crc_only) for _ in range(2))
     source.create_local()
     for name in "a", "b":
         write_blocks(source, "east", 0, self_checksummed())
@@ -125,3 +126,15 @@ def test_an_incremental_archive_is_refused_on_content_with_only_the_same_crcs(cl
     for name in "ab":
         target.ctl("east", "snapshot", "import", str(tmp_path / name))
     target.refuses("east", "not the group's newest content", "snapshot", "import", str(tmp_path / "c"))
+
+
+@pytest.mark.parametrize("versions", [{}, pytest.param({"west": PREVIOUS}, marks=pytest.mark.upgrade)],
+                         ids=["current", "previous"])
+def test_no_setting_and_no_absent_site_keeps_a_group_on_crc32c(cluster, versions):
+    c = cluster(south="distant", size="64MiB", config={"xxh3": False}, versions=versions, stopped=["south"])
+    c.create("8MiB")
+    block = self_checksummed()
+    write_blocks(c, "east", 0, block)
+    assert c.group("east")["checksum"] == "xxh3"
+    c.ctl("east", "switchover", "pg", "--to", "west")
+    assert c.wait_serving("west")["checksum"] == "xxh3" and read_blocks(c, "west", 0) == block

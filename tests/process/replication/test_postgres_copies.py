@@ -129,15 +129,17 @@ def export_and_restore(c, rounds, other):
 
 @pytest.mark.parametrize("first,second", [("crc32c", "xxh3"), full("xxh3", "xxh3"), full("crc32c", "crc32c")])
 def test_postgresql_is_intact_after_each_kind_of_copy(cluster, tmp_path, first, second):
-    c = cluster(south="distant", size="512MiB", config={"journal_max": "64MiB"},
-                member_config={"south": {"xxh3": first == "xxh3"}})
+    c = cluster(south="distant", size="512MiB", config={"journal_max": "64MiB"}, crc32c=first == "crc32c")
     rounds = Rounds(c, tmp_path)
     wait_for("a group can be created", 60, lambda: c.run("east", "group", "create", "pg")[0] == 0)
-    wait_for("east knows of south's setting", 60, lambda: c.group("east")["checksum"] == first)
+    assert c.wait_serving("east")["checksum"] == first
     c.ctl("east", "volume", "create", "pg/db", "--size", "96MiB", "--block-size", "512")
     replicate(c, rounds)
-    c.write_config("south", {"xxh3": second == "xxh3"})
-    c.restart("south")
+    c.crc32c = second == "crc32c"
+    for site in c.sites:
+        c.restart(site)
+        primary = c.in_sync()
+    c.ctl(primary, "switchover", "pg", "--to", "east")
     wait_for(f"the group uses {second}", 60, lambda: c.group("east")["checksum"] == second)
     compare_and_ship(c, rounds)
     export_and_restore(c, rounds, cluster(sites=("east",)))

@@ -11,7 +11,7 @@ from volume_data import read_blocks, self_checksummed, write_blocks
 
 FIRST, SECOND = (self_checksummed(random.Random(seed)) for seed in (1, 2))
 SHAPE = {"south": "distant", "size": "64MiB", "stores": 1}
-CRC32C = {**SHAPE, "config": {"xxh3": False}}
+CRC32C = {**SHAPE, "crc32c": True}
 FROZEN = {**SHAPE, "netns": True}
 
 

@@ -37,7 +37,7 @@ def take_the_version_of_west(c):
 
 
 def test_it_names_the_block_and_keeps_both_versions(cluster):
-    c = cluster(config={"xxh3": False})
+    c = cluster(crc32c=True)
     damage_the_primary(c, volume_data(4 << 20))
     status, result = c.run("east", "verify", "pg", "--deep")
     assert status == 1 and result["kept_snapshot"] == KEPT
@@ -48,7 +48,7 @@ def test_it_names_the_block_and_keeps_both_versions(cluster):
 
 
 def test_overwrites_during_a_comparison_do_not_fill_the_store(cluster):
-    c = cluster(stores=1, config={"xxh3": False})
+    c = cluster(stores=1, crc32c=True)
     c.create("150MiB")
     c.do_io("east", "write -P 1 0 150M")
     last = (150 << 20) // BLOCK - 1
@@ -80,7 +80,7 @@ def test_it_runs_once_after_an_upgrade_from_0_4_0(cluster):
 
 @pytest.mark.full
 def test_it_outlasts_the_snapshots_of_a_site_in_snapshot_mode(cluster):
-    c = cluster(south="pair", config={"xxh3": False, "scrub.bandwidth": "4MiB/s"})
+    c = cluster(south="pair", crc32c=True, config={"scrub.bandwidth": "4MiB/s"})
     c.create_local("16MiB")
     write_blocks(c, "east", 0, volume_data(3000 * BLOCK) + RIGHT)
     c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")

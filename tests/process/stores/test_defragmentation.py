@@ -32,7 +32,7 @@ def defragment(c):
 
 @pytest.mark.parametrize("xxh3", [True, False])
 def test_only_the_written_block_is_listed_exported_and_shipped(cluster, tmp_path, xxh3):
-    c = aged(cluster(south="pair", config={"xxh3": xxh3}))
+    c = aged(cluster(south="pair", crc32c=not xxh3))
     c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1h")
     wait_for("south has a snapshot", 60, lambda: c.snapshots("south"))
     defragment(c)

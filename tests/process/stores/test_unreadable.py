@@ -77,7 +77,7 @@ def test_a_group_moves_to_another_store(cluster):
 
 @pytest.mark.parametrize("xxh3", [True, pytest.param(False, marks=pytest.mark.full)])
 def test_a_corrupt_journal_block_stops_no_other_write_and_is_repaired_when_the_peer_returns(cluster, xxh3):
-    c = cluster(size="64MiB", config={} if xxh3 else {"xxh3": False})
+    c = cluster(size="64MiB", crc32c=not xxh3)
     c.create("8MiB")
     c.ctl("east", "volume", "create", "pg/other", "--size", "4MiB")
     store = c.store_of("east")
@@ -121,7 +121,7 @@ def test_a_replaced_site_that_returns_repairs_the_block_before_its_replica_is_de
 @pytest.mark.full
 @pytest.mark.parametrize("xxh3", [True, False])
 def test_a_resync_keeps_the_good_copy_of_its_target(cluster, xxh3):
-    c = cluster(size="64MiB", config={"xxh3": xxh3})
+    c = cluster(size="64MiB", crc32c=not xxh3)
     c.create("8MiB")
     write_blocks(c, "east", 0, DATA)
     wait_destaged(c, "west")

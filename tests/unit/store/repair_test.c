@@ -357,13 +357,12 @@ END_TEST
 /* They would take such a record for a torn write, and truncate the journal. */
 START_TEST(earlier_versions_are_locked_out_before_the_first_xxh3_record)
 {
+	const uint64_t bits = STORE_INCOMPAT_LABELS | STORE_INCOMPAT_NAMES |
+			      STORE_INCOMPAT_HOLDERS | STORE_INCOMPAT_XXH3;
 	struct rb *b = worked(1, 0, true);
 
-	ck_assert((supers_content(b->store->supers)->incompat & STORE_INCOMPAT_XXH3) == 0);
+	ck_assert((supers_content(b->store->supers)->incompat & bits) == bits);
 	b->checksum = CHECKSUM_XXH3;
-	ck_assert_int_eq(rb_append(b), -ERR_JOURNAL_FULL);
-	fake_run_for(b->f, SEC_NS);
-	ck_assert((supers_content(b->store->supers)->incompat & STORE_INCOMPAT_XXH3) != 0);
 	ck_assert_int_eq(rb_append(b), 0);
 	rb_settle(b);
 	rb_crash(b);

@@ -511,18 +511,6 @@ START_TEST(no_write_follows_the_change_of_holder)
 }
 END_TEST
 
-START_TEST(earlier_versions_are_locked_out_with_the_first_extension)
-{
-	struct model *m = model_open(1, 1);
-
-	fake_run_for(m->b->f, SEC_NS);
-	ck_assert((supers_content(m->b->store->supers)->incompat & STORE_INCOMPAT_LABELS) == 0);
-	replace_volume(m);
-	ck_assert((supers_content(m->b->store->supers)->incompat & STORE_INCOMPAT_LABELS) != 0);
-	model_close(m);
-}
-END_TEST
-
 /* The second run has the seeded bug, with which the earlier client stays. */
 START_TEST(the_standby_lock_admits_only_its_token)
 {
@@ -627,7 +615,6 @@ int main(int argc, char **argv)
 	tcase_add_test(tc, a_late_resync_block_does_not_reach_the_next_volume_of_its_slot);
 	tcase_add_loop_test(tc, a_release_drops_only_the_writes_of_that_holder, 0, 2);
 	tcase_add_test(tc, no_write_follows_the_change_of_holder);
-	tcase_add_test(tc, earlier_versions_are_locked_out_with_the_first_extension);
 	tcase_add_loop_test(tc, the_standby_lock_admits_only_its_token, 0, 2);
 	tcase_add_test(tc, one_of_concurrent_compare_and_sets_wins);
 	tcase_add_test(tc, limits_are_refused_and_the_largest_label_set_is_durable);

@@ -79,11 +79,7 @@ void show_group(FILE *out, const struct snapshot *s)
 				g->peers[k]->mode, g->peers[k]->state);
 		show_replicas(out, g);
 		fprintf(out, LABEL "%" PRIu64 "\n", "epoch", g->epoch);
-		if (g->checksum_held_by[0] != '\0')
-			fprintf(out, LABEL "%s (xxh3 waits for site %s)\n", "checksum", g->checksum,
-				g->checksum_held_by);
-		else
-			print_text(out, "checksum", g->checksum, "crc32c");
+		print_text(out, "checksum", g->checksum, "crc32c");
 		if (g->history_seconds != 0 || g->history_bytes != 0) {
 			fprintf(out, LABEL, "recoverable");
 			show_history(out, g);
