@@ -16,7 +16,7 @@
 #define PROBE_PAUSE_NS (500 * MS_NS)
 #define UNASKED_PAUSE_NS (3 * SEC_NS)
 #define PROBE_TIMEOUT_NS (5 * SEC_NS)
-#define REJECTED_PAUSE_NS (60 * SEC_NS) /* an earlier version logs each probe */
+#define REJECTED_PAUSE_NS (60 * SEC_NS) /* the peer logs each probe */
 #define CONTESTED_NS (2 * SEC_NS)	/* longer than the pause between two attempts */
 
 void repl_probe_peers(struct repl *r)

@@ -6,7 +6,6 @@
 #include "engine/config/config_table.h"
 #include "engine/shard/diagnosis/diagnosis.h"
 
-/* `twinshore doctor` recognizes the warnings of earlier versions by these phrases. */
 #define RELOAD_FAILED "cannot reload"
 #define RELOAD_PENDING "a restart is needed to apply"
 

@@ -151,7 +151,7 @@ struct reader {
 	json_t *texts;	    /* by site; null if it has sent none */
 	json_t *last_texts; /* by site that is down */
 	json_t *problems, *groups, *unknown;
-	json_t *writable; /* by site; 0.7.0 does not report it */
+	json_t *writable; /* by site */
 	bool found, failed, incomplete;
 };
 

@@ -3,7 +3,7 @@
  * Forwarding the roster to a distant site.
  *
  * Such a site has no link to the quorum.  It lists the roster among the groups that it asks its
- * peers about, under a reserved UUID that older versions ignore.  A peer with a newer roster sends
+ * peers about, under a reserved UUID.  A peer with a newer roster sends
  * it in parts of the size of a view.  One version has the same bytes everywhere, so parts from
  * different peers and attempts can be combined.
  */

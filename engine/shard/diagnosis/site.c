@@ -2,7 +2,7 @@
 /*
  * From the status of a site to its causes.
  *
- * The facts are messages of the admin API, so that a client can also diagnose a daemon of an earlier version.
+ * The facts are messages of the admin API, which status and the dashboard both have.
  */
 #include "engine/shard/diagnosis/site.h"
 

@@ -198,7 +198,7 @@ static void add_warnings(struct conductor_request *r, const struct plan_cluster 
 		     successor, text);
 	if (clients_describe_fixed(r->c, v->name, text) != 0)
 		warn(a,
-		     "an attach helper of 0.3.0, or with --no-follow, finds %s only if it was given that site: %s",
+		     "an attach helper with --no-follow finds %s only if it was given that site: %s",
 		     plan_site_name(plan, a->target), text);
 	if (cluster_describe_sharing(r->c, v, a->target, text, sizeof(text)))
 		warn(a, "%s", text);

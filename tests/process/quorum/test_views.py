@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A restarted site takes no decision from the old views that it replays, and access checks fail closed."""
 import os
-import re
 import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -61,7 +60,7 @@ class Views(Checks):
         self.create("pg")
 
     def returned_without_a_member(self):
-        """West cannot know the version of east, which has been down since before west started."""
+        """The return does not wait for east, which has been down since before west started."""
         c = self.c
         self.move_to_south()
         c.stop("east")
@@ -69,10 +68,9 @@ class Views(Checks):
         wait_for("west streams", 60, lambda: any(
             (p["site"], p["state"]) == ("west", "streaming") for p in c.group("south")["peers"]))
         self.ctl("south", "switchover", "pg", "--to", "west")
-        line = wait_for("west reports the delay", 60, lambda: re.search("cannot return group pg.*\n", c.log("west")))[0]
-        self.check("it names the cause", "east has not been seen" in line, line)
-        c.start("east")
         wait_for("the quorum has the group again", 60, lambda: "quorum controls" in str(c.ctl("west", "events")))
+        c.start("east")
+        c.wait_state("west", "in-sync")
 
     def log_entries(self, group):
         self.c.ctl("east", "group", "create", group)
