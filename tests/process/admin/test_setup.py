@@ -78,6 +78,10 @@ def test_init_adds_machines_like_the_existing_ones():
         expect("it joins, with the same clients and store",
                all(part in text for part in ("join: true", "zone: 'z'", "- 'db1'", "'/srv/s'")), text)
         expect("its store has the same size", f"stores='{3 << 30} " in Path(work, "d/install.sh").read_text())
+        for site in "abcd":
+            Path(work, site, "install.sh").write_text('twinshore store format "$store" --size 5GiB\n')
+        twinshore("init", work, "--add", "e=h6")
+        expect("so it has beside the scripts of 0.8.0", f"stores='{5 << 30} " in Path(work, "e/install.sh").read_text())
         expect("it trusts the same CA", Path(work, "d/ca.pem").read_bytes() == Path(work, "a/ca.pem").read_bytes())
     with tempfile.TemporaryDirectory() as work:
         add = ("init", work, "--add", "c=h4")

@@ -198,11 +198,7 @@ int cmd_df(struct ctl *ctl, int argc, char **argv)
 	if (ctl->cluster && group == NULL)
 		return print_cluster(ctl);
 	rc = status_query(ctl, group != NULL ? group : "", &s);
-	if (rc == 0 && s.head->store->usage == NULL)
-		rc = ctl_fail(ctl, CTL_FAILED, "unsupported",
-			      "Upgrade twinshored, or run 'twinshore status'.",
-			      "cannot show space usage: the daemon is too old");
-	else if (rc == 0)
+	if (rc == 0)
 		print_site(ctl, group != NULL ? group : "", &s);
 	return rc;
 }

@@ -3,7 +3,7 @@
  * `twinshore wait`.
  *
  * The command polls one site until all conditions hold in the same round.  It uses only ordinary
- * queries, so it also works with older daemons.  A daemon that is down and a group that does not
+ * queries.  A daemon that is down and a group that does not
  * exist yet are reasons to keep waiting; any other error ends the command.  A timeout reports what
  * was last in the way.
  */

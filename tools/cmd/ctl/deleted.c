@@ -268,7 +268,7 @@ int cmd_deleted_list(struct ctl *ctl, int argc, char **argv)
 	return rc;
 }
 
-/* This supplements another listing, which stays valid if the daemon is too old for the query. */
+/* This supplements another listing, which stays valid if the query fails. */
 void deleted_show_space(const struct ctl *ctl, const char *group, struct json *j)
 {
 	size_t counts[2] = {0, 0};

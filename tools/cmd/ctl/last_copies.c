@@ -3,7 +3,7 @@
  * Listing the snapshots that retention keeps only for a deleted volume.
  *
  * They have a label, so one query finds them.  They supplement another listing, which stays valid if
- * the daemon is too old for that query.
+ * that query fails.
  */
 #include "tools/cmd/ctl/last_copies.h"
 

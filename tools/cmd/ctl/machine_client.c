@@ -196,7 +196,7 @@ static int allow(struct session *s, const struct machine *m)
 	if (absent == NULL || (shared && !in_files))
 		return 0;
 	return FAIL_HINT(&s->error, "incomplete", "Repeat this command when that site is up.",
-			 "cannot admit %s at %s: it is down, or too old to name its allow list",
+			 "cannot admit %s at %s: it is down, or has not named its allow list",
 			 m->name, absent);
 }
 

@@ -300,7 +300,7 @@ void cluster_groups_elsewhere(const struct ctl *ctl, struct name_list *ret)
 	const Adm__Response *r = NULL;
 	ts_status *status = NULL;
 	struct ctl quiet = *ctl;
-	struct ts_error ignored; /* an older daemon cannot tell */
+	struct ts_error ignored;
 	struct client c;
 
 	quiet.quiet = true;
