@@ -9,10 +9,12 @@ import multiprocessing
 import socket
 import subprocess
 import sys
+import threading
 from pathlib import Path
 from typing import NamedTuple
 
 GRACE_S = 120
+STARTING = threading.Lock()  # a second process would end at once, because the cache keeps only one socket
 
 
 class Answer(NamedTuple):
@@ -41,7 +43,7 @@ def receive(connection, seconds):
 class Channel:
     def __init__(self, target):
         self.socket, theirs = packet_sockets()
-        with theirs:
+        with theirs, STARTING:
             self.socket.send(target.encode())
             socket.send_fds(grpc_process()[0], [b"."], [theirs.fileno()])
 
