@@ -201,6 +201,7 @@ def full_store(v):
     v.run("chattr +i $M")  # our writes must fail while the runner has unmounted it
     v.serve()
     v.run("echo kept > $M/file; sync")
+    lab.ctl("group", "set", "pg", "--on-full", "enospc")
     lab.ctl("snapshot", "create", "pg@full")
     lab.ctl("volume", "create", "pg/filler", "--size", "300MiB")
     noise.write_bytes(os.urandom(300 << 20))

@@ -268,13 +268,14 @@ def test_a_write_that_waits_for_space_is_no_failed_check(bed):
 
 @pytest.mark.full
 def test_a_start_that_times_out_while_it_waits_for_space_is_repeated_in_place(bed):
-    bed.ok("group", "set", "pg", "--quota", "2MiB")
     write = f"qemu-io -f raw -c 'write 1M 6M' 'nbd+unix:///?socket={SOCKET}'"
-    for name in PAIR:
-        bed[name].extend_unit(UNIT, f"ExecStartPre={write}", "TimeoutStartSec=5")
-    bed.add(*PAIR)
-    east, west = bed["east"], bed["west"]
-    wait_for("systemd gives up twice", 120, lambda: east.sh(f"journalctl -u {UNIT}").count("result 'timeout'") > 1)
+    east, west = start(bed)
+    bed.ok("service", "stop", "pg/db")
+    bed.ok("group", "set", "pg", "--quota", "2MiB")
+    for m in east, west:
+        m.extend_unit(UNIT, "ExecStartPre=mktemp /run/attempt.XXXX", f"ExecStartPre={write}", "TimeoutStartSec=5")
+    assert bed.ctl("service", "start", "pg/db", "--timeout", "3s")[0] != 0
+    wait_for("systemd gives up twice", 120, lambda: len(list(east.path("/run").glob("attempt.*"))) > 2)
     bed.ok("group", "set", "pg", "--quota", "off")
     assert bed.await_settled(2) == "east" and ": starting\n" not in west.journal()
 
