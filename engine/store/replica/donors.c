@@ -189,12 +189,16 @@ static void add_successors(struct replica *staging, const struct replica *visibl
 	}
 }
 
-/* An ordinary comparison brings only new writes, so it begins without hints or credit. */
+/*
+ * An ordinary comparison brings only new writes, so it begins without hints or credit.  A volume that
+ * only an interrupted copy has is still new.
+ */
 static void volume_begin(struct replica *staging, const struct rvolume *v)
 {
 	const struct replica *visible = replica_find(staging->s, &staging->group);
 	struct donor_memory *m = &staging->donors;
-	bool is_new = map_used_bytes(v->map) == 0;
+	bool is_new = map_used_bytes(v->map) == 0 || visible == NULL ||
+		      !uuid_equal(&visible->volumes[v->v.slot].v.uuid, &v->v.uuid);
 	uint32_t probes = 0;
 
 	m->begun[v->v.slot / 64] |= 1ull << v->v.slot % 64;
