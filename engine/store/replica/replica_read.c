@@ -35,6 +35,7 @@
 #define WAIT_LOAD (1u << READ_REQS)
 #define WAIT_ASK (1u << (READ_REQS + 1))
 #define ATTEMPTS_MAX 64u
+#define ENTRIES_PER_LEAF 64u /* of the index are scanned in the time of one query */
 #define GAP_BLOCKS_MAX 4u /* reading so many unwanted blocks is cheaper than another request */
 
 #define PLAN_LOADING 1
@@ -513,9 +514,11 @@ static void gap_shorten(void *ctx, uint64_t leaf_no)
 /* Find the end of the gap after this leaf, unless scanning the index costs more than it saves. */
 static void gap_find(struct replica_allocated *q, const struct map *map)
 {
-	uint64_t begin = q->block / LEAF_BLOCKS + 1, end = map_hole_end(map, begin);
+	uint64_t begin = q->block / LEAF_BLOCKS + 1, end = begin, next;
 
-	if (end - begin <= index_count(q->r->index) ||
+	while (end != UINT64_MAX && (next = map_hole_end(map, end)) != end)
+		end = next;
+	if (end - begin <= index_count(q->r->index) / ENTRIES_PER_LEAF ||
 	    index_may_have(q->r->index, q->volume, begin))
 		return;
 	q->next = end == UINT64_MAX ? end : end * LEAF_BLOCKS;
