@@ -14,7 +14,7 @@ store_sources = files(
   'state/dormant.c', 'state/replica_list.c', 'state/replica_read_job.c', 'state/replica_store.c', 'state/requests.c',
   'state/store_parts.c', 'state/usage.c', 'state/budget.c', 'state/read_pool.c', 'state/watermark.c',
   'state/sweep.c', 'state/destage_watch.c', 'state/unreadable.c', 'state/stamps.c', 'state/checksum.c',
-  'state/idle.c', 'state/index_budget.c', 'state/spill.c', 'space/space_scratch.c',
+  'state/idle.c', 'state/streamed_trims.c', 'state/index_budget.c', 'state/spill.c', 'space/space_scratch.c',
   'snapshot/block_match.c', 'snapshot/copy_size.c', 'snapshot/duplicates.c',
   'snapshot/delta.c', 'snapshot/labels.c', 'snapshot/names.c', 'snapshot/past_state.c', 'snapshot/replica_anchor.c',
   'snapshot/replica_history.c', 'snapshot/replica_keep.c', 'snapshot/replica_mark.c', 'snapshot/replica_snap.c',

@@ -11,8 +11,8 @@
  *                  has the block in the journal.
  *              F4  A leaf is locked from the first look to the last change.
  *              F5  Where entries overlap the highest LSN wins.
- *              F6  In a staging tree a discard leaves a zero, so that no base block comes after it
- *                  (QUORUM J8).
+ *              F6  In a staging tree whose list of trims has overflowed (streamed_trims.c) a discard leaves a zero, so
+ *                  that no base block comes after it (QUORUM J8).
  *              F7  Only what is below a commit LSN that a crash does not take back (commit_durable) is
  *                  folded: else recovery would show, for a while, the block before an uncommitted record
  *                  whose place the record had already taken.  Only a checkpoint makes one so: a commit

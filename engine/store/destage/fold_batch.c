@@ -106,6 +106,7 @@ void fold_batch_begin(struct fold_batch *b, struct replica *r, const struct inde
 	b->maps = NULL;
 	b->merging = false;
 	b->staging = replica_is_staging(r);
+	b->marks_trims = r->streamed_trims.overflowed;
 	b->items = items;
 	b->item_count = count;
 	b->at = 0;
@@ -437,7 +438,7 @@ static bool gather_leaf(struct fold_batch *b)
 		return true;
 	}
 	l->reserves = reserves(b, l, end);
-	if (first->kind != INDEX_DATA && !b->staging && !l->reserves &&
+	if (first->kind != INDEX_DATA && !b->marks_trims && !l->reserves &&
 	    map_leaf_get(l->map, l->leaf_no, &there) == 0) {
 		if (there != NULL)
 			leaf_unpin(there);
@@ -475,7 +476,7 @@ static int leaf_step(struct fold_batch *b, uint32_t i)
 	int rc;
 
 	if (l->leaf == NULL) {
-		if (l->has_data || l->reserves || b->staging)
+		if (l->has_data || l->reserves || b->marks_trims)
 			rc = map_leaf_edit(l->map, l->leaf_no, &l->leaf);
 		else
 			rc = map_leaf_get(l->map, l->leaf_no, &l->leaf);
@@ -689,7 +690,7 @@ static void leaf_release(struct batch_leaf *l)
 /* Trims and zeroes can leave a leaf as it is.  A shared one is then not copied. */
 static bool leaf_stays_shared(const struct fold_batch *b, const struct batch_leaf *l)
 {
-	if (l->has_data || b->staging || leaf_is_private(l->leaf))
+	if (l->has_data || b->marks_trims || leaf_is_private(l->leaf))
 		return false;
 	for (uint32_t k = 0; k < LEAF_BLOCKS; k++) {
 		if (l->wins[k] == 0)
@@ -750,7 +751,7 @@ static enum leaf_empty empty_kind(const struct fold_batch *b, const struct batch
 		return LEAF_RESERVED;
 	if (it->kind != INDEX_DISCARD)
 		return LEAF_ZERO;
-	return b->staging ? LEAF_TRIMMED : LEAF_HOLE; /* F6 */
+	return b->marks_trims ? LEAF_TRIMMED : LEAF_HOLE; /* F6 */
 }
 
 static void apply_entry(struct fold_batch *b, const struct batch_leaf *l, uint32_t i, uint32_t *at)

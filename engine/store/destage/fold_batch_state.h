@@ -81,6 +81,7 @@ struct fold_batch {
 
 	struct replica *r;
 	bool staging;
+	bool marks_trims; /* fold.c F6 */
 	bool merging; /* the items are blocks of the map that move to a better place */
 	struct map *const *maps; /* by slot; NULL: the replica's */
 	const struct index_item *items;

@@ -206,7 +206,7 @@ static struct cost trim_cost(struct replica *r, const struct record_extent *x, b
 
 	if (SEEDED_BUG(r->s->opts.mutant, STORE_MUTANT_TRIM_UNCHARGED))
 		return c;
-	if (exact && m != NULL && !r->staging) {
+	if (exact && m != NULL && !r->streamed_trims.overflowed) {
 		if (map_trim_pages(m, x->block, x->block + x->count, &c.charge.pages, &missing) ==
 		    0)
 			return c;

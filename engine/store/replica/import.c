@@ -3,7 +3,7 @@
  * engine/store/replica/import.c
  * Purpose.     Base blocks of a full copy go straight to home, beside what the stream brings.
  * Invariants.  I1  A base block never replaces a block that a streamed record wrote: decided per 4 KiB
- *                  by valid and zero mask, under the leaf's lock (QUORUM J8).  What is streamed and not
+ *                  by valid and zero mask and streamed_trims.c, under the leaf's lock (QUORUM J8).  What is streamed and not
  *                  yet folded is in the index, which readers ask first and which fold lays on top.
  *              I2  Nothing is written that does not have the checksum the source told, except a placeholder.
  *              I3  A change of space, leaf or depth starts only while no checkpoint is being captured, and a
@@ -367,7 +367,9 @@ static void choose(struct replica_import *im, uint16_t *dirty)
 	for (uint32_t i = 0; i < im->count; i++) {
 		uint32_t block = first + i;
 		uint16_t *mask = &dirty[block / CHUNK_BLOCKS];
-		bool set = leaf_block_is_set(p->job->leaf, block);
+		bool set = leaf_block_is_set(p->job->leaf, block) ||
+			   (!im->over &&
+			    streamed_trims_have(&im->r->streamed_trims, im->volume, im->block + i));
 
 		if (share_has_block(&p->job->share, i) || has_lost_version(im, i))
 			continue;

@@ -188,7 +188,9 @@ static bool block_matches(const struct import_share *sh, uint32_t i)
 
 	if (!has_bit(sh->wanted, i) || place.kind != PLACE_HOME || place.crc != im->crcs[i])
 		return false;
-	if (sh->locked && !im->over && leaf_block_is_set(sh->own, block_in_leaf(sh, i)))
+	if (sh->locked && !im->over &&
+	    (leaf_block_is_set(sh->own, block_in_leaf(sh, i)) ||
+	     streamed_trims_have(&im->r->streamed_trims, im->volume, im->block + i)))
 		return false; /* a streamed record has written it (import.c I1) */
 	/* A write in the donor's journal may have been admitted as an overwrite in place. */
 	return donor == NULL ||

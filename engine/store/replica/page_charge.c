@@ -63,11 +63,11 @@ uint64_t page_charge(struct replica *r, const struct record_extent *x, bool pay)
 	return pages;
 }
 
-/* The leaves between its ends become empty, except in a staging replica, which marks them. */
+/* The leaves between its ends become empty, unless destaging marks them (fold.c F6). */
 uint64_t page_charge_trim(struct replica *r, const struct record_extent *x)
 {
 	struct record_extent end = {.volume = x->volume, .block = x->block, .count = 1};
-	uint64_t pages = page_charge(r, r->staging ? x : &end, false);
+	uint64_t pages = page_charge(r, r->streamed_trims.overflowed ? x : &end, false);
 
 	end.block += x->count - 1;
 	if (end.block / LEAF_BLOCKS != x->block / LEAF_BLOCKS)

@@ -128,6 +128,7 @@ void replica_abandon(struct replica **replica)
 	journal_abandon(&r->journal);
 	write_cache_drop_below(&r->cached, (struct lsn){UINT64_MAX});
 	spill_forget(r);
+	streamed_trims_clear(&r->streamed_trims);
 	index_close(&r->index);
 	replica_jobs_close(r);
 	free(r->destroy);
@@ -204,6 +205,7 @@ void replica_set_staging(struct replica *r, bool staging)
 {
 	replica_activate(r);
 	r->staging = staging;
+	streamed_trims_clear(&r->streamed_trims);
 	stamps_raise_floor(r, r->commit);
 	r->s->unreadable.version += replica_has_unreadable(r);
 }

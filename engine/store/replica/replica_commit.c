@@ -21,6 +21,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/replica/extents.h"
@@ -69,6 +70,18 @@ static int index_make_room(struct replica *r, uint64_t need, bool may_grow)
 	return want > UINT32_MAX - 1 ? -ERR_NOMEM : index_grow(r->index, (uint32_t)want);
 }
 
+static void note_streamed_trims(struct replica *r, const struct journal_uncommitted *u,
+				const struct extents_clip *in)
+{
+	for (uint32_t i = 0; i < u->view.extent_count; i++) {
+		struct record_extent e = record_extent_at(u->header, &u->view, i);
+
+		if (e.kind != EXTENT_DATA && in->count[i] > 0)
+			streamed_trims_add(&r->streamed_trims, e.volume, e.block, in->count[i]);
+	}
+	r->streamed_trims.overflowed |= SEEDED_BUG(r->s->opts.mutant, STORE_MUTANT_TRIM_MARKED);
+}
+
 static int apply_write(struct replica *r, const struct journal_uncommitted *u, bool may_grow)
 {
 	const struct record *rec = journal_record_in_memory(r->journal, u->view.begin);
@@ -80,6 +93,8 @@ static int apply_write(struct replica *r, const struct journal_uncommitted *u, b
 	rc = index_make_room(r, extents_need(u, &in), may_grow);
 	if (rc == 0)
 		extents_index(r->index, u, &in);
+	if (rc == 0 && r->staging)
+		note_streamed_trims(r, u, &in);
 	unreadable_note_write(r, u->header, &u->view);
 	if (rc == 0 && rec != NULL) {
 		extents_cache(&r->cached, u, &in, rec);

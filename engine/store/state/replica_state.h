@@ -20,6 +20,7 @@
 #include "engine/store/state/snapshot_store.h"
 #include "engine/store/state/stamps.h"
 #include "engine/store/state/spill.h"
+#include "engine/store/state/streamed_trims.h"
 #include "engine/store/state/sweep.h"
 #include "engine/store/state/watermark_state.h"
 #include "engine/store/map/map.h"
@@ -184,6 +185,7 @@ struct replica {
 	struct replica_stage_snapshot stage_kept; /* replica_stage_keep; "" nothing */
 	struct uuid stage_aside;		  /* replica_stage_spec.aside */
 	struct stage_progress stage_progress;
+	struct streamed_trims streamed_trims;
 	struct donor_memory donors;
 	bool trees_bad;
 	struct lsn seen_durable, durable_known, pins[REPLICA_PINS];
