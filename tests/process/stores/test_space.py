@@ -36,8 +36,9 @@ class Store(Sites):
     def fio(self, site, size, *options, volume="pg/db", fails=False):
         """Write new random data, sequentially unless the options say otherwise."""
         self.seed += 1
-        if fails:
-            self.ctl(site, "group", "set", volume.partition("/")[0], "--on-full", "enospc")
+        group = volume.partition("/")[0]
+        if fails and self.group(site, group)["on_full"] != "enospc":
+            self.ctl(site, "group", "set", group, "--on-full", "enospc")
         p = subprocess.run(["fio", "--name=w", "--ioengine=nbd", f"--uri={self.uri(site, volume)}", f"--size={size}",
                             "--rw=write", "--bs=1M", "--iodepth=8", "--randrepeat=0", f"--randseed={self.seed}",
                             *options], capture_output=True, text=True, timeout=PATIENCE * 3, check=False)
@@ -180,6 +181,7 @@ def test_clone_is_not_refused_after_it_was_proposed():
     with Store(128) as c, concurrent.futures.ThreadPoolExecutor() as pool:
         c.create_local()
         c.snapshot("east", "base")
+        c.ctl("east", "group", "set", "pg", "--on-full", "enospc")  # while there is a quorum
         c.df("east")
         for member in ("west", "witness"):
             c.freeze(member)
