@@ -293,6 +293,7 @@ void load_layout_run(uint32_t layout, uint64_t seed, uint32_t mutant, struct run
 			       layouts[layout].store_gib << 30);
 		layouts[layout].play(p);
 	}
+	pool_audit(&p->pool, false);
 	load_conclude(&p->report, ret);
 	load_pool_close(p);
 	free(p);

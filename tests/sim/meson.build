@@ -18,12 +18,17 @@ test('sim-sparse', sim_sparse, args: ['--seeds', '1..20', '--twice', '1'], suite
 test('sim-sparse-2', sim_sparse, args: ['--seeds', '21..200'], suite: ['sim', 'full'], timeout: 600)
 simsite = static_library('ts_simsite', 'site_world.c', 'site_faults.c', 'site_check.c', 'site_mutants.c', 'site_past.c',
                          'site_disk.c', 'site_etcd.c', 'site_force.c', 'site_members.c', 'site_rot.c', 'site_third.c', 'site_verify.c', 'pool_world.c',
+                         'disk_check.c', 'pool_audit.c', 'shape_bed.c', 'shapes.c', 'site_audit.c',
                          '../unit/etcd/fake_etcd.c', link_with: simlib,
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc, build_by_default: false)
 sim_sites = executable('sim_sites', 'site_sim.c', 'runner.c', link_with: simsite,
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 sim_operations = executable('sim_operations', 'sim_operations.c', 'operations_admin.c', 'operations_commands.c', 'operations_objects.c', 'runner.c',
                             link_with: simsite, dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+sim_shapes = executable('sim_shapes', 'sim_shapes.c', 'runner.c', link_with: simsite,
+                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-shapes', sim_shapes, args: ['--seeds', '3..4'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-shapes-2', sim_shapes, args: ['--seeds', '5..60', '--twice', '1'], suite: ['sim', 'full'], timeout: 900)
 sim_stores = executable('sim_stores', 'sim_stores.c', 'stores_run.c', 'stores_site.c', 'runner.c', link_with: simsite,
                         dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-stores', sim_stores, args: ['--seeds', '1..6', '--twice', '1'], suite: 'sim', timeout: 240)

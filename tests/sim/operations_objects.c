@@ -14,6 +14,7 @@
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "tests/sim/operations.h"
+#include "tests/sim/shapes.h"
 
 #define NAME(field, ...) snprintf(field, sizeof(field), __VA_ARGS__)
 #define DENIED LABEL_DENY "192.0.2.0/24"
@@ -60,6 +61,7 @@ static void create_sparse_origin(struct ops *o)
 	volume_args(&q)->bytes = (2ull + below(o, 15)) << 40;
 	if (!ask(o, &q, 0))
 		return;
+	shapes_scatter(sim_shapes(&o->sim), OPS_OBJECTS, q.name, volume_args(&q)->bytes);
 	NAME(writer.export, OPS_OBJECTS "/%s", q.name);
 	o->sparse_writer = client_new(o->sim.w, &writer);
 	client_start(o->sparse_writer);
@@ -274,6 +276,8 @@ static void audit_sparse_clone(struct ops *o, struct sim_site *x, const struct r
 	if (v->bytes < 2ull << 40 || memcmp(image, o->sparse_image, OPS_VOLUME_BYTES) != 0)
 		sim_fail(&o->sim, "%s differs from its sparse origin at %s", v->name, x->name);
 	free(image);
+	shapes_verify_scattered(sim_shapes(&o->sim), (uint32_t)(x - o->sim.sites), OPS_OBJECTS,
+				v->slot);
 }
 
 void ops_objects_audit(struct ops *o, struct sim_site *x)

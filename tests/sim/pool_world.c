@@ -10,6 +10,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "engine/base/err.h"
 #include "engine/config/config.h"
@@ -260,6 +261,7 @@ void pool_crash(struct pool_node *n, enum world_crash_how how, uint64_t down_ns)
 	pool_say(n->pool, "%s goes down", n->name);
 	if (n->node->up)
 		world_crash(n->node, how);
+	pool_check_store(n, false);
 	n->boot_at = down_ns != 0 ? n->pool->w->now + down_ns : 0;
 }
 
@@ -519,4 +521,5 @@ void pool_close(struct pool *p)
 	if (p->etcd != NULL)
 		sim_etcd_free(&p->etcd);
 	world_free(&p->w);
+	free(p->shapes);
 }

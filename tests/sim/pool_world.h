@@ -64,6 +64,7 @@ struct pool {
 	uint32_t member_count;
 	uint32_t snapshot_entries; /* between compactions of the quorum's log; 0: the default */
 	bool restarts_stale_sites; /* as systemd does; otherwise a stale store fails the run */
+	struct shapes *shapes;	   /* pool_audit.c */
 	struct conductor_request request;
 	struct op op;
 	bool failed;
@@ -89,5 +90,9 @@ struct conductor *pool_conductor(const struct pool_node *n); /* NULL: it does no
 struct conductor_request *pool_request(struct pool *p, const struct request_kind *kind,
 				       const char *group);
 int pool_submit(struct pool_node *n); /* the result of p->request */
+
+/* pool_audit.c */
+void pool_check_store(struct pool_node *n, bool reads_data);
+void pool_audit(struct pool *p, bool with_shapes); /* at the end of a run */
 
 #endif

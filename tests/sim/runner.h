@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "tests/sim/prng.h"
+
 #define RUNNER_KINDS_MAX 48u
 
 /* One fault or event kind and how often it happened over all seeds. */
@@ -41,6 +43,12 @@ struct runner {
 	void (*run)(const struct runner_opts *o, uint64_t seed, struct runner_result *ret);
 	struct runner_opts opts;
 };
+
+/* The seeds of a simulator with sites that end with the shapes of shapes.c. */
+static inline bool runner_has_shapes(uint64_t seed)
+{
+	return seed_kind(seed, 8) == 2;
+}
 
 /* Parses argv, runs, prints; the exit code. With a mutant: 0 iff some seed failed (it was found). */
 int runner_main(struct runner *r, int argc, char **argv);

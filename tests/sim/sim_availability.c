@@ -378,6 +378,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	if (run_heal(r))
 		primary_is_sick_during_maintenance(r, &r->groups[run_draw(r, 2)]);
 	run_heal(r);
+	pool_audit(&r->pool, runner_has_shapes(seed));
 	*ret = (struct runner_result){
 		.failed = r->pool.failed, .hash = r->pool.w->hash, .sim_ns = r->pool.w->now};
 	memcpy(ret->what, r->pool.what, sizeof(ret->what));

@@ -408,6 +408,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	create_group(r, 1, seed);
 	create_group(r, 2, seed);
 	play(r);
+	pool_audit(p, runner_has_shapes(seed));
 	*ret = (struct runner_result){.failed = p->failed, .hash = p->w->hash, .sim_ns = p->w->now};
 	memcpy(ret->what, p->what, sizeof(ret->what));
 	for (uint32_t i = 0; i < COPIES_GROUPS; i++)

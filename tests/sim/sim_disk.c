@@ -84,7 +84,7 @@ void sim_disk_peek(struct sim_disk *d, uint64_t off, void *data, uint64_t bytes)
 	}
 }
 
-void sim_disk_poke(struct sim_disk *d, uint64_t off, const void *data, uint64_t bytes)
+static void put(struct sim_disk *d, uint64_t off, const void *data, uint64_t bytes)
 {
 	const uint8_t *p = data;
 
@@ -100,11 +100,18 @@ void sim_disk_poke(struct sim_disk *d, uint64_t off, const void *data, uint64_t 
 	}
 }
 
+void sim_disk_poke(struct sim_disk *d, uint64_t off, const void *data, uint64_t bytes)
+{
+	put(d, off, data, bytes);
+	d->is_damaged = true;
+}
+
 void sim_disk_flip(struct sim_disk *d, uint64_t off, uint32_t bit)
 {
 	assert(off < d->disk.bytes);
 	*page_open(d, off, 1) ^= (uint8_t)(1u << (bit & 7));
 	d->world->stats.bit_flips++;
+	d->is_damaged = true;
 }
 
 void sim_disk_copy(struct sim_disk *to, struct sim_disk *from)
@@ -115,6 +122,7 @@ void sim_disk_copy(struct sim_disk *to, struct sim_disk *from)
 		sim_page_drop(to->pages[i]);
 		to->pages[i] = sim_page_share(from->pages[i]);
 	}
+	to->is_damaged = from->is_damaged;
 }
 
 uint8_t **sim_disk_save(const struct sim_disk *d)
@@ -210,13 +218,13 @@ static void write_iov(struct sim_disk *d, uint64_t off, const struct disk_req *r
 		uint64_t left = req->iov[i].iov_len;
 
 		if (!torn) {
-			sim_disk_poke(d, off, p, left);
+			put(d, off, p, left);
 			off += left;
 			continue;
 		}
 		for (; left > 0; left -= SIM_SECTOR, p += SIM_SECTOR, off += SIM_SECTOR) {
 			if (prng_ppm(&d->world->prng_disk, d->faults.torn_ppm))
-				sim_disk_poke(d, off, p, SIM_SECTOR);
+				put(d, off, p, SIM_SECTOR);
 		}
 	}
 }
@@ -356,6 +364,7 @@ static void io_choose_place(struct sim_disk *d, struct sim_io *io)
 	if (shift && io->req->off + io->req->bytes + SIM_DISK_CHUNK <= d->disk.bytes)
 		io->shift = SIM_DISK_CHUNK;
 	io->lost = f->lose_nth > 0 && io->req->kind == DISK_WRITE && --f->lose_nth == 0;
+	d->is_damaged |= io->lost;
 }
 
 /* Which fault hits this request; false: it never completes. */
@@ -474,7 +483,7 @@ static void crash_undo_one(struct sim_disk *d, const struct sim_undo *u, uint8_t
 			continue;
 		}
 		old = u->old[i / SIM_PAGE];
-		sim_disk_poke(d, u->off + i, old != NULL ? old + i % SIM_PAGE : hole, SIM_SECTOR);
+		put(d, u->off + i, old != NULL ? old + i % SIM_PAGE : hole, SIM_SECTOR);
 		d->world->stats.disk_lost_sectors++;
 	}
 }
@@ -494,7 +503,7 @@ static void crash_in_flight_one(struct sim_disk *d, const struct sim_io *io, uin
 			if (!prng_ppm(&d->world->prng_disk, ppm) ||
 			    bit_test_set(decided, off / SIM_SECTOR))
 				continue;
-			sim_disk_poke(d, off, p + i, SIM_SECTOR);
+			put(d, off, p + i, SIM_SECTOR);
 			d->world->stats.disk_torn_sectors++;
 		}
 	}

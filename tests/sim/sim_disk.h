@@ -72,6 +72,7 @@ struct sim_disk {
 		uint64_t off, bytes;
 	} fua[SIM_FUA_KEPT]; /* the newest durable writes, for tests that let them rot */
 	uint32_t fua_next;
+	bool is_damaged; /* by sim_disk_poke or sim_disk_flip, or by a lost write */
 };
 
 struct sim_disk *sim_disk_new(struct world_node *n, const char *name, uint64_t bytes);

@@ -461,6 +461,12 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 
 	if (!r->pool.failed && set_up(r))
 		play(&l);
+	if (runner_has_shapes(seed) && !r->pool.failed) {
+		FOR_EACH_NODE(n, r)
+			fault_set(&l.faults, n, FAULT_NONE);
+		pool_run(&r->pool, 10 * SEC_NS);
+	}
+	pool_audit(&r->pool, runner_has_shapes(seed));
 	*ret = (struct runner_result){
 		.failed = r->pool.failed, .hash = r->pool.w->hash, .sim_ns = r->pool.w->now};
 	memcpy(ret->what, r->pool.what, sizeof(ret->what));

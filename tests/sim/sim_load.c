@@ -364,6 +364,7 @@ static void run_path(const struct path *path, uint64_t seed, uint32_t mutant,
 		enlarge_buffer_pool(r->sim.sites[0].engine);
 	if (sim_setup(&r->sim, LOAD_VOLUME_BYTES))
 		(r->path->scattered ? play_scattered : r->path->shallow ? play_shallow : play)(r);
+	sim_audit(&r->sim, false);
 	load_conclude(&r->report, ret);
 	sim_close(&r->sim);
 	load_free(&r->database);

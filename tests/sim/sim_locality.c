@@ -340,6 +340,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	}
 	if (!r->pool.failed && run_for(&s, 5) && !client_verified(s.g->client))
 		pool_fail(&r->pool, "the client cannot read its data back");
+	pool_audit(&r->pool, runner_has_shapes(seed));
 	*ret = (struct runner_result){
 		.failed = r->pool.failed, .hash = r->pool.w->hash, .sim_ns = r->pool.w->now};
 	memcpy(ret->what, r->pool.what, sizeof(ret->what));

@@ -254,6 +254,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 		o->sim.w->check = check_pair;
 	if (sim_setup(&o->sim, OPS_VOLUME_BYTES))
 		operate(o, seed);
+	sim_audit(&o->sim, runner_has_shapes(seed));
 	*ret = (struct runner_result){
 		.failed = o->sim.failed, .hash = o->sim.w->hash, .sim_ns = o->sim.w->now};
 	memcpy(ret->what, o->sim.what, sizeof(ret->what));

@@ -805,6 +805,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	r->pool.w->check = check;
 	r->pool.w->check_ctx = r;
 	play(r, seed);
+	pool_audit(&r->pool, runner_has_shapes(seed));
 	*ret = (struct runner_result){
 		.failed = r->pool.failed, .hash = r->pool.w->hash, .sim_ns = r->pool.w->now};
 	memcpy(ret->what, r->pool.what, sizeof(ret->what));

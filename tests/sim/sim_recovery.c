@@ -652,6 +652,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 		create_group(r, g, seed);
 	if (!p->failed)
 		play(r, seed);
+	pool_audit(p, false); /* a group can end without a primary, and then cannot be deleted */
 	*ret = (struct runner_result){.failed = p->failed, .hash = p->w->hash, .sim_ns = p->w->now};
 	memcpy(ret->what, p->what, sizeof(ret->what));
 	FOR_EACH_GROUP(g, r)

@@ -315,6 +315,7 @@ static void seed_flow(struct sim *s, uint64_t seed)
 	sim_past_check(s);
 	if (s->failed || s->received)
 		return;
+	sim_audit(s, false); /* before its disks are damaged */
 	sim_rot(s, VOLUME_BYTES / BLOCK_BYTES);
 	if (!s->failed && s->disk_site != NULL &&
 	    sim_run(s, LIVE_NS + hold_down_ns(s), sim_is_in_sync)) {
@@ -357,6 +358,7 @@ static void run(const struct runner_opts *o, uint64_t seed, struct runner_result
 	s->kinds[SIM_SHIP_SEEDS] += s->has_third && s->third_ships;
 	sim_open(s, seed);
 	seed_flow(s, seed);
+	sim_audit(s, runner_has_shapes(seed));
 	ret->failed = s->failed;
 	memcpy(ret->what, s->what, sizeof(ret->what));
 	ret->hash = s->w->hash;

@@ -258,6 +258,7 @@ struct sim {
 			*at; /* whose state is gone; who was asked to have it replaced */
 		uint32_t lives;
 	} seats;
+	struct shapes *shapes; /* site_audit.c */
 	bool frozen_clocks; /* this seed stops clocks: reads may be stale */
 	bool failed;
 	char what[1024];
@@ -337,6 +338,11 @@ void sim_third_heal(struct sim *s);
 void sim_third_check(struct sim *s);
 void sim_third_audit(struct sim *s, uint64_t volume_bytes);
 void sim_third_expect_caught_up(struct sim *s, const char *when);
+
+/* site_audit.c */
+void sim_check_stores(struct sim_site *x, bool reads_data);
+struct shapes *sim_shapes(struct sim *s); /* made at the first call */
+void sim_audit(struct sim *s, bool with_shapes); /* at the end of a run */
 
 /* site_faults.c */
 void sim_faults_tick(struct sim *s);

@@ -257,6 +257,7 @@ void sim_site_crash(struct sim_site *x, enum world_crash_how how, uint64_t down_
 	world_crash(x->node, how);
 	x->stopping = false;
 	x->down_until = x->sim->w->now + down_ns;
+	sim_check_stores(x, false);
 }
 
 void sim_site_stop(struct sim_site *x, uint64_t down_ns)
@@ -432,6 +433,7 @@ void sim_close(struct sim *s)
 		sim_disk_save_free(s->disk_site->disk, &s->disk_copy);
 	s->w->check = NULL;
 	world_free(&s->w);
+	free(s->shapes);
 	free(s->cfgs);
 	s->cfgs = NULL;
 }

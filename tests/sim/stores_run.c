@@ -306,6 +306,7 @@ void stores_run(const struct stores_scenario *scenario, const struct runner_opts
 	begin(r, seed);
 	if (!s->failed)
 		scenario->play(r);
+	sim_audit(s, false);
 	*ret = (struct runner_result){.failed = s->failed, .hash = s->w->hash, .sim_ns = s->w->now};
 	memcpy(ret->what, s->what, sizeof(ret->what));
 	for (uint32_t g = 0; g < GROUPS; g++)

@@ -57,6 +57,11 @@ def delete_clones(c: Cluster) -> None:
         c.ctl("east", "volume", "delete", clone)
 
 
+def wait_clones_deleted(c: Cluster) -> None:
+    wait_for("the secondary has deleted the clones", 90,
+             lambda: "west" in c.group("east", "vms")["in_sync"] and len(c.group("west", "vms")["volumes"]) == 1)
+
+
 def test_full_primary_refuses_trims_that_copy_pages() -> None:
     with Sites(sites=("east",), quorum=None, stores=1) as c:
         populate(c)
@@ -86,10 +91,22 @@ def test_full_secondary_takes_no_trims_that_it_cannot_destage(policy: str) -> No
         c.do_io("east", "write -P 3 0 4M")
         expect("the other group keeps its secondary", "west" in c.group("east")["in_sync"], c.group("east"))
         delete_clones(c)
-        wait_for("the secondary has deleted the clones", 90,
-                 lambda: "west" in c.group("east", "vms")["in_sync"] and len(c.group("west", "vms")["volumes"]) == 1)
+        wait_clones_deleted(c)
         c.stop("west")
         assert c.checks_clean("west")
+
+
+@pytest.mark.full
+def test_secondary_that_trims_have_overdrawn_applies_deletions_after_its_upgrade() -> None:
+    with Sites(sizes={"east": "256MiB"}, stores=1, versions={"west": "d7e8f76"}) as c:
+        populate(c, "--sync", "west")
+        fill(c, "west")
+        trim_clones(c)
+        wait_for("destaging stalls", 60, lambda: "cannot destage" in pathlib.Path(c.path("west", "log")).read_text())
+        c.upgrade("west")
+        delete_clones(c)
+        wait_clones_deleted(c)
+        wait_destaged(c, "west")
 
 
 def qemu_io(site: Alone, volume: str, *commands: str) -> int:
