@@ -161,7 +161,7 @@ START_TEST(a_full_journal_at_the_secondary_is_backpressure)
 
 	start(32, _i == 0 ? 4096 : 1u << 20);
 	cfg = sim.newest.cfg;
-	b->disk->read_ns = 40 * MS_NS;
+	b->disk->read_ns = _i == 0 ? 40 * MS_NS : 200 * MS_NS;
 	ck_assert_uint_gt(rate_until(30 * SEC_NS, NULL), 0);
 	if (_i == 1) /* small writes are paced early enough to keep it from filling */
 		ck_assert_uint_gt(b->engine->env.counters->v[CTR_QUEUE_FULL_JOURNAL], 0);
