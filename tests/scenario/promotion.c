@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
-#include "proto/repl.h"
+#include "engine/shard/group/group.h"
 #include "tests/scenario/words.h"
 
 static void cut_c(struct sim *s, bool on)
@@ -111,4 +111,28 @@ void demoted_group_acknowledges_nothing(struct sim *s)
 	if (client_stats(s->clients[0])->acked != acked)
 		sim_fail(s, "R14: a demoted primary has acknowledged a write");
 	must(s, primary, REQUEST_PROMOTE);
+}
+
+static bool switch_is_proposed(struct sim *s)
+{
+	const struct group *g = conductor_group(site_conductor(s->sites[0].site), &s->group);
+
+	return g->rules.proposed && g->rules.proposal.kind == VG_SWITCH;
+}
+
+/* The target could commit such a record before the old primary, which stays in sync, has stored it. */
+void snapshot_waits_for_a_proposed_switchover(struct sim *s)
+{
+	struct sim_site *a = &s->sites[0];
+	struct snapshot_info info;
+
+	expect(s, 20 * SEC_NS, sim_is_in_sync, "the pair is in sync");
+	sim_ask_role(a, REQUEST_SWITCHOVER);
+	expect(s, 10 * SEC_NS, switch_is_proposed, "a proposes the switchover");
+	if (s->failed)
+		return;
+	(void)sim_snapshot_try(s, a, true, "late");
+	expect_acks(s, 10 * SEC_NS, "after the switchover");
+	if (replica_snapshot_by_name(sim_site_replica(&s->sites[1]), "late", &info) == 0)
+		sim_fail(s, "R7: a appended a record after it had proposed the switchover");
 }

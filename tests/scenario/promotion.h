@@ -8,5 +8,6 @@ struct sim;
 void link_fails_during_a_promotion(struct sim *s);
 void switchover_of_a_demoted_group_excludes_c(struct sim *s);
 void demoted_group_acknowledges_nothing(struct sim *s);
+void snapshot_waits_for_a_proposed_switchover(struct sim *s);
 
 #endif

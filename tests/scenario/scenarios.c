@@ -709,6 +709,7 @@ static const struct scenario scenarios[] = {
 	{"clone-runs-beside-its-original", clone_runs_beside_its_original, .own = true},
 	{"clone-stands-in-for-a-paused-site", clone_stands_in_for_a_paused_site, .own = true},
 	{"demoted-group-acknowledges-nothing", demoted_group_acknowledges_nothing, false},
+	{"snapshot-waits-for-a-proposed-switchover", snapshot_waits_for_a_proposed_switchover, false},
 };
 
 /* --- running --- */
