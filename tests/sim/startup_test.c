@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A distant site may connect before the primary has loaded its groups.  That must not delay it. */
+/* Neither a site that connects before the groups are loaded nor a long link may delay a start. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -39,6 +39,32 @@ START_TEST(a_group_created_after_a_slow_start_is_announced_at_once)
 }
 END_TEST
 
+static bool one_serves(struct sim *s)
+{
+	struct group_probe probe;
+
+	for (struct sim_site *x = s->sites; x < s->sites + SIM_SITES; x++)
+		if (sim_site_serving(x) &&
+		    conductor_group_probe(site_conductor(x->site), &s->group, &probe) &&
+		    probe.is_open)
+			return true;
+	return false;
+}
+
+/* The round trip is longer than the interval at which a site repeats its question for the peer's journal. */
+START_TEST(a_pair_on_a_long_link_serves_after_both_have_rebooted)
+{
+	sim = (struct sim){.kinds = counts, .peer_wait_reboot_ms = PEER_WAIT_FOREVER};
+	sim_open(&sim, 1);
+	ck_assert_msg(sim_setup(&sim, 1U << 20), "%s", sim.what);
+	world_link_set(sim.sites[0].node, sim.sites[1].node, (uint64_t)_i * 30 * MS_NS, MS_NS);
+	for (struct sim_site *x = sim.sites; x < sim.sites + SIM_SITES; x++)
+		sim_site_crash(x, WORLD_CRASH_POWER, 100 * MS_NS);
+	ck_assert_msg(sim_run(&sim, 30 * SEC_NS, one_serves), "%s", sim.what);
+	sim_close(&sim);
+}
+END_TEST
+
 Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("startup");
@@ -46,6 +72,7 @@ Suite *make_suite(SRunner *runner)
 
 	tcase_set_timeout(cases, 120);
 	tcase_add_loop_test(cases, a_group_created_after_a_slow_start_is_announced_at_once, 2, 6);
+	tcase_add_loop_test(cases, a_pair_on_a_long_link_serves_after_both_have_rebooted, 1, 4);
 	suite_add_tcase(suite, cases);
 	return suite;
 }

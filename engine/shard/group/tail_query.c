@@ -164,6 +164,9 @@ void tail_query_told(struct group *g, const struct link_msg *m)
 	const struct link_tail *t = m->tail;
 
 	peer_journals_told(g, m);
+	/* Only the last question counts.  On a long link, asking again would void every answer. */
+	if (p != NULL && t->question < p->tail.question)
+		p->tail.again.v = clock_now(g->c->env->clock).v + 2 * AGAIN_NS;
 	if (p == NULL || !g->eff.ask_tail || g->follow.follower_fetches ||
 	    group_replica(g) == NULL || p->tail.question == 0 || t->question < p->tail.question ||
 	    t->question > g->claim.tail_question)
