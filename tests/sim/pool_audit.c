@@ -9,6 +9,8 @@
 #include "tests/sim/pool_world.h"
 #include "tests/sim/shapes.h"
 
+#define LATENCY_NS (MS_NS / 10) /* comparing deep maps takes thousands of round trips */
+
 void pool_check_store(struct pool_node *n, bool reads_data)
 {
 	char text[DISK_CHECK_TEXT_BYTES];
@@ -43,8 +45,10 @@ static void play_shapes(struct pool *p)
 		.w = p->w, .simulator = p, .run = run, .fail = fail, .crash = crash};
 	for (struct pool_node *n = p->nodes; n < p->nodes + p->node_count; n++) {
 		for (const struct pool_node *other = p->nodes; other < p->nodes + p->node_count;
-		     other++)
+		     other++) {
 			world_cut(n->node, other->node, false);
+			world_link_set(n->node, other->node, LATENCY_NS, LATENCY_NS / 2);
+		}
 		if (pool_conductor(n) != NULL) /* a distant site is the last */
 			bed->sites[bed->site_count++] =
 				(struct bed_site){n->name, &n->engine->env, n->disk, &n->site, n};

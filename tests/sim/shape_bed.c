@@ -82,11 +82,18 @@ static bool serves(const struct bed_site *x, const char *group)
 
 const struct bed_site *bed_primary(struct shape_bed *b, const char *group)
 {
+	struct group_status status;
+
 	for (uint64_t end = b->w->now + BED_PATIENCE_NS; !b->failed && b->w->now < end;
 	     bed_run(b, POLL_NS))
 		for (const struct bed_site *x = b->sites; x < b->sites + b->site_count; x++)
 			if (serves(x, group))
 				return x;
+	for (uint32_t i = 0; bed_conductor(b->sites) != NULL &&
+			     conductor_group_status(bed_conductor(b->sites), i, &status);
+	     i++)
+		if (strcmp(status.name, group) == 0)
+			bed_fail(b, "group %s has no primary: %s", group, status.reason);
 	bed_fail(b, "group %s has no primary", group);
 	return NULL;
 }
