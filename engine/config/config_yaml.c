@@ -26,7 +26,8 @@ static bool scalar_is(const yaml_node_t *node, const char *text)
 
 bool config_yaml_is_null(const yaml_node_t *node)
 {
-	return scalar_is(node, "") || scalar_is(node, "~") || scalar_is(node, "null");
+	return scalar_is(node, "") || scalar_is(node, "~") || scalar_is(node, "null") ||
+	       scalar_is(node, "Null") || scalar_is(node, "NULL");
 }
 
 const char *config_yaml_paste_error(const char *text, size_t bytes, uint32_t *ret_line)

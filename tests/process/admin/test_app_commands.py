@@ -143,6 +143,32 @@ def kubeconfigs(a):
     a.app("status", "--context=y", error="cannot find context 'y'")
 
 
+def test_a_kubeconfig_can_use_merge_keys_and_each_spelling_of_null():
+    with Sites(tls=True) as sites:
+        sites.create("8MiB")
+        a = Api(sites, "a", "east")
+        a.kubeconfig = sites.path("a", "edited")
+        for null in "", "~", "null", "Null", "NULL":
+            pathlib.Path(a.kubeconfig).write_text(f"""\ufeff---
+preferences: {{}}
+clusters:
+- {{name: old, cluster: &old {{server: 'https://127.0.0.1:1', certificate-authority: ../pki/ca.pem}}}}
+- name: x
+  cluster:
+    server: https://127.0.0.1:{a.server_port}
+    <<: *old
+    proxy-url: {null}
+users:
+- name: "null"
+  user:
+    <<: [{{token: {TOKEN}}}, {{token: expired}}]
+    auth-provider: {null}
+contexts: [{{name: x, context: {{cluster: x, user: "null", namespace: ""}}}}]
+current-context: x  # set by hand
+""", encoding="utf-8", newline="\r\n")
+            a.app("status")
+
+
 def captures(a):
     a.answer("POST", "/api/v1/namespaces", {"kind": "Namespace", "metadata": {"name": "shop"}})
     for number in range(10):
