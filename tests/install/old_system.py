@@ -2,7 +2,7 @@
 """A root directory that stands in for RHEL 9, and a way to run the programs of any root under the cluster fixture.
 
 glibc 2.34 is AlmaLinux's, from conda-forge's sysroot. The other libraries are conda-forge's builds of the oldest
-releases that we support, so this libcurl uses OpenSSL 1.1. Only libnbd and libblkid are Debian's.
+releases that we support, so this libcurl uses OpenSSL 1.1. Only those in FROM_DEBIAN are Debian's.
 """
 import fcntl
 import re
@@ -16,7 +16,7 @@ from s3_server import CACHE
 
 ENVIRONMENTS = {"old-system": "sysroot_linux-64=2.34 openssl=3.0 zstd=1.4.8 expat=2.4.7 gnutls=3.7 gmp libxml2",
                 "old-libcurl": "libcurl=7.76.1"}
-FROM_DEBIAN = ("libnbd.so.0", "libblkid.so.1")
+FROM_DEBIAN = ("libnbd.so.0", "libblkid.so.1", "libmount.so.1", "libselinux.so.1", "libpcre2-8.so.0")
 LIBRARIES = ("libc.so.6", "libm.so.6", "libssl.so.3", "libcurl.so.4", "libzstd.so.1", "libexpat.so.1",
              "libgnutls.so.30", *FROM_DEBIAN)
 PROGRAMS = ("usr/sbin/twinshored", "usr/sbin/twinshore-witness", "usr/bin/twinshore", "usr/bin/twinshore-protect",
