@@ -22,13 +22,17 @@ sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in 
 
 import nbd  # noqa: E402
 
+from admin.test_labels import connect  # noqa: E402
+from attach import test_replaced_writer as writers  # noqa: E402
 from backup import test_standby_cost as standby  # noqa: E402
 from cluster import Cluster, wait_for  # noqa: E402
 from frozen import IMAGES, freeze, kill_all  # noqa: E402
+from pool import Pool  # noqa: E402
 from positions import wait_destaged  # noqa: E402
 from protection import SteppedClock  # noqa: E402
 from releases import release_build  # noqa: E402
 from replication import test_resync_stamps as stamps, test_verify_deep as deep  # noqa: E402
+from snapshots import test_new_replicas as replicas  # noqa: E402
 from stores import test_journal_damage as journal, test_large_volume as large  # noqa: E402
 from upgrade import test_upgrade_store as first  # noqa: E402
 from upgrade.release_set import (DB_BLOCKS, FEATURES, LOAD_BEGIN, RELEASES, SETS, WRITTEN, block,  # noqa: E402
@@ -170,6 +174,30 @@ def differing_replicas(c: Any) -> None:
     deep.damage_the_primary(c, b"".join(block(number, 1) for number in range(1024)))
 
 
+def return_to(c: Any, site: str, version: str) -> None:
+    c.builds[site] = build(version)
+    c.restart(site)
+
+
+def unmaintained_writer(c: Any) -> None:
+    c.create("8MiB")
+    c.ctl("east", "volume", "set", "pg/db", "--exclusive", "on")
+    with contextlib.closing(connect(c, "east", f"{writers.RECORDED}&gen=1")) as client:
+        writers.write(client, writers.OLD)
+    return_to(c, "west", "0.5.0")
+    writers.switch_over(c)
+    with contextlib.closing(connect(c, "west", f"{writers.UNRECORDED}&gen=1")) as client:
+        writers.write(client, writers.NEW)
+        kill_all(c)
+
+
+def stranded_snapshots(c: Any) -> None:
+    return_to(c, "north", "0.5.0")
+    wait_for("east sees north again", 60, lambda: c.sees_all("east"))
+    replicas.strand_snapshots_at_east(c)
+    c.wait_reason("east", "pg", "a snapshot that the primary lacks")
+
+
 def make_standby_pair() -> None:
     """The repository and its key are in the image of a."""
     with standby.standalone_pair(8, build=build("0.5.0"), base="/tmp") as (a, b):
@@ -190,6 +218,8 @@ CASES: dict[str, tuple[str, Any, dict[str, Any], Callable[[Any], None]]] = {
     "damaged_segment_header": ("0.4.0", Cluster, journal.SHAPE, damaged_segment_header),
     "differing_replicas": ("0.4.0", Cluster, deep.FROZEN, differing_replicas),
     "shared_leaf": ("0.4.0", Cluster, stamps.FROZEN, stamps.share_a_leaf_and_resync),
+    "unmaintained_writer": ("0.8.0", Cluster, {**writers.FROZEN, "config": {"xxh3": "false"}}, unmaintained_writer),
+    "stranded_snapshots": ("0.8.0", Pool, replicas.FROZEN, stranded_snapshots),
 }
 
 

@@ -11,10 +11,13 @@ from admin.test_labels import connect, refusal
 from attach.test_follow import Attachment
 from attach.test_holders import PATIENT
 from cluster import find_bin, wait_for
+from marks import needs_root
 from operations.client import WRITE, Disconnected
 from releases import PREVIOUS, release_build
 
 OLD, NEW = 1, 2
+FROZEN = {"size": "64MiB", "stores": 1, "netns": True}
+RECORDED, UNRECORDED = (f"pg/db?session=00000000-0000-4000-8000-00000000000{n}" for n in (1, 2))
 
 
 class Helper(Attachment):
@@ -130,3 +133,23 @@ def test_a_connected_client_of_0_5_0_is_recorded_as_soon_as_possible(cluster):
     with plain_client(c, site) as second:
         write(second, NEW)
     assert "another client has opened" in refusal(c, site, session + "&gen=1")
+
+
+@pytest.mark.upgrade
+@needs_root()
+def test_a_record_that_0_5_0_did_not_maintain_admits_the_last_writer(cluster):
+    """The record names one session. A primary of 0.5.0 has since admitted another, and left the record alone."""
+    def resume(site, session, attempt):
+        return f"{session}&gen={attempt}&content={c.group(site)['content_generation']}"
+
+    c = cluster(image="cases/unmaintained_writer", **FROZEN)
+    site = c.in_sync()
+    with contextlib.closing(connect(c, site, resume(site, UNRECORDED, 2))) as client:
+        assert client.read(0, 1) == [NEW]
+        write(client, NEW + 1)
+        site = switch_over(c)
+    answer = wait_for("the site can decide", 60, lambda: [
+        text for text in [refusal(c, site, resume(site, RECORDED, 2))] if "try again" not in text])
+    assert "another client has opened" in answer[0]
+    with contextlib.closing(connect(c, site, resume(site, UNRECORDED, 3))) as client:
+        assert client.read(0, 1) == [NEW + 1]

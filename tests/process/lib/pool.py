@@ -25,7 +25,7 @@ class Pool(Sites):
 
     def __enter__(self):
         super().__enter__()
-        for site in set(self.sites) - set(self.builds):
+        for site in () if self.stopped else set(self.sites) - set(self.builds):
             wait_for(f"{site} sees all sites and members", 60, lambda site=site: self.sees_all(site))
         return self
 

@@ -7,9 +7,11 @@ import itertools
 import pytest
 
 from cluster import wait_for
+from marks import needs_root
 from pool import Pool
 
 ZONES = {"east": "a", "south": "a", "west": "b", "north": "b"}
+FROZEN = {"count": 4, "stores": 1, "zones": ZONES, "link": {}, "netns": True}
 
 
 def now():
@@ -133,3 +135,16 @@ def test_snapshots_that_stay_in_a_retired_replica_return_with_it(stores):
         c.do_io("north", "read -P 99 0 1M")
         for site, i in itertools.product(("north", "south"), range(30)):
             c.do_io(site, f"read -P {i + 1} 0 1M", volume=f"pg/db@s{i}")
+
+
+@pytest.mark.upgrade
+@needs_root()
+def test_snapshots_that_0_5_0_has_left_in_a_retired_replica_are_recovered():
+    """A primary of 0.5.0 has moved the group away from east without fetching them, and west is lost."""
+    with Pool(image="cases/stranded_snapshots", stopped=("west",), **FROZEN) as c:
+        for site in "north", "south":
+            wait_for("the snapshots are back", 60, lambda site=site: len(c.snapshots(site)) == 30)
+            for i in range(30):
+                c.do_io(site, f"read -P {i + 1} 0 1M", volume=f"pg/db@s{i}")
+        c.wait_released("east", "pg")
+        c.do_io(c.sites_of("pg")[0], "read -P 99 0 1M")
