@@ -92,6 +92,9 @@ struct nbd_conn {
 	struct iovec recv_iov[2];
 	uint32_t recv_payload_bytes; /* of recv_iov[0], when it is the payload of `fill` */
 	uint64_t payload_tick;	     /* a part of a payload, of 1 MiB at most, began */
+	uint64_t intake_tick;	     /* it last was not paused */
+	uint64_t resume_tick;	     /* after a stall */
+	uint32_t stalled_count;	     /* writes that wait for space and have stalled it */
 	bool recv_busy;
 	bool peer_gone;	    /* end of stream */
 	bool net_failed;    /* a receive or send failed */

@@ -29,6 +29,7 @@
  * payload is mostly another payload, which is better received in place than copied. */
 #define LARGE_PAYLOAD_BYTES 32768u
 #define STAGE_BYTES_BEHIND_LARGE 4096u
+#define FULL_TICK 2u /* the first tick may come at once */
 
 _Static_assert(NBD_STAGE_BYTES >= NBD_OPTION_BYTES + NBD_OPTION_BYTES_MAX,
 	       "an option fits the stage");
@@ -102,17 +103,46 @@ void nbd_intake_recv(struct nbd_conn *c)
 	net_recv(c->net, &c->recv);
 }
 
+/*
+ * A TCP client that dies while we do not read leaves its FIN behind the unread writes, so I3 does not
+ * see it.  A wait for space gives a successor the time to write the same blocks.  The first sign is
+ * the reset that answers our next reply, so a stalled connection resumes only a tick after that reply.
+ * An attachment needs no such delay, because it resets the connection when it ends.
+ */
+static void note_stall(struct nbd_conn *c)
+{
+	if (!c->client.follows && c->in_flight == c->client.waiting_count && !c->buf_waiting &&
+	    !c->send_busy && list_empty(&c->ready) && c->world->ticks >= c->intake_tick + FULL_TICK)
+		c->stalled_count = c->in_flight;
+}
+
+static bool awaits_reset(struct nbd_conn *c)
+{
+	if (c->in_flight < c->stalled_count) {
+		c->stalled_count = 0;
+		c->resume_tick = c->world->ticks + FULL_TICK;
+	}
+	return c->stalled_count != 0 || c->world->ticks < c->resume_tick;
+}
+
 void nbd_intake_run(struct nbd_conn *c)
 {
 	c->start_checked = false;
+	if (awaits_reset(c))
+		return; /* a result or a tick wakes us */
 	while (c->state == NBD_CONN_TRANSMIT) {
-		switch (intake_next(c)) {
+		enum progress progress = intake_next(c);
+
+		if (progress != PAUSED)
+			c->intake_tick = c->world->ticks;
+		switch (progress) {
 		case PROGRESS:
 			continue;
 		case NEED_BYTES:
 			nbd_intake_recv(c);
 			return;
 		case PAUSED:
+			note_stall(c);
 			return; /* I5 */
 		}
 	}

@@ -22,3 +22,6 @@ test('nbd-session', exe, suite: 'unit')
 exe = executable('nbd_egress_test', 'egress_test.c', include_directories: root_inc,
                  dependencies: [nbd_alone_dep, testlib_dep, dep_check])
 test('nbd-egress', exe, suite: 'unit')
+exe = executable('nbd_stall_test', 'stall_test.c', 'raw_client.c', 'fake_volume.c', include_directories: root_inc,
+                 dependencies: [nbd_alone_dep, testlib_dep, dep_check])
+test('nbd-stall', exe, suite: 'unit')
