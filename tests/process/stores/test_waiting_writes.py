@@ -181,3 +181,16 @@ def test_only_the_copy_of_a_drill_fails_at_once(cluster, group, waits):
     else:
         with pytest.raises(nbd.Error, match="ENOSPC"):
             wait_for("the write fails", 30, lambda: is_answered(writer, cookie))
+
+
+@pytest.mark.parametrize("stores", [1, 2])
+def test_a_drill_on_a_full_store_fails_without_asking_for_a_snapshot(cluster, stores):
+    """The primary would ignore that request, and the drill would wait for it until its timeout."""
+    c = cluster(size="64MiB", stores=stores)
+    c.create("256MiB")
+    writer = connect(c)
+    fill(c, writer)
+    c.refuses("east", "the store of east is full", "drill", "pg", "--at", "east")
+    which = ("--store", c.store_of("east")) if stores == 2 else ()
+    c.ctl("east", "store", "grow", "--size", "128MiB", *which)
+    c.ctl("east", "drill", "pg", "--at", "east")

@@ -98,6 +98,17 @@ static void set_point(struct drill *d, const char *snapshot, int64_t time_s)
 	d->steps.point_s = time_s;
 }
 
+/* Is the store that holds the one group of this status full? */
+static bool is_store_full(const Adm__StatusReply *status)
+{
+	const Adm__Store *store = status->store;
+
+	for (size_t i = 0; i < status->n_stores; i++)
+		if (strcmp(status->stores[i]->path, status->groups[0]->store) == 0)
+			store = status->stores[i];
+	return store != NULL && strcmp(store->room, "full") == 0;
+}
+
 static int choose_of_replica(struct rehearsal *steps, struct ts_error *error)
 {
 	struct drill *d = container_of(steps, struct drill, steps);
@@ -105,12 +116,18 @@ static int choose_of_replica(struct rehearsal *steps, struct ts_error *error)
 	struct site_snapshots list = {0};
 	const struct site_snapshot *s;
 	int64_t lag_ms;
+	bool is_full;
 	int rc;
 
 	if (status == NULL)
 		return -1;
 	lag_ms = stream_lag_ms(status->status->groups[0], d->context->site);
+	is_full = is_store_full(status->status);
 	ts_response_free(status);
+	if (is_full) /* the copy would be refused, after a vain wait for the fresh snapshot */
+		return FAIL_HINT(error, "full", "Free some space, or run 'twinshore store grow'.",
+				 "cannot create the copy: the store of %s is full",
+				 d->context->site);
 	d->requested = d->plan->snapshot[0] == '\0' && lag_ms >= 0;
 	d->arrived = d->requested && relay_and_wait(d, true, error) == 0;
 	if (d->arrived) {
