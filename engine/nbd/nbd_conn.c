@@ -113,7 +113,8 @@ void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls)
 	c->stage_at = c->stage_end = 0;
 	c->current = NULL;
 	c->fill = NULL;
-	c->fill_bytes = c->drain_bytes = c->stalled_count = 0;
+	c->fill_bytes = c->drain_bytes = 0;
+	c->stalled = false;
 	c->intake_tick = c->resume_tick = 0;
 	c->statuses = c->listed = 0;
 	c->terms = (struct nbd_terms){0};

@@ -94,7 +94,7 @@ struct nbd_conn {
 	uint64_t payload_tick;	     /* a part of a payload, of 1 MiB at most, began */
 	uint64_t intake_tick;	     /* it last was not paused */
 	uint64_t resume_tick;	     /* after a stall */
-	uint32_t stalled_count;	     /* writes that wait for space and have stalled it */
+	bool stalled;		     /* by writes that wait for space */
 	bool recv_busy;
 	bool peer_gone;	    /* end of stream */
 	bool net_failed;    /* a receive or send failed */

@@ -113,16 +113,16 @@ static void note_stall(struct nbd_conn *c)
 {
 	if (!c->client.follows && c->in_flight == c->client.waiting_count && !c->buf_waiting &&
 	    !c->send_busy && list_empty(&c->ready) && c->world->ticks >= c->intake_tick + FULL_TICK)
-		c->stalled_count = c->in_flight;
+		c->stalled = c->in_flight > 0;
 }
 
 static bool awaits_reset(struct nbd_conn *c)
 {
-	if (c->in_flight < c->stalled_count) {
-		c->stalled_count = 0;
+	if (c->stalled && (c->in_flight == 0 || !list_empty(&c->ready))) {
+		c->stalled = false;
 		c->resume_tick = c->world->ticks + FULL_TICK;
 	}
-	return c->stalled_count != 0 || c->world->ticks < c->resume_tick;
+	return c->stalled || c->world->ticks < c->resume_tick;
 }
 
 void nbd_intake_run(struct nbd_conn *c)

@@ -31,7 +31,7 @@
 #define LIMITED_BUF_BYTES (256u << 10) /* see must_limit_writes */
 
 static void piece_step(struct op *op);
-static struct buf *conn_buf_take(struct nbd_conn *c, uint32_t bytes);
+static struct buf *conn_buf_take(struct nbd_conn *c, uint32_t bytes, bool beyond_share);
 static void give_pieces(struct nbd_conn *c, struct nbd_req *r);
 
 void nbd_req_pool_init(struct nbd_conn *c)
@@ -120,21 +120,32 @@ static void give_pieces(struct nbd_conn *c, struct nbd_req *r)
 		nbd_piece_give(c, container_of(list_first(&r->pieces), struct nbd_piece, link));
 }
 
+/*
+ * A plain client's connection may stall only behind a complete request, whose reply reveals whether the
+ * client has died meanwhile (nbd_intake.c).  So the first write that waits for space is read to its end.
+ */
+static bool must_read_on(const struct nbd_conn *c, const struct nbd_req *r)
+{
+	return r->request.type == NBD_CMD_WRITE && !c->client.follows &&
+	       c->client.waiting_count > 0 && c->in_flight == r->in_flight;
+}
+
 struct nbd_piece *nbd_piece_take(struct nbd_conn *c, struct nbd_req *r, uint64_t bytes,
 				 uint32_t buf_bytes)
 {
+	bool beyond_share = must_read_on(c, r);
 	struct buf *buf = NULL;
 	struct nbd_piece *p;
 
 	assert(r->state == NBD_REQ_ACTIVE && !r->parsed);
 	if (list_empty(&c->free_pieces) && c->piece_count == c->world->pieces_max)
 		return NULL; /* one of ours comes back and wakes us */
-	if (r->request.type == NBD_CMD_WRITE && c->buf_bytes >= LIMITED_BUF_BYTES &&
+	if (r->request.type == NBD_CMD_WRITE && c->buf_bytes >= LIMITED_BUF_BYTES && !beyond_share &&
 	    c->world->bdev.ops->must_limit_writes != NULL &&
 	    c->world->bdev.ops->must_limit_writes(c->client.volume))
 		return NULL; /* the same */
 	if (buf_bytes > 0) {
-		buf = conn_buf_take(c, buf_bytes);
+		buf = conn_buf_take(c, buf_bytes, beyond_share);
 		if (buf == NULL)
 			return NULL;
 		c->buf_bytes += buf->bytes; /* Q4 */
@@ -154,7 +165,7 @@ struct nbd_piece *nbd_piece_take(struct nbd_conn *c, struct nbd_req *r, uint64_t
 	return p;
 }
 
-static struct buf *conn_buf_take(struct nbd_conn *c, uint32_t bytes)
+static struct buf *conn_buf_take(struct nbd_conn *c, uint32_t bytes, bool beyond_share)
 {
 	struct buf_pool *pool = c->world->env->bufs;
 	const struct bdev_ops *ops = c->world->bdev.ops;
@@ -162,7 +173,7 @@ static struct buf *conn_buf_take(struct nbd_conn *c, uint32_t bytes)
 	uint64_t share = spare < c->world->buf_bytes_max ? spare : c->world->buf_bytes_max;
 	struct buf *b = NULL;
 
-	if (c->buf_bytes > 0 && c->buf_bytes + bytes > share)
+	if (c->buf_bytes > 0 && c->buf_bytes + bytes > share && !beyond_share)
 		return NULL; /* Q6: one of ours comes back and wakes us */
 	if (ops->buffer_bytes == NULL || ops->buffer_bytes(c->client.volume) <= spare)
 		b = buf_take_reserve(pool, bytes, c->world->buf_reserve);

@@ -128,6 +128,23 @@ def test_killed_clients_that_have_filled_their_share_of_memory_release_their_vol
     wait_for("the volume can be deleted", 30, lambda: c.run("east", "volume", "delete", "pg/db")[0] == 0)
 
 
+def test_the_rest_of_a_large_waiting_write_cannot_follow_a_later_one(cluster):
+    """Unread, it would outlive its client: no reply could provoke the reset that reveals a dead one."""
+    c = cluster(sites=("east",), stores=1)
+    c.create_local("64MiB")
+    c.ctl("east", "group", "set", "pg", "--quota", "4KiB")
+    first, second = connect(c), connect(c)
+    end = 32 * MIB + MIB // 2  # 33 buffers exceed a connection's share
+    early = first.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"a" * 32 * MIB)), end - 32 * MIB)
+    wait_for("all of it waits", 30, lambda: not is_answered(first, early) and "at least 32 MiB" in waiting(c))
+    late = second.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"b" * 8192)), end - 8192)
+    assert not is_answered(second, late)
+    c.ctl("east", "group", "set", "pg", "--quota", "off")
+    wait_for("both complete", 60, lambda: is_answered(second, late))
+    wait_for("both complete", 60, lambda: is_answered(first, early))
+    assert first.pread(12288, end - 12288) == b"a" * 4096 + b"b" * 8192
+
+
 def test_enospc_is_stored_and_a_repeated_creation_succeeds(cluster):
     c = cluster(stores=1)
     c.create("64MiB")
