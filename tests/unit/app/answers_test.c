@@ -27,7 +27,7 @@ static struct survival_facts paired_cluster(void)
 {
 	adm__peer__init(&peer);
 	peer.site = (char *)"west";
-	peer.mode = (char *)"sync";
+	peer.mode_code = ADM__MODE__CODE__SYNC;
 	peer.durable_known = true;
 	adm__protect_task__init(&task);
 	task.kind = (char *)"backup";
@@ -82,7 +82,7 @@ START_TEST(only_a_filled_replica_outside_the_cluster_survives)
 	peer.site = (char *)"a new node";
 	assert_survival(f, "none/unprotected");
 	peer.site = (char *)"south";
-	peer.mode = (char *)"async";
+	peer.mode_code = ADM__MODE__CODE__ASYNC;
 	assert_survival(f, "replica/");
 	peer.durable_known = false;
 	assert_survival(f, "none/unprotected");

@@ -296,7 +296,7 @@ END_TEST
 
 START_TEST(automatic_failover_needs_every_condition)
 {
-	Adm__Peer *east = &(Adm__Peer){.site = format("east"), .mode = format("sync")};
+	Adm__Peer *east = &(Adm__Peer){.site = format("east")};
 	Adm__Volume *volume = &(Adm__Volume){.name = format("v")};
 	Adm__Group g = {.primary = format("west"),
 			.n_peers = 1,
@@ -309,7 +309,7 @@ START_TEST(automatic_failover_needs_every_condition)
 		g.n_in_sync = faults & 1;
 		g.taken = (faults & 2) != 0;
 		volume->clients = faults & 4;
-		east->mode = format(faults & 8 ? "async" : "sync");
+		east->mode_code = faults & 8 ? ADM__MODE__CODE__ASYNC : ADM__MODE__CODE__SYNC;
 		ck_assert(heartbeat_permits_failover(faults & 16 ? "west/1" : "east/1", &g,
 						     faults & 32 ? "south" : "west") ==
 			  (faults == 0));
