@@ -54,7 +54,7 @@ executable('tls_fuzz', 'tls_fuzz.c', '../unit/tls/bench.c', tls_sources, link_wi
 executable('local_fuzz', 'local_fuzz.c', '../unit/tls/bench.c', '../../tools/lib/attach/talk.c', tls_sources, link_with: fuzz_base,
            include_directories: root_inc, dependencies: [endpoints_dep, dep_ssl], c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_rooms.c', '../unit/admin/fake_archive.c', admin_sources, admin_proto_sources, ops_sources, option_sources, testlib_sources,
+executable('admin_fuzz', 'admin_fuzz.c', '../unit/admin/fake_conductor.c', '../unit/admin/fake_rooms.c', '../unit/admin/fake_archive.c', admin_sources, admin_proto_sources, ops_sources, option_sources, testlib_sources,
            link_with: fuzz_base, include_directories: root_inc, dependencies: [admin_with_fakes_dep],
            c_args: fuzz_args + admin_c_args, link_args: fuzz_args, build_by_default: true)
 executable('grpc_fuzz', 'grpc_fuzz.c', csi_framing_sources, link_with: fuzz_base, dependencies: csi_transport_dep,

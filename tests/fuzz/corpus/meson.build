@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Each corpus is replayed by its fuzz target, linked to the ordinary libraries (../replay.c).
 replays = {
-  'admin_fuzz': [files('../../unit/admin/fake_rooms.c', '../../unit/admin/fake_archive.c'), [admin_with_fakes_dep, testlib_dep]],
+  'admin_fuzz': [files('../../unit/admin/fake_conductor.c', '../../unit/admin/fake_rooms.c', '../../unit/admin/fake_archive.c'), [admin_with_fakes_dep, testlib_dep]],
   'app_fuzz': [[], [app_dep]],
   'archive_fuzz': [[], [proto_dep]],
   'etcd_fuzz': [[], [etcd_dep]],

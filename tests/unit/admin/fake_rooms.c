@@ -20,7 +20,8 @@ void fake_rooms_init(struct fake_rooms *f)
 {
 	struct authority_status *q = &f->authority.status;
 
-	memset(f, 0, sizeof(*f));
+	memset((char *)f + FAKE_REAL_CONDUCTOR_BYTES, 0, sizeof(*f) - FAKE_REAL_CONDUCTOR_BYTES);
+	fake_conductor_init(&f->conductor, &f->authority);
 	f->conductor.replica = &f->replica;
 	f->conductor.room_word = "ok";
 	f->authority.weak_zone = "";
@@ -367,6 +368,11 @@ void store_growth(const struct store *s, struct store_growth *ret)
 void store_status(const struct store *s, struct store_status *ret)
 {
 	*ret = s->status;
+}
+
+const char *replica_label(const struct replica *r, const struct uuid *owner, const char *key)
+{
+	return NULL;
 }
 
 bool store_is_failed(const struct store *s)

@@ -12,10 +12,13 @@
 #include "engine/quorum/member/member.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/store.h"
+#include "tests/unit/admin/fake_conductor.h"
 
 #define FAKE_GROUPS_MAX 24u
 
 struct conductor {
+	/* The real structure, which commands read directly; fake_conductor.c fills it in. */
+	_Alignas(64) uint8_t real[FAKE_REAL_CONDUCTOR_BYTES];
 	struct group_status groups[FAKE_GROUPS_MAX];
 	uint32_t group_count;
 	struct volume_status volumes[VOLUMES_MAX]; /* of every group */
@@ -57,8 +60,8 @@ struct member {
 };
 
 struct fake_rooms {
-	struct replica replica;
 	struct conductor conductor;
+	struct replica replica;
 	struct store store;
 	struct authority authority;
 	struct member member;

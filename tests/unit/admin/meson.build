@@ -4,9 +4,9 @@ admin_test_sources = {
   'moment': [],
   'progress': [],
   'timestamp': [],
-  'outlook': ['fake_rooms.c'],
-  'show': ['fake_rooms.c'],
-  'server': ['fake_archive.c', 'fake_rooms.c', '../nbd/raw_client.c'],
+  'outlook': ['fake_conductor.c', 'fake_rooms.c'],
+  'show': ['fake_conductor.c', 'fake_rooms.c'],
+  'server': ['fake_archive.c', 'fake_conductor.c', 'fake_rooms.c', '../nbd/raw_client.c'],
 }
 foreach name, more : admin_test_sources
   test('admin-' + name,
@@ -17,5 +17,5 @@ foreach name, more : admin_test_sources
 endforeach
 
 # For tests/process/monitoring/test_problem_alerts.py.
-executable('cause_scrapes', ['cause_scrapes.c', 'fake_rooms.c'], c_args: admin_c_args, include_directories: root_inc,
+executable('cause_scrapes', ['cause_scrapes.c', 'fake_conductor.c', 'fake_rooms.c'], c_args: admin_c_args, include_directories: root_inc,
            dependencies: [admin_with_fakes_dep, testlib_dep, dep_check])
