@@ -292,7 +292,6 @@ static int next_difference(struct snapshot_walk *l, struct walk_part *ret)
 	l->delta.from = l->from;
 	l->delta.to = l->to;
 	l->delta.volume = l->volumes[l->at].uuid;
-	l->delta.by_checksum = l->only[0] == '\0'; /* backups need the exact answer */
 	l->delta.by_content = true;
 	l->delta.block = l->offset / BLOCK_BYTES;
 	request_delta(l);
