@@ -18,6 +18,7 @@ proto_sources = files(
   'record_place.c',
   'record_snap.c',
   'repl.c',
+  'restore_state.c',
   'segment.c',
   'store.c',
   'store_leaf.c',

@@ -45,6 +45,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
+#include "proto/restore_state.h"
 
 _Static_assert(FRAME_EPOCHS_MAX == EPOCHS_MAX, "the table of epochs fits its frame");
 
@@ -462,7 +463,8 @@ void source_fill_full(struct repl_source *s, const struct replica_status *st)
 	for (uint32_t i = 0; i < count && own[i].first.v < s->base_lsn.v; i++)
 		m->epochs[m->epoch_count++] = own[i];
 	if (v == NULL || (s->purpose != REPL_EARLIER &&
-			  label_set_merge(&s->labels, labels) < 0)) {
+			  (label_set_merge(&s->labels, labels) < 0 ||
+			   restore_labels_rewind(&s->labels, &s->member.group, s->base_lsn) < 0))) {
 		free(v);
 		source_fail(s, -ERR_NOMEM, "starting a full copy");
 		return;

@@ -20,6 +20,7 @@
 #include "proto/admin/frame.h"
 #include "proto/deleted.h"
 #include "proto/holders.h"
+#include "proto/restore_state.h"
 
 #define BEFORE_ALL_NAMES " "
 #define PAGE_OBJECTS_MAX 512u
@@ -244,8 +245,15 @@ static void add_snapshot(struct listing *l, const struct snapshot_status *info)
 	l->failed |= count < 0;
 	m->members =
 		count >= 0 ? arena_take(&l->arena, (size_t)count * sizeof(Adm__Volume *)) : NULL;
-	for (int i = 0; i < count && m->members != NULL; i++)
-		m->members[m->n_members++] = volume_message(l, l->volumes[i].name, &l->volumes[i]);
+	for (int i = 0; i < count && m->members != NULL; i++) {
+		Adm__Volume *member = volume_message(l, l->volumes[i].name, &l->volumes[i]);
+
+		if (member != NULL)
+			member->incomplete = restore_incomplete_label(
+						     catalog_labels(&l->catalog), &l->catalog.uuid,
+						     &l->volumes[i].uuid, info->lsn) != NULL;
+		m->members[m->n_members++] = member;
+	}
 }
 
 static void add_deleted_volume(struct listing *l, const struct snapshot_status *info,

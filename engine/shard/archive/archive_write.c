@@ -34,6 +34,7 @@
 #include "engine/store/snapshot.h"
 #include "engine/store/unreadable.h"
 #include "proto/archive.h"
+#include "proto/restore_state.h"
 
 #define WINDOW 256u
 #define BUSY_WINDOW 24u /* of a backup while clients are active; malloc would map a larger part */
@@ -217,7 +218,8 @@ static int begin_fill(struct archive_write *w, const struct replica *r, char *te
 			text, -ERR_INVALID,
 			"cannot export %s@%s: an archive needs snapshots of the whole group",
 			w->spec.group, w->spec.name);
-	if (label_set_merge(&w->labels, replica_labels(r)) < 0)
+	if (label_set_merge(&w->labels, replica_labels(r)) < 0 ||
+	    restore_labels_rewind(&w->labels, &b->group, to.lsn) < 0)
 		return begin_refuse(text, -ERR_NOMEM, "cannot process the archive: out of memory");
 	return 0;
 }

@@ -16,6 +16,7 @@
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/request_snap.h"
 #include "engine/shard/ops/request_volume.h"
+#include "engine/shard/volume/incomplete.h"
 #include "engine/store/family.h"
 #include "engine/store/volume_create.h"
 
@@ -123,8 +124,8 @@ static int origin_open(struct conductor_request *r, struct group *source)
 }
 
 /* A replica without the origin leaves the in-sync set and gets the volume by a resync. */
-static int check_sync_peer(struct conductor_request *r, const struct group *g,
-			   const struct group *source)
+static int check_origin(struct conductor_request *r, const struct group *g,
+			const struct group *source)
 {
 	char cause[REQUEST_TEXT_BYTES];
 	struct snapshot_info info;
@@ -132,6 +133,9 @@ static int check_sync_peer(struct conductor_request *r, const struct group *g,
 
 	snapshot_info_get(request_state(r)->held, &info);
 	rc = redundancy_check_base(g, source, &info, cause);
+	if (rc == 0 && r->kind != REQUEST_VOLUME_UNDELETE) /* that one inherits the labels */
+		rc = incomplete_check_snapshot(source, &info, &request_state(r)->origin.volume,
+					       cause, sizeof(cause));
 	return rc < 0 ? clone_fail(r, rc, cause) : 0;
 }
 
@@ -175,7 +179,7 @@ int provision_prepare(struct conductor_request *r, struct group *g)
 		return clone_fail(r, -ERR_INVALID, "the block size differs from the origin's");
 	s->origin = (struct volume_origin){source->uuid, s->snapshot, origin.uuid};
 	s->origin_used_bytes = origin.used_bytes;
-	return check_sync_peer(r, g, source);
+	return check_origin(r, g, source);
 }
 
 int provision_same_volume(struct conductor_request *r, const struct group *g,

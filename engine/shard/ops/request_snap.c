@@ -34,6 +34,7 @@
 #include "engine/port/random.h"
 #include "engine/store/snapshot.h"
 #include "proto/record_snap.h"
+#include "engine/shard/volume/incomplete.h"
 
 #define W_OPENED 1u
 #define SEE "twinshore snapshot list"
@@ -270,7 +271,9 @@ static int rollback_check_target(struct conductor_request *r, const struct group
 					    ? "snapshot %s@%s is still being created"
 					    : "the data of snapshot %s@%s is missing at this site",
 				    g->name, target->name);
-	rc = redundancy_check_base(g, g, target, cause);
+	rc = incomplete_check_snapshot(g, target, NULL, cause, sizeof(cause));
+	if (rc == 0)
+		rc = redundancy_check_base(g, g, target, cause);
 	return rc < 0 ? request_fail(r, rc, "cannot roll back to %s@%s: %s", g->name, target->name,
 				     cause)
 		      : 0;
@@ -450,6 +453,7 @@ static int clone_open(struct conductor_request *r, struct group *g)
 {
 	struct request_state *s = request_state(r);
 	struct replica *replica = replica_find(r->c->store, &g->uuid);
+	char cause[REQUEST_TEXT_BYTES];
 	struct snapshot_info info;
 	int rc;
 
@@ -465,6 +469,9 @@ static int clone_open(struct conductor_request *r, struct group *g)
 	rc = clone_exists(r, g);
 	if (rc != 0)
 		return rc;
+	rc = incomplete_check_snapshot(g, &info, NULL, cause, sizeof(cause));
+	if (rc < 0)
+		return request_fail(r, rc, "cannot clone %s@%s: %s", g->name, info.name, cause);
 	completion_arm(&s->opened, &r->op, W_OPENED);
 	replica_snapshot_open(replica, &info.uuid, &s->held, &s->opened);
 	return -ERR_AGAIN; /* wait: open */

@@ -27,6 +27,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/volume/activity.h"
 #include "engine/shard/volume/export.h"
+#include "engine/shard/volume/incomplete.h"
 #include "engine/shard/volume/io.h"
 #include "engine/shard/volume/silence.h"
 #include "engine/shard/volume/standby_lock.h"
@@ -210,9 +211,9 @@ int volume_find(struct conductor *c, const char *name, uint32_t name_bytes,
 		snprintf(message, message_bytes, BDEV_FENCED "the volume does not exist");
 		return -ERR_PERMISSION;
 	}
-	return rc < 0 ? rc
-		      : fence_admit(*ret_volume, name + own, name_bytes - own, message,
-				    message_bytes);
+	if (rc == 0)
+		rc = fence_admit(*ret_volume, name + own, name_bytes - own, message, message_bytes);
+	return rc < 0 ? rc : incomplete_admit(*ret_volume, message, message_bytes);
 }
 
 void volume_info(const struct volume *v, struct volume_info *ret)

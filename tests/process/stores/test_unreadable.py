@@ -175,7 +175,10 @@ def test_backups_continue_and_the_last_whole_one_stays(cluster, remedy):
     def back_up(name):
         if name not in c.snapshots("east"):
             c.snapshot("east", name)
-        return c.ctl("east", "backup", "create", f"pg@{name}")["backup"]
+        status, result = c.run("east", "backup", "create", f"pg@{name}")
+        is_whole = not result["backup"]["unreadable_bytes"]
+        assert (status, result["result"]) == ((0, "done") if is_whole else (1, "incomplete"))
+        return result["backup"]
 
     def prune():
         c.ctl("east", "backup", "prune", "pg", "--keep", "1")
@@ -194,6 +197,8 @@ def test_backups_continue_and_the_last_whole_one_stays(cluster, remedy):
     assert prune() == ["whole", "second"]
     c.refuses("east", "unreadable", "backup", "verify", "pg@second")
     c.refuses("east", "unreadable", "backup", "restore", "pg/db@second", "--as", "pg/single")
+    c.ctl("east", "holder", "release", "pg/single")
+    c.ctl("east", "volume", "delete", "pg/single", "--purge")
     c.ctl("east", "backup", "restore", "pg@second", "--as", "copy")
     assert_lacks_one_block(c, "east", "copy/db")
     if remedy == "overwrite":

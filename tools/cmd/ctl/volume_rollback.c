@@ -42,21 +42,23 @@ static int check(struct rollback *r, bool force)
 {
 	const struct object_name *n = &r->name;
 	const Adm__Object *snapshot;
-	bool is_member = false;
+	const Adm__Volume *member = NULL;
 	int rc = find(r, ADM__OBJECT_KIND__SNAPSHOT, r->name.snapshot, &snapshot);
 
 	if (rc != 0 || (rc = find(r, ADM__OBJECT_KIND__VOLUME, r->name.volume, &r->old)) != 0)
 		return rc;
 	for (size_t i = 0; snapshot != NULL && i < snapshot->n_members; i++)
-		is_member |= strcmp(snapshot->members[i]->name, n->volume) == 0;
-	if (!is_member || !snapshot->ready || snapshot->deferred)
-		return ctl_fail(r->ctl, CTL_NOT_FOUND, "not_found",
-				"Run 'twinshore snapshot list GROUP' to list snapshots.",
-				"cannot roll back %s/%s: snapshot %s %s", n->group, n->volume,
-				n->snapshot,
-				snapshot == NULL ? "does not exist"
-				: !is_member	 ? "does not have that volume"
-						 : "is not ready, or is being deleted");
+		if (strcmp(snapshot->members[i]->name, n->volume) == 0)
+			member = snapshot->members[i];
+	if (member == NULL || member->incomplete || !snapshot->ready || snapshot->deferred)
+		return ctl_fail(
+			r->ctl, CTL_NOT_FOUND, "not_found",
+			"Run 'twinshore snapshot list GROUP' to list snapshots.",
+			"cannot roll back %s/%s: snapshot %s %s", n->group, n->volume, n->snapshot,
+			snapshot == NULL     ? "does not exist"
+			: member == NULL     ? "does not have that volume"
+			: member->incomplete ? "was taken before the volume's restore finished"
+					     : "is not ready, or is being deleted");
 	if (force || r->old == NULL)
 		return 0;
 	if (r->old->holder != NULL && strcmp(r->old->holder->node, HOLDER) != 0)

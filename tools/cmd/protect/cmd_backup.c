@@ -47,10 +47,10 @@ int print_transfer(struct invocation *v, const struct backup_result *r, const ch
 			"the later backup %s@%s is of a discarded history or another group; see 'twinshore backup list'",
 			r->point.group, r->rival);
 	FORMAT(key, "%s_bytes", direction);
-	json_object_update_new(document,
-			       json_pack("{ss sI sI}", "result", "done", key,
-					 (json_int_t)r->transferred_bytes, "recovered_objects",
-					 (json_int_t)r->recovered_objects));
+	json_object_update_missing_new(document, json_pack("{ss sI sI}", "result", "done", key,
+							   (json_int_t)r->transferred_bytes,
+							   "recovered_objects",
+							   (json_int_t)r->recovered_objects));
 	if (!command_print_json(v, document))
 		printf("%s, %s %s\n", summary, SIZE_SHORT(r->transferred_bytes), direction);
 	return 0;
@@ -196,6 +196,7 @@ int run_backup_create(struct invocation *v)
 	struct site_snapshots list = {0};
 	char summary[PATH_BYTES];
 	struct backup_result r;
+	bool is_incomplete;
 	int rc;
 
 	yield_to_foreground();
@@ -221,9 +222,13 @@ int run_backup_create(struct invocation *v)
 	       : r.point.layers > 1 ? "incremental backup"
 				    : "full backup",
 	       o.target.name);
+	is_incomplete = r.point.unreadable_bytes != 0 || r.has_unfinished_volume;
+	v->exit_code = is_incomplete ? CTL_FAILED : 0;
 	return print_transfer(v, &r, "uploaded", summary,
-			      json_pack("{so sb sI}", "backup", point_document(&r.point), "existed",
-					r.existed, "resumed_bytes", (json_int_t)r.resumed_bytes));
+			      json_pack("{ss so sb sI}", "result",
+					is_incomplete ? "incomplete" : "done", "backup",
+					point_document(&r.point), "existed", r.existed,
+					"resumed_bytes", (json_int_t)r.resumed_bytes));
 }
 
 static void add_document(void *arg, const struct backup_point *p)

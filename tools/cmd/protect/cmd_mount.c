@@ -50,7 +50,6 @@ static int open_backup(struct invocation *v, struct mounting *m, struct opened *
 	m->backup_volume = backup_reader_volume(m->reader, m->volume, &v->error);
 	if (m->backup_volume == NULL)
 		return -1;
-	repository_note_unfinished(m->backup_volume);
 	FORMAT(ret->name, "%s/%s@%s", v->group, m->backup_volume->name,
 	       backup_reader_contents(m->reader)->point.name);
 	ret->bytes = m->backup_volume->bytes;

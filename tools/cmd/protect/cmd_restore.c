@@ -159,7 +159,6 @@ static int restore_one(struct invocation *v, struct target_options *o, const cha
 	if (reader == NULL)
 		return restore_failed(v, o);
 	volume = backup_reader_volume(reader, volume_name, &v->error);
-	repository_note_unfinished(volume);
 	if (volume != NULL && image != NULL)
 		rc = restore_to_image(reader, volume, destination, &v->error);
 	else if (volume != NULL &&

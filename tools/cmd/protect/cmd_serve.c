@@ -298,11 +298,15 @@ int run_backup_serve(struct invocation *v)
 		return -1;
 	contents = backup_reader_contents(s.reader);
 	s.point = &contents->point;
-	for (uint32_t i = 0; i < contents->volume_count; i++)
-		if (volume[0] == '\0' || strcmp(volume, contents->volumes[i].name) == 0)
+	for (uint32_t i = 0; i < contents->volume_count; i++) {
+		if (volume[0] != '\0' && strcmp(volume, contents->volumes[i].name) != 0)
+			continue;
+		if (!contents->volumes[i].unfinished)
 			s.exports[s.export_count++] = (struct export){&s, &contents->volumes[i]};
-	for (uint32_t i = 0; i < s.export_count; i++)
-		repository_note_unfinished(s.exports[i].volume);
+		else if (volume[0] == '\0')
+			ctl_note("%s is not served, because its own restore had not finished",
+				 contents->volumes[i].name);
+	}
 	if (s.export_count > 0 || backup_reader_volume(s.reader, volume, &v->error) != NULL)
 		rc = serve(v, &s, address, allow);
 	backup_reader_close(s.reader);

@@ -155,11 +155,3 @@ struct backup_reader *repository_open_reader(struct invocation *v, struct target
 			 o->target.location);
 	return reader;
 }
-
-void repository_note_unfinished(const struct backup_volume *volume)
-{
-	if (volume != NULL && volume->unfinished)
-		ctl_note("the restore of %s had not finished when this backup was taken, so the "
-			 "volume is incomplete",
-			 volume->name);
-}

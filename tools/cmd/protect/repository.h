@@ -35,8 +35,6 @@ bool repository_open(struct invocation *v, struct target_options *o); /* selects
 /* Open the backup v->group@v->snapshot.  NULL on failure. */
 struct backup_reader *repository_open_reader(struct invocation *v, struct target_options *o,
 					     bool random_access);
-/* Warn if the volume was still being restored when it was backed up. */
-void repository_note_unfinished(const struct backup_volume *volume);
 /* Make a path absolute; the text may be NULL. */
 bool command_path(struct invocation *v, const char *text, char ret[PATH_BYTES]);
 /* Split the first argument, GROUP[/VOLUME][@SNAPSHOT], into `group`, `ret` and `snapshot`. */

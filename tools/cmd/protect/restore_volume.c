@@ -4,7 +4,8 @@
  *
  * We create the volume and write to it over NBD, so the data is replicated like any other.  While it
  * is incomplete, we are its holder, which keeps all clients out, and two labels record its source and
- * the last checkpoint.  All three follow the group through a restart or a failover.
+ * the last checkpoint.  All three follow the group through a restart or a failover.  At the end, one
+ * record replaces both labels by the LSN from which the volume is whole (proto/restore_state.c).
  *
  * The daemon admits all of the data when the volume is created, and the rest of it when a restore resumes.
  */
@@ -13,12 +14,13 @@
 
 #include "engine/base/size.h"
 #include "proto/holders.h"
+#include "proto/restore_state.h"
 #include "tools/cmd/protect/restore.h"
 #include "tools/cmd/protect/sites.h"
 #include "tools/lib/backup/nbd_link.h"
 
 #define SOURCE_LABEL BACKUP_RESTORE_SOURCE_LABEL
-#define PROGRESS_LABEL "twinshore.restore.progress"
+#define PROGRESS_LABEL LABEL_RESTORE_PROGRESS
 #define HOLDER HOLDER_OF_RESTORE
 #define DELETE_TRIES 50u
 #define DELETE_PAUSE_US 100000u
@@ -30,6 +32,7 @@ struct destination {
 	char restores[RESTORE_SOURCE_TEXT_BYTES];
 	bool exists,
 		has_new_group; /* the volume, before this run; a group that this run has created */
+	bool is_written;       /* an earlier run had only the holder left to release */
 	struct nbd_link link;
 };
 
@@ -53,6 +56,9 @@ static int inspect(void *arg, const Adm__Response *response, struct ts_error *er
 	o = response->objects->objects[0];
 	held = o->holder != NULL && strcmp(o->holder->node, HOLDER) == 0;
 	d->exists = true;
+	d->is_written = held && strstr(label_of(o, LABEL_RESTORE_FINISHED), d->source) != NULL;
+	if (d->is_written)
+		return 0;
 	if (held && label_of(o, SOURCE_LABEL)[0] != '\0' &&
 	    strcmp(label_of(o, SOURCE_LABEL), d->source) != 0)
 		return FAIL_HINT(
@@ -128,15 +134,31 @@ static int change_holder(struct destination *d, bool release, struct ts_error *e
 			   ADM__RESPONSE__BODY_OBJECTS, take_token, d, error);
 }
 
-/* Without a progress, remove both labels. */
-static int change_labels(const struct destination *d, const char *progress, struct ts_error *error)
+/* With `is_last`, also remove the two labels of a running restore. */
+static int set_label(const struct destination *d, Adm__Label *label, bool is_last,
+		     struct ts_error *error)
 {
 	char *keys[] = {(char *)PROGRESS_LABEL, (char *)SOURCE_LABEL};
-	Adm__Label *labels = LABEL_OF(PROGRESS_LABEL, progress);
 
 	return ADMIN_CALL(d->client, error, LABEL_CHANGE, label_change, .group = d->group,
-			  .volume = d->name, .set = &labels, .n_set = progress != NULL,
-			  .remove = keys, .n_remove = progress != NULL ? 0 : 2);
+			  .volume = d->name, .set = &label, .n_set = 1, .remove = keys,
+			  .n_remove = is_last ? 2 : 0);
+}
+
+/* All writes have been acknowledged. */
+static int finish(struct destination *d, struct ts_error *error)
+{
+	Adm__Response *response = site_status(d->client, d->group, error);
+	char text[PATH_BYTES];
+
+	if (response == NULL)
+		return -1;
+	FORMAT(text, "%s %llu %s", response->status->groups[0]->uuid,
+	       (unsigned long long)response->status->groups[0]->commit_lsn, d->source);
+	ts_response_free(response);
+	return set_label(d, LABEL_OF(LABEL_RESTORE_FINISHED, text), true, error) < 0
+		       ? -1
+		       : change_holder(d, true, error);
 }
 
 static int volume_write(void *arg, uint64_t offset, const void *data, size_t bytes,
@@ -155,7 +177,9 @@ static int volume_checkpoint(void *arg, const char *progress, struct ts_error *e
 	struct destination *d = arg;
 
 	ts_disconnect(d->client); /* the daemon may have closed the idle connection */
-	return nbd_link_flush(&d->link, error) < 0 ? -1 : change_labels(d, progress, error);
+	return nbd_link_flush(&d->link, error) < 0
+		       ? -1
+		       : set_label(d, LABEL_OF(PROGRESS_LABEL, progress), false, error);
 }
 
 static void delete_new_group(const struct destination *d)
@@ -214,6 +238,8 @@ static int prepare(struct destination *d, const struct context *site,
 	if (context_list(site, list, inspect, d, error) < 0 &&
 	    (!ts_error_is(error, "not_found") || create_group(d, site, error) < 0))
 		return -1;
+	if (d->is_written)
+		return 0;
 	if (create_volume(d, volume, error) == 0)
 		return change_holder(d, false, error);
 	delete_new_group(d);
@@ -248,6 +274,8 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 	describe_source(&d, &backup_reader_contents(reader)->point, volume);
 	if (prepare(&d, site, volume, error) < 0)
 		return -1;
+	if (d.is_written)
+		return change_holder(&d, true, error);
 	FORMAT(export, "%s/%s+%s", group, name, d.token);
 	rc = sites_open_export(site, export, NULL, &d.link, error);
 	if (rc < 0 && undo(&d, site, error))
@@ -258,8 +286,8 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 		rc = nbd_link_flush(&d.link, error);
 	nbd_link_close(&d.link);
 	ts_disconnect(d.client);
-	if (rc == 0 && change_holder(&d, true, error) == 0)
-		return change_labels(&d, NULL, error);
+	if (rc == 0 && finish(&d, error) == 0)
+		return 0;
 	if (ts_error_is(error, "full") && delete_volume(&d))
 		return FAIL_HINT(
 			error, "full",

@@ -164,8 +164,18 @@ const struct backup_volume *backup_reader_volume(const struct backup_reader *r, 
 
 	for (uint32_t i = 0; i < c->volume_count; i++) {
 		size_t used = strlen(names);
+		bool is_meant = name[0] == '\0' ? c->volume_count == 1
+						: strcmp(c->volumes[i].name, name) == 0;
 
-		if (name[0] == '\0' ? c->volume_count == 1 : strcmp(c->volumes[i].name, name) == 0)
+		if (is_meant && c->volumes[i].unfinished) {
+			error_set(
+				error, "incomplete",
+				"Choose a later backup, or restore the whole group to get the partial data.",
+				"cannot read %s in backup %s@%s: its own restore had not finished",
+				c->volumes[i].name, r->group, c->point.name);
+			return NULL;
+		}
+		if (is_meant)
 			return &c->volumes[i];
 		format_into(names + used, sizeof(names) - used, "%s%s", i > 0 ? ", " : "",
 			    c->volumes[i].name);

@@ -38,7 +38,7 @@ struct backup_reader *backup_reader_open(struct backup_repo *repo, const char *g
 					 struct ts_error *error);
 void backup_reader_close(struct backup_reader *r); /* accepts NULL */
 const struct backup_contents *backup_reader_contents(const struct backup_reader *r);
-/* The volume of this name, or for "" the only one.  NULL on failure. */
+/* The volume of this name, or for "" the only one.  NULL on failure, also if it is unfinished. */
 const struct backup_volume *backup_reader_volume(const struct backup_reader *r, const char *name,
 						 struct ts_error *error);
 /* The bytes of data and index that were downloaded, and the objects read from earlier versions. */

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The ranges that a restore has yet to write read as zeroes, so an unfinished volume is never served.
+ *
+ * LABEL_RESTORING marks it while the restore runs.  Labels are not part of a snapshot, so the restore
+ * ends by recording the LSN from which the volume is whole, and earlier snapshots stay marked by that.
+ * The record names its group, because the LSNs of an imported copy are different ones.
+ */
+#include "proto/restore_state.h"
+
+#include <string.h>
+
+/* The source of a restore that finished after `at`, or NULL. */
+static const char *finished_later(const char *value, const struct uuid *group, struct lsn at)
+{
+	char *source;
+
+	if (value == NULL || strncmp(value, UUID_TEXT(group), UUID_TEXT_BYTES - 1) != 0 ||
+	    strtoull(value + UUID_TEXT_BYTES - 1, &source, 10) <= at.v)
+		return NULL;
+	return source + strspn(source, " ");
+}
+
+const char *restore_incomplete_label(const struct label_set *set, const struct uuid *group,
+				     const struct uuid *volume, struct lsn at)
+{
+	if (label_set_get(set, volume, LABEL_RESTORING) != NULL)
+		return LABEL_RESTORING;
+	return finished_later(label_set_get(set, volume, LABEL_RESTORE_FINISHED), group, at) != NULL
+		       ? LABEL_RESTORE_FINISHED
+		       : NULL;
+}
+
+int restore_labels_rewind(struct label_set *set, const struct uuid *group, struct lsn at)
+{
+	for (uint32_t i = 0; i < set->count;) {
+		const struct label l = *set->items[i];
+		bool is_progress = strcmp(l.key, LABEL_RESTORE_PROGRESS) == 0;
+		const char *source = strcmp(l.key, LABEL_RESTORE_FINISHED) == 0
+					     ? finished_later(l.value, group, at)
+					     : NULL;
+		int rc = source == NULL
+				 ? 0
+				 : label_set_add(set, &(struct label){l.kind, l.owner,
+								      LABEL_RESTORING, source});
+
+		if (rc < 0)
+			return rc;
+		if (is_progress || source != NULL) /* it is ahead of the data */
+			label_set_remove(set, &l.owner,
+					 is_progress ? LABEL_RESTORE_PROGRESS
+						     : LABEL_RESTORE_FINISHED);
+		else
+			i++;
+	}
+	return 0;
+}
