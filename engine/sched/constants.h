@@ -119,8 +119,10 @@ static const struct sched_path_parameters {
 #define SCHED_JOB_BYTES_S (8ull << 20)
 /* A client's time in a socket's queue is invisible, so a job leaves the thread mostly free. */
 #define SCHED_JOB_THREAD_PART 4u
-/* The default of scrub.bandwidth: a terabyte in under five hours. */
+/* The cap of automatic checks without scrub.bandwidth: a terabyte in under five hours. */
 #define SCHED_SCRUB_BYTES_S (64ull << 20)
+/* A site counts as busy for this long after a request, which covers several ticks. */
+#define SCHED_SITE_BUSY_NS (750 * MS_NS)
 
 enum sched_job_class { SCHED_SCRUB, SCHED_COMPARISON, SCHED_BACKUP };
 

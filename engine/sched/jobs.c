@@ -9,6 +9,9 @@
  * or writes were more than a third slower than that, and otherwise grows by a quarter.  The jobs divide it
  * by weight.  None falls below its floor, and without clients only its cap applies.
  *
+ * Clients of the site's other stores, and a primary that waits for this secondary, can share the disk, but
+ * we do not see their latency.  While only they are active, a check without a cap gets the default one.
+ *
  * With a deadline, the floor rises to the rate that reads the rest in three quarters of the time,
  * which leaves a margin for the upload and the prune.  The size of an incremental backup is unknown
  * in advance: at first we extrapolate it, and after half of the time we assume the worst.
@@ -60,6 +63,23 @@ static bool clients_are_active(struct sched_job *j, struct mono_ns now)
 	s->requests = requests;
 	j->has_looked = true;
 	return now.v < s->active_until.v;
+}
+
+void sched_jobs_tick(struct sched_jobs *s, uint64_t disk_writes, struct mono_ns now)
+{
+	uint64_t operations =
+		disk_writes + s->counters->client_reads.count + s->counters->client_writes.count;
+
+	if (operations != s->operations)
+		s->site_used = now;
+	if (s->site != NULL)
+		s->site_used = s->site->share(s->site, s->site_used);
+	s->operations = operations;
+}
+
+bool sched_site_is_busy(const struct sched_jobs *s, struct mono_ns now)
+{
+	return s->site_used.v != 0 && now.v < s->site_used.v + SCHED_SITE_BUSY_NS;
 }
 
 /* What `total` has gained over `seen`, which then catches up. */
@@ -143,8 +163,12 @@ static uint64_t turn_ns(struct sched_job *j, uint64_t bytes, uint64_t took_ns, s
 bool sched_job_charge(struct sched_job *j, uint64_t bytes, uint64_t took_ns, struct mono_ns now)
 {
 	bool active = j->jobs != NULL && clients_are_active(j, now);
-	uint64_t ns = j->cap_bytes_s != 0 ? bytes * SEC_NS / j->cap_bytes_s : 0;
+	uint64_t cap_bytes_s = j->cap_bytes_s, ns;
 
+	if (cap_bytes_s == 0 && !active && j->jobs != NULL && j->class != SCHED_BACKUP &&
+	    (j->peer_is_busy || sched_site_is_busy(j->jobs, now)))
+		cap_bytes_s = SCHED_SCRUB_BYTES_S;
+	ns = cap_bytes_s != 0 ? bytes * SEC_NS / cap_bytes_s : 0;
 	if (active)
 		ns = max_u64(ns, turn_ns(j, bytes, took_ns, now));
 	j->due.v = max_u64(j->due.v, now.v) + sub_or_zero(ns, took_ns);

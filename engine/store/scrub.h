@@ -39,7 +39,7 @@ struct store_scrub {
 	struct scrub_position reached; /* out, as it goes */
 	struct scrub_result result_reached;
 };
-/* 0: started; -ERR_BUSY: one is under way; -ERR_NOMEM.  At most bytes_s are read per second. */
+/* 0: started; -ERR_BUSY: one is under way; -ERR_NOMEM.  At most bytes_s are read per second; 0: no cap. */
 MUST_CHECK int store_scrub_start(struct store *s, struct store_scrub *q, uint64_t bytes_s);
 void store_scrub_stop(struct store *s); /* done soon, -ERR_CLOSED; none: nothing */
 

@@ -9,6 +9,7 @@
 #include "engine/daemon/node/shard_threads.h"
 
 #include <semaphore.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -24,6 +25,7 @@
 #include "engine/os/uring/disk.h"
 #include "engine/os/uring/mailbox.h"
 #include "engine/os/uring/thread.h"
+#include "engine/sched/jobs.h"
 
 /* A call is tried twice, because the first timeout may come from a pause of the whole process. */
 #define CALL_TIMEOUT_S 1u
@@ -54,7 +56,26 @@ struct shard_threads {
 	struct shard_set *set;
 	struct seal *tls[USES];
 	struct worker workers[SHARDS_MAX];
+	struct site_activity activity;
+	_Atomic uint64_t used_ns;
 };
+
+static struct mono_ns share_activity(struct site_activity *a, struct mono_ns used)
+{
+	struct shard_threads *t = container_of(a, struct shard_threads, activity);
+	uint64_t seen_ns = atomic_load_explicit(&t->used_ns, memory_order_relaxed);
+
+	if (used.v <= seen_ns)
+		return (struct mono_ns){seen_ns};
+	/* A race can only lose a slightly later time. */
+	atomic_store_explicit(&t->used_ns, used.v, memory_order_relaxed);
+	return used;
+}
+
+struct site_activity *shard_threads_activity(struct shard_threads *t)
+{
+	return &t->activity;
+}
 
 static int worker_call(struct shard_host *h, void (*function)(void *arg), void *arg)
 {
@@ -308,6 +329,7 @@ int shard_threads_open(struct uring_loop *loop, const struct uring_options *opti
 	}
 	t->config = config;
 	t->options = *options;
+	t->activity.share = share_activity;
 	*ret = t;
 	return config->store_count == 0 ? lock_only_store(t->workers, loop, config) : 0;
 }

@@ -14,6 +14,7 @@ struct shard_threads;
 MUST_CHECK int shard_threads_open(struct uring_loop *loop, const struct uring_options *options,
 				  const struct config *config, struct shard_threads **ret);
 struct shard_set *shard_threads_set(struct shard_threads *t);
+struct site_activity *shard_threads_activity(struct shard_threads *t);
 /* Add new stores, reopen failed ones and forget those that are gone.  Errors have been logged.
  * *ret_kept is a store that is gone from the list but still in service, or NULL. */
 int shard_threads_apply(struct shard_threads *t, const struct config *config,

@@ -364,6 +364,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 	o->store.overcommit_bytes = c->overcommit.bytes;
 	o->store.overcommit_percent = c->overcommit.percent;
 	o->shards = shard_threads_set(d->shards);
+	o->activity = shard_threads_activity(d->shards);
 	o->sharded = c->store_count != 0;
 	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
 		o->nbd_listen[o->nbd_listen_count++] = nbd_address(c, i, d->nbd_addresses[i]);

@@ -115,6 +115,7 @@ static int open_conductor(struct shard *s)
 					  .groups_spare =
 						  l->opts.groups_max != 0 ? 0 : STORE_GROUPS_SPARE,
 					  .scrub_bytes_s = l->opts.scrub_bytes_s,
+					  .activity = l->opts.activity,
 					  .keep_crc32c = l->opts.keep_crc32c,
 					  .disk = &l->disk->activity,
 					  .keep_sick_primary = l->opts.keep_sick_primary,

@@ -46,6 +46,7 @@ struct site_opts {
 	uint32_t groups_max;		/* of each store; 0: STORE_GROUPS_MAX */
 	uint32_t probe_ms;		/* between checks of the disk; 0: none */
 	uint64_t scrub_bytes_s;		/* 0: default */
+	struct site_activity *activity; /* may be NULL */
 	bool keep_crc32c;		/* tests only: no group starts to use XXH3 */
 	bool keep_sick_primary;		/* auto_switchover is off */
 	struct mailbox *inbox, *outbox; /* to and from the quorum member; NULL: a site alone */

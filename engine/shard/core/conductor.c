@@ -62,6 +62,7 @@ int conductor_open(struct env *env, const struct conductor_opts *opts, struct co
 	list_init(&c->changes.groups);
 	list_init(&c->pings.groups);
 	sched_store_init(&c->sched, env->counters);
+	c->sched.jobs.site = opts->activity;
 	list_link_init(&c->site.watch.link);
 	c->site.watch.op = &c->op;
 	for (uint32_t i = 0; i < opts->site_count; i++) {
@@ -199,6 +200,8 @@ static void conductor_step(struct op *op)
 	repairs_tell(c);
 	older_progress(c);
 	branches_progress(c);
+	sched_jobs_tick(&c->sched.jobs, c->o.disk != NULL ? c->o.disk->writes.submitted : 0,
+			clock_now(c->env->clock));
 	c->o.ops->jobs_progress(c);
 	if (c->repl != NULL) {
 		links_progress(c);

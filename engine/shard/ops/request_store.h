@@ -13,6 +13,7 @@ REQUEST_ARGUMENTS(grow_args);
 /* What a scrub found, in blocks except for `bytes`. */
 struct scrub_totals {
 	uint64_t bytes, bad, repaired, unrepairable;
+	bool data_only; /* in: read the group alone, without the pages of the whole store */
 };
 REQUEST_ARGUMENTS(scrub_totals);
 

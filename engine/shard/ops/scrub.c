@@ -40,6 +40,7 @@ struct scrubs {
 	bool running, all;
 	bool bookmark_read; /* SB4; until then the bookmark belongs to a pass that is to continue */
 	bool requested, interrupting; /* SB3 */
+	bool data_only;		      /* it leaves out what the store's groups have in common */
 	struct mono_ns resume_at;
 	struct uuid only; /* unless all */
 	char group[NAME_BYTES_MAX + 1];
@@ -139,7 +140,7 @@ static void pass_init(struct conductor *c, const struct uuid *only)
 
 	assert(!x->running);
 	x->running = true;
-	x->requested = x->interrupting = false;
+	x->requested = x->interrupting = x->data_only = false;
 	x->pass++;
 	x->all = only == NULL;
 	x->only = only != NULL ? *only : (struct uuid){{0}};
@@ -201,7 +202,7 @@ static void pass_next(struct conductor *c)
 		pass_end(c, 0);
 		return;
 	}
-	x->scrub.no_pages = x->group[0] != '\0'; /* not the first of this pass */
+	x->scrub.no_pages = x->data_only || x->group[0] != '\0'; /* not the first of this pass */
 	group_begin(c, g, (struct scrub_position){0});
 }
 
@@ -216,7 +217,7 @@ static void group_begin(struct conductor *c, const struct group *g, struct scrub
 	x->scrub.group = g->uuid;
 	completion_arm(&x->scrub.done, &c->op, W_SCRUB);
 	rc = store_scrub_start(c->store, &x->scrub,
-			       c->o.scrub_bytes_s != 0 ? c->o.scrub_bytes_s : SCHED_SCRUB_BYTES_S);
+			       sched_check_cap(c->o.scrub_bytes_s, x->requested));
 	if (rc < 0)
 		completion_fire(&x->scrub.done, rc);
 }
@@ -321,15 +322,17 @@ static bool pass_covers(const struct scrubs *x, const struct group *g)
 }
 
 /* It takes the place of an unfinished pass that it includes. */
-static void pass_begin_requested(struct conductor *c, const struct group *g)
+static void pass_begin_requested(struct conductor *c, const struct group *g, bool data_only)
 {
 	struct scrubs *x = c->scrubs;
 	struct scrub_bookmark b;
 
 	x->bookmark_read |= g == NULL || !store_scrub_bookmark(c->store, &b) ||
 			    (!b.all_groups && uuid_equal(&b.group, &g->uuid));
-	pass_begin(c, g != NULL ? &g->uuid : NULL);
+	pass_init(c, g != NULL ? &g->uuid : NULL);
 	x->requested = true;
+	x->data_only = data_only;
+	pass_next(c);
 }
 
 static int request_scrub(struct conductor_request *r)
@@ -355,7 +358,7 @@ static int request_scrub(struct conductor_request *r)
 			return request_fail(r, -ERR_NOT_FOUND,
 					    "no group named %s has data at this site", r->group);
 	}
-	if (x->running && !pass_covers(x, g)) {
+	if (x->running && (!pass_covers(x, g) || x->data_only != scrub_totals(r)->data_only)) {
 		x->interrupting = !x->requested;
 		if (x->interrupting)
 			store_scrub_stop(c->store);
@@ -363,7 +366,7 @@ static int request_scrub(struct conductor_request *r)
 		return -ERR_AGAIN; /* wait: one at a time */
 	}
 	if (!x->running)
-		pass_begin_requested(c, g);
+		pass_begin_requested(c, g, scrub_totals(r)->data_only);
 	s->pass = x->pass; /* SB3 */
 	s->phase = REQ_ASKED;
 	return x->running ? -ERR_AGAIN : pass_answer(r);
@@ -387,5 +390,6 @@ REQUEST_KIND(REQUEST_SCRUB, "scrub_totals", request_scrub, .reply = answer_scrub
 bool command_scrub(struct conductor_request *r, const Adm__Scrub *m)
 {
 	r->kind = REQUEST_SCRUB;
+	scrub_totals(r)->data_only = m->data_only && m->group[0] != '\0';
 	return true;
 }

@@ -571,7 +571,8 @@ static void pace(struct verifies *x)
 {
 	x->job.jobs = &x->c->sched.jobs;
 	x->job.class = SCHED_COMPARISON;
-	x->job.cap_bytes_s = x->c->o.scrub_bytes_s != 0 ? x->c->o.scrub_bytes_s : SCHED_SCRUB_BYTES_S;
+	x->job.cap_bytes_s = sched_check_cap(x->c->o.scrub_bytes_s, !x->automatic);
+	x->job.peer_is_busy = x->told.known == 0;
 	x->job.due.v = 0; /* a pause that was cut short is forgiven */
 	(void)sched_job_charge(&x->job, x->query.read_bytes, 0, clock_now(x->c->env->clock));
 	x->pause.deadline = x->job.due;
@@ -701,9 +702,9 @@ static void tell(struct verifies *x, struct group *g)
 		}
 		if (strcmp(s->state, "differs") == 0)
 			conductor_event(x->c, EVENT_REPAIR, g, "same", "differs", 0, 0,
-					"snapshot %.64s differs at %s; run 'twinshore verify%s' to "
+					"snapshot %.64s differs at %s; run 'twinshore verify' to "
 					"list the ranges",
-					s->snapshot, s->name, x->deep ? " --deep" : "");
+					s->snapshot, s->name);
 	}
 }
 

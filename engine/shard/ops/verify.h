@@ -13,7 +13,8 @@
 #include "engine/store/snapshot.h"
 
 #define VERIFY_ROOT 255u /* as a level: the digest of the whole snapshot */
-/* More levels, of a deep comparison.  In a row of hashes, `present` marks what is unreadable. */
+/* More levels, of a deep comparison.  In a row of hashes, `present` marks what is unreadable, and
+ * `known` is 1 if the site is idle and has no scrub.bandwidth. */
 #define VERIFY_HASH_LEAF 254u
 #define VERIFY_HASH_CHUNK 253u /* `row` is the chunk in the leaf */
 #define VERIFY_CONFIRM 252u    /* all sites have matched */

@@ -54,8 +54,11 @@ int verify_hash_step(struct verify_query *q, uint32_t wait_bit)
 	hash_blocks(q);
 	while (q->next_block < LEAF_BLOCKS && !has_data(q, q->next_block))
 		q->next_block++;
-	if (q->next_block == LEAF_BLOCKS)
+	if (q->next_block == LEAF_BLOCKS) {
+		q->row.known = q->c->o.scrub_bytes_s == 0 &&
+			       !sched_site_is_busy(&q->c->sched.jobs, clock_now(q->c->env->clock));
 		return 0;
+	}
 	while (!has_data(q, q->next_block + count - 1))
 		count--;
 	q->read = (struct replica_read){.volume = q->ask.volume,

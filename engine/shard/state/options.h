@@ -48,7 +48,8 @@ struct conductor_opts {
 	uint32_t shard;
 	uint32_t groups_max, groups_spare; /* the second is the part that no new group may take */
 	uint32_t owner_uid;		   /* the user that runs the daemon */
-	uint64_t scrub_bytes_s;		   /* a scrub reads at most so much per second; 0: 64 MiB */
+	uint64_t scrub_bytes_s;		/* a scrub reads at most so much per second; 0: not set */
+	struct site_activity *activity; /* may be NULL */
 	struct op *site_op;    /* woken when the store turns out to be an older one; may be NULL */
 	uint32_t mutant;       /* enum rules_mutant; 0 in products */
 	uint32_t store_mutant; /* enum store_mutant, likewise */

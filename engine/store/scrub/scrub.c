@@ -127,7 +127,9 @@ int store_scrub_start(struct store *s, struct store_scrub *q, uint64_t bytes_s)
 	x->bad.v = UINT64_MAX;
 	x->stopping = false;
 	x->pace = (struct sched_job){q->jobs, SCHED_SCRUB,
-				     bytes_s > SCRUB_BYTES_S_MIN ? bytes_s : SCRUB_BYTES_S_MIN};
+				     bytes_s > SCRUB_BYTES_S_MIN || bytes_s == 0
+					     ? bytes_s
+					     : SCRUB_BYTES_S_MIN};
 	x->tries = x->floors = 0;
 	x->part.rc = 0;
 	op_wake(&x->op);

@@ -22,7 +22,7 @@ def damage_the_primary(c, data):
     write_blocks(c, "east", PLACE, RIGHT)
     wait_destaged(c, "east")
     replace_in_store(c.store_of("east"), RIGHT, WRONG)
-    c.ctl("east", "verify", "pg")
+    c.ctl("east", "verify", "pg", "--quick")
 
 
 def take_the_version_of_west(c):
@@ -39,7 +39,7 @@ def take_the_version_of_west(c):
 def test_it_names_the_block_and_keeps_both_versions(cluster):
     c = cluster(crc32c=True)
     damage_the_primary(c, volume_data(4 << 20))
-    status, result = c.run("east", "verify", "pg", "--deep")
+    status, result = c.run("east", "verify", "pg")
     assert status == 1 and result["kept_snapshot"] == KEPT
     assert result["ranges"] == [{"site": "west", "volume": "db", "offset": PLACE * BLOCK, "bytes": BLOCK}]
     take_the_version_of_west(c)
@@ -69,7 +69,7 @@ def test_it_runs_once_after_an_upgrade_from_0_4_0(cluster):
     c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
     assert c.group("east")["deep_verify"]
     wait_for("it shows its progress", 60, lambda: c.group("east")["deep_verify_done"] > 0)
-    c.ctl("east", "verify", "pg")
+    c.ctl("east", "verify", "pg", "--quick")
     take_the_version_of_west(c)
     assert c.group("west")["deep_verify"]
     wait_for("the replicas match", 60, lambda: c.group("west")["deep_verify"] is None)
@@ -84,7 +84,7 @@ def test_it_outlasts_the_snapshots_of_a_site_in_snapshot_mode(cluster):
     c.create_local("16MiB")
     write_blocks(c, "east", 0, volume_data(3000 * BLOCK) + RIGHT)
     c.ctl("east", "group", "set", "pg", "--async", "south", "--mode", "snapshot", "--every", "1s")
-    wait_for("south matches", 60, lambda: c.run("east", "verify", "pg")[0] == 0)
+    wait_for("south matches", 60, lambda: c.run("east", "verify", "pg", "--quick")[0] == 0)
     replace_in_store(c.store_of("south"), RIGHT, WRONG)
     c.run("east", "--timeout", "1s", "verify", "pg", "--deep")
     wait_for("the comparison ends", 90,

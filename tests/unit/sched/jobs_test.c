@@ -160,6 +160,35 @@ START_TEST(a_backup_that_clients_notice_meets_its_deadline_without_hurrying)
 }
 END_TEST
 
+static struct mono_ns elsewhere;
+
+static struct mono_ns share(struct site_activity *a, struct mono_ns used)
+{
+	return used.v > elsewhere.v ? used : elsewhere;
+}
+
+enum hidden_load { LOAD_NONE, LOAD_OTHER_STORE, LOAD_REPLICATION, LOAD_PEER, LOADS };
+
+START_TEST(a_requested_check_is_capped_only_beside_a_load_whose_latency_is_unknown)
+{
+	struct sched_job j = {&jobs, SCHED_COMPARISON, sched_check_cap(0, true),
+			      .peer_is_busy = _i == LOAD_PEER};
+	struct site_activity site = {share};
+	uint64_t total = 0, disk_writes = 0;
+
+	jobs.site = &site;
+	for (; now.v < 11 * SEC_NS; total += READ_BYTES) {
+		elsewhere.v = _i == LOAD_OTHER_STORE ? now.v : 0;
+		disk_writes += _i == LOAD_REPLICATION;
+		sched_jobs_tick(&jobs, disk_writes, now);
+		read_once(&j, READ_NS);
+	}
+	ck_assert_uint_eq(total / 10 / MIB, _i == LOAD_NONE ? 1875 : 64);
+	ck_assert_uint_eq(sched_check_cap(0, false), 64 * MIB);
+	ck_assert_uint_eq(sched_check_cap(MIB, true), MIB);
+}
+END_TEST
+
 Suite *make_suite(SRunner *r)
 {
 	Suite *s = suite_create("sched/jobs");
@@ -174,6 +203,9 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(c, jobs_divide_what_clients_do_not_notice_by_weight);
 	tcase_add_loop_test(c, a_backup_that_clients_notice_meets_its_deadline_without_hurrying, 0,
 			    ARRAY_COUNT(deadlines));
+	tcase_add_loop_test(c,
+			    a_requested_check_is_capped_only_beside_a_load_whose_latency_is_unknown,
+			    0, LOADS);
 	tcase_set_timeout(c, 60);
 	suite_add_tcase(s, c);
 	return s;

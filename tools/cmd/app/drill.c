@@ -9,6 +9,7 @@
 #include "tools/cmd/app/check_job.h"
 #include "tools/cmd/app/pairing.h"
 #include "tools/cmd/app/recovery.h"
+#include "tools/lib/backup/site.h"
 #include "tools/lib/common/child.h"
 #include "tools/lib/common/rehearsal.h"
 
@@ -190,6 +191,19 @@ static int run_check(struct rehearsal *steps, struct ts_error *error)
 		       : fail("failed", "the drill of %s failed: %s", r->namespace, error->message);
 }
 
+static int read_copy(struct rehearsal *steps, struct ts_error *error)
+{
+	const struct recovery *r = container_of(steps, struct drill, steps)->request;
+
+	if (r->dry_run)
+		return 0;
+	cluster_progress(r->plan.cluster, "reading the copy");
+	return site_read_copy(r->plan.group->site->client, r->plan.group->name, error) == 0
+		       ? 0
+		       : fail_hint(error->code, error->hint, "the drill of %s failed: %s",
+				   r->namespace, error->message);
+}
+
 static void record(struct recovery *r, bool passed, const struct rehearsal *steps)
 {
 	struct app_group *g = group_find(r->plan.cluster, r->namespace, r->group);
@@ -249,7 +263,7 @@ static int finish(struct rehearsal *steps, const struct ts_error *cause, struct 
 int recovery_drill(struct recovery *r, const char *check, bool keep)
 {
 	const struct rehearsal steps = {r->backup.location == NULL ? choose_origin : NULL, recover,
-					run_check, finish};
+					run_check, read_copy, finish};
 
 	r->plan.mapping.drill = true;
 	for (int attempt = 1;; attempt++) {

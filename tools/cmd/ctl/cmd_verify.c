@@ -7,10 +7,9 @@
 
 #include "tools/lib/cli/client.h"
 #include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/job.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
-
-#define DEEP_TIMEOUT_MS (7u * 24 * 3600 * 1000)
 
 static bool all_same(const Adm__VerifyReply *r)
 {
@@ -65,7 +64,7 @@ static void show(const Adm__VerifyReply *r)
 	if (r->kept_snapshot[0] != '\0')
 		printf("Snapshot %s keeps each site's version; run 'twinshore explain %s'.\n",
 		       r->kept_snapshot, r->group);
-	printf("Compared %s%s%s of group %s at LSN %llu.\n", r->deep ? "the bytes of " : "",
+	printf("Compared %s%s%s of group %s at LSN %llu.\n", r->deep ? "the bytes of " : "the checksums of ",
 	       r->current ? "the current state" : "snapshot ", r->current ? "" : r->snapshot,
 	       r->group, (unsigned long long)r->lsn);
 	for (size_t i = 0; i < r->n_sites; i++) {
@@ -88,8 +87,9 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 	char group[NAME_BYTES_MAX + 1], snapshot[NAME_BYTES_MAX + 1] = "";
 	Adm__Response *r;
 	const char *name;
-	bool deep = false;
-	const struct opt opts[] = {{"--deep", NULL, &deep}, {NULL, NULL, NULL}};
+	bool deep = false, quick = false;
+	const struct opt opts[] = {
+		{"--deep", NULL, &deep}, {"--quick", NULL, &quick}, {NULL, NULL, NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc == 0 && strchr(name, '@') != NULL)
@@ -98,13 +98,15 @@ int cmd_verify(struct ctl *ctl, int argc, char **argv)
 		snprintf(group, sizeof(group), "%s", name);
 	if (rc != 0)
 		return rc;
-	if (deep && !ctl->timeout_given)
-		ctl->timeout_ms = DEEP_TIMEOUT_MS;
-	rc = client_ask(ctl,
-			REQUEST_OF(VERIFY, verify, .snapshot = snapshot, .group = group, .deep = deep),
-			ADM__RESPONSE__BODY_VERIFY, &r);
+	if (deep && quick)
+		return ctl_usage(ctl, "--quick cannot be combined with --deep");
+	rc = job_run(ctl,
+		     REQUEST_OF(VERIFY, verify, .snapshot = snapshot, .group = group, .deep = !quick),
+		     &r);
 	if (rc != 0)
 		return rc;
+	if (r->body_case != ADM__RESPONSE__BODY_VERIFY)
+		return client_invalid_response(ctl);
 	(ctl->json ? show_json : show)(r->verify);
 	return all_same(r->verify) ? CTL_DONE : CTL_FAILED;
 }

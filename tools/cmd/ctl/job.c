@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Long-running work in the daemon: scrub, store grow and resync.
+ * Long-running work in the daemon: scrub, verify, store grow and resync.
  *
  * The daemon publishes the progress of each in its status.  While a request is outstanding, we poll
  * the status over a second connection.  A failed poll only skips an update, and a daemon that is too
@@ -18,34 +18,39 @@
 #define EXPLAIN_MS 15000u
 #define POLL_MS 500
 
-static void report(const struct ctl *ctl, bool scrub, struct progress *progress)
+static void report(const struct ctl *ctl, const Adm__Request *request, struct progress *progress)
 {
+	bool verify = request->command_case == ADM__REQUEST__COMMAND_VERIFY;
+	bool scrub = request->command_case == ADM__REQUEST__COMMAND_SCRUB;
 	struct ctl quick = *ctl;
-	const Adm__StatusReply *head;
+	struct snapshot s;
 
 	quick.timeout_ms = POLL_MS;
-	head = status_peek(&quick, "").head;
-	if (head != NULL && scrub && head->store->scrub_done != 0)
-		progress_update(progress, head->store->scrub_done, head->store->scrub_total);
-	else if (head != NULL && !scrub && head->store->grow_total != 0)
-		progress_update(progress, head->store->grow_done, head->store->grow_total);
+	s = status_peek(&quick, verify ? request->verify->group : "");
+	progress->label = verify ? "verify" : scrub ? "scrub" : "grow";
+	if (verify && s.group_count == 1 && s.groups[0]->deep_verify_done != 0)
+		progress_update(progress, s.groups[0]->deep_verify_done,
+				s.groups[0]->deep_verify_total);
+	else if (s.head != NULL && scrub && s.head->store->scrub_done != 0)
+		progress_update(progress, s.head->store->scrub_done, s.head->store->scrub_total);
+	else if (s.head != NULL && !scrub && !verify && s.head->store->grow_total != 0)
+		progress_update(progress, s.head->store->grow_done, s.head->store->grow_total);
 	client_forget();
 }
 
 int job_run(struct ctl *ctl, Adm__Request *request, Adm__Response **ret)
 {
-	bool scrub = request->command_case == ADM__REQUEST__COMMAND_SCRUB;
-	struct progress progress = {.label = scrub ? "scrub" : "grow", .enabled = true};
+	struct progress progress = {.enabled = true};
 	struct client c;
 	int rc = client_open(&c, ctl);
 
 	if (rc != 0)
 		return rc;
-	if (ctl->progress && !ctl->timeout_given)
-		ctl->timeout_ms = CTL_TIMEOUT_MAX_MS;
+	if (!ctl->timeout_given)
+		ctl->timeout_ms = TS_CHECK_TIMEOUT_MS;
 	rc = client_send(&c, request);
 	while (rc == 0 && ctl->progress && client_is_waiting(&c, POLL_MS))
-		report(ctl, scrub, &progress);
+		report(ctl, request, &progress);
 	progress_end(&progress);
 	if (rc == 0)
 		rc = client_take(&c, ret);

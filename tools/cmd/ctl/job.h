@@ -6,8 +6,8 @@
 #include "tools/lib/cli/client.h"
 
 /*
- * Send a scrub or grow request and report its progress until the response arrives.  While
- * progress is shown, the default timeout does not apply.
+ * Send a scrub, verify or grow request and report its progress until the response arrives.  The
+ * default timeout does not apply.
  */
 int job_run(struct ctl *ctl, Adm__Request *request, Adm__Response **ret);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A drill recovers a group under a temporary name, checks it and deletes it.
+ * A drill recovers a group under a temporary name, checks it, reads all of it and deletes it.
  *
  * The copy is an unreplicated clone of a snapshot, or a restored backup.  A streaming replica asks
  * the primary for a fresh snapshot, so the drill sees the replica's current content.
@@ -98,23 +98,13 @@ static void set_point(struct drill *d, const char *snapshot, int64_t time_s)
 	d->steps.point_s = time_s;
 }
 
-/* Is the store that holds the one group of this status full? */
-static bool is_store_full(const Adm__StatusReply *status)
-{
-	const Adm__Store *store = status->store;
-
-	for (size_t i = 0; i < status->n_stores; i++)
-		if (strcmp(status->stores[i]->path, status->groups[0]->store) == 0)
-			store = status->stores[i];
-	return store != NULL && strcmp(store->room, "full") == 0;
-}
-
 static int choose_of_replica(struct rehearsal *steps, struct ts_error *error)
 {
 	struct drill *d = container_of(steps, struct drill, steps);
 	Adm__Response *status = site_status(d->context->client, d->group, error);
 	struct site_snapshots list = {0};
 	const struct site_snapshot *s;
+	const Adm__Store *store;
 	int64_t lag_ms;
 	bool is_full;
 	int rc;
@@ -122,7 +112,8 @@ static int choose_of_replica(struct rehearsal *steps, struct ts_error *error)
 	if (status == NULL)
 		return -1;
 	lag_ms = stream_lag_ms(status->status->groups[0], d->context->site);
-	is_full = is_store_full(status->status);
+	store = site_store_of(status->status);
+	is_full = store != NULL && strcmp(store->room, "full") == 0;
 	ts_response_free(status);
 	if (is_full) /* the copy would be refused, after a vain wait for the fresh snapshot */
 		return FAIL_HINT(error, "full", "Free some space, or run 'twinshore store grow'.",
@@ -269,6 +260,13 @@ static int serve_and_check(struct rehearsal *steps, struct ts_error *error)
 	return FAIL(error, "timeout", "the recovered group did not start in time");
 }
 
+static int read_copy(struct rehearsal *steps, struct ts_error *error)
+{
+	const struct drill *d = container_of(steps, struct drill, steps);
+
+	return site_read_copy(d->context->client, d->clone, error);
+}
+
 /* The descriptor of the locked file, or -1. */
 static int lock_note(const struct context *c, const char *clone)
 {
@@ -311,7 +309,9 @@ static int finish(struct rehearsal *steps, const struct ts_error *cause, struct 
 
 	/* If this fails, the agent tries again. */
 	(void)!clean_up(d,
-			d->requested == d->arrived && (cause == NULL || ts_error_is(cause, "hook")),
+			d->requested == d->arrived &&
+				(cause == NULL || ts_error_is(cause, "hook") ||
+				 ts_error_is(cause, "corrupt")),
 			error);
 	return 0;
 }
@@ -344,7 +344,8 @@ int drill_run(const struct context *c, const struct drill_plan *plan, struct out
 {
 	bool of_backup = plan->from[0] != '\0';
 	struct drill d = {{of_backup ? NULL : choose_snapshot,
-			   of_backup ? recover_backup : recover_replica, serve_and_check, finish},
+			   of_backup ? recover_backup : recover_replica, serve_and_check, read_copy,
+			   finish},
 			  c,
 			  plan,
 			  plan->group,

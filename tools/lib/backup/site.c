@@ -2,6 +2,7 @@
 /* Typed wrappers around the client library's raw requests. */
 #include "tools/lib/backup/site.h"
 
+#include "engine/base/plural.h"
 #include "engine/shard/option/message.h"
 #include "proto/protect.h"
 #include "tools/lib/backup/history.h"
@@ -190,6 +191,28 @@ Adm__Response *site_status(struct ts_client *client, const char *group, struct t
 	ts_response_free(response);
 	unexpected(client, error);
 	return NULL;
+}
+
+int site_read_copy(struct ts_client *client, const char *group, struct ts_error *error)
+{
+	Adm__Request *request = REQUEST_OF(SCRUB, scrub, .group = (char *)group, .data_only = true);
+	Adm__Response *response;
+	int rc = 0;
+
+	request->timeout_ms = TS_CHECK_TIMEOUT_MS;
+	ts_disconnect(client); /* the daemon may have closed the connection during the check */
+	if (ts_call(client, request, 0, &response, error) < 0)
+		return -1;
+	if (response->body_case != ADM__RESPONSE__BODY_SCRUB)
+		rc = unexpected(client, error);
+	else if (response->scrub->unrepairable != 0)
+		rc = FAIL_HINT(error, "corrupt",
+			       "Run 'twinshore scrub' at each site to repair or list the blocks.",
+			       "cannot read the recovered data: it has %llu unreadable block%s",
+			       (unsigned long long)response->scrub->unrepairable,
+			       plural(response->scrub->unrepairable));
+	ts_response_free(response);
+	return rc;
 }
 
 const Adm__Store *site_store_of(const Adm__StatusReply *status)

@@ -52,6 +52,8 @@ const struct site_snapshot *site_snapshot_newest(const struct site_snapshots *li
 const struct site_snapshot *site_snapshot_find(const struct site_snapshots *list, const char *name);
 MUST_CHECK int site_snapshot_create(struct ts_client *client, const char *group, const char *name,
 				    struct ts_error *error);
+/* Read all data of a drill's copy at this site.  Fails if any of it is unreadable. */
+MUST_CHECK int site_read_copy(struct ts_client *client, const char *group, struct ts_error *error);
 /* Read and write the label PROTECT_LAST_COPY.  An `until_s` of 0 removes it. */
 void site_last_copy_parse(const char *label, int64_t *ret_deleted_at_s, int64_t *ret_until_s);
 MUST_CHECK int site_last_copy_mark(struct ts_client *client, const char *group,

@@ -30,6 +30,9 @@
 	(&(Adm__Label){PROTOBUF_C_MESSAGE_INIT(&adm__label__descriptor), (char *)(key), \
 		       (char *)(value)})
 /* Send REQUEST_OF(...) and discard its response.  0, or -1 and an error. */
+/* For requests whose time grows with the data: a week. */
+#define TS_CHECK_TIMEOUT_MS (7u * 24 * 3600 * 1000)
+
 #define ADMIN_CALL(client, error, ...) ts_call(client, REQUEST_OF(__VA_ARGS__), 0, NULL, error)
 
 /* Give a message its type, and the value "" to its strings that are NULL. */

@@ -23,6 +23,8 @@ int rehearsal_run(struct rehearsal *r, struct ts_error *error)
 	r->rpo_ms = r->lag_ms + 1000 * MAX(0, disaster_s - r->point_s);
 	r->rto_ms = (int64_t)((monotonic_ns() - begun_ns) / MS_NS) + 1;
 	if (rc == 0)
+		rc = r->read(r, error);
+	if (rc == 0)
 		return r->finish(r, NULL, error);
 	cause = *error;
 	cause.detail = NULL; /* it does not outlive the next request */

@@ -12,6 +12,8 @@ struct rehearsal {
 	int (*choose)(struct rehearsal *r, struct ts_error *error);
 	int (*recover)(struct rehearsal *r, struct ts_error *error);
 	int (*check)(struct rehearsal *r, struct ts_error *error);
+	/* Reads all of the copy.  This does not count toward the RTO either. */
+	int (*read)(struct rehearsal *r, struct ts_error *error);
 	/* Always runs last, to remove the copy.  `cause` is NULL if the drill has passed. */
 	int (*finish)(struct rehearsal *r, const struct ts_error *cause, struct ts_error *error);
 	/* From `choose` or `recover`: the time of the recovered state, and the replica's lag if
