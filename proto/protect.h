@@ -21,12 +21,21 @@
 #define PROTECT_ENDED "protect/ended/"
 #define PROTECT_SITE "protect/site/" /* + SITE/NAME: a drill or manual backup at that site */
 #define PROTECT_RTO "protect/rto"    /* in seconds */
+/* + POLICY: its last request for the hooks of the application's pods, and the answer; see proto/app.md. */
+#define PROTECT_POD_HOOKS "protect/pod-hooks/"
+#define PROTECT_HAS_POD_HOOKS "protect/has-pod-hooks" /* set by the Kubernetes agent */
+/* When the CSI driver deleted the last volume.  No policy runs while the group has none. */
+#define PROTECT_EMPTIED "protect/emptied"
 /* Of a snapshot: */
-#define PROTECT_OWNER "protect/owner" /* the policy that created it and will delete it */
-#define PROTECT_EPOCH "protect/epoch" /* of the primary at its creation */
-#define PROTECT_SHIP "protect/ship"   /* the site that should receive it */
+#define PROTECT_OWNER "protect/owner"		/* the policy that created it and will delete it */
+#define PROTECT_EPOCH "protect/epoch"		/* of the primary at its creation */
+#define PROTECT_CONSISTENT "protect/consistent" /* the hooks of the pods have succeeded */
+#define PROTECT_SHIP "protect/ship"		/* the site that should receive it */
 /* "UNTIL DELETED", in seconds since 1970: it stays only for a deleted volume, and yields to writes. */
 #define PROTECT_LAST_COPY "protect/last-copy"
+
+/* A kind of ProtectTask: the group continues one whose UUID begins with `site`, and whose backups stay. */
+#define PREDECESSOR_TASK "predecessor"
 
 #define PROTECT_AGENT_FAULT \
 	"policies and hooks are not running" /* begins a warning in the status */

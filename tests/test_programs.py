@@ -15,6 +15,7 @@ FAILOVER = "tests/process/failover/failover_test.py BUILD"
 OPERATIONS = "tests/process/operations_test.py BUILD"
 ADVICE = "tests/process/monitoring/advice_model_test.py BUILD"
 PROTECTION = "tests/process/backup/protection_model_test.py BUILD"
+HISTORY = "tests/process/backup/history_model_test.py BUILD"
 RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
 KEPT_SPACE = "tests/process/stores/kept_space_test.py BUILD"
 SERVICE = "tests/process/services/service_model_test.py BUILD"
@@ -59,6 +60,7 @@ PROGRAMS = [
     *((f"protection-model-{seed}", "full", f"{PROTECTION} --seeds {seed}..{seed} --steps 22") for seed in (2, 3, 4)),
     *((f"recovery-model-{seed}", "full", f"{RECOVERY} --seeds {seed} --steps {steps}")
       for seed, steps in ((1, 23), (2, 26))),
+    ("history-model", "full", f"{HISTORY} --seeds 1..8"),
     *((f"operations-{seed}", "operations", f"{OPERATIONS} --seeds {seed}") for seed in range(2, 10)),
     *((f"kept-space-{seed}", "operations", f"{KEPT_SPACE} --seeds {seed}") for seed in range(2, 10)),
     *((f"service-model-{seed}", "operations root", f"{SERVICE} --seeds {seed}") for seed in range(2, 10)),

@@ -157,7 +157,7 @@ def test_a_killed_backup_resumes_and_excludes_prune():
         result = c.ctl("east", "backup", "create", "pg")
         expect("nothing is uploaded twice",
                result["resumed_bytes"] == before and result["uploaded_bytes"] < 33 * MIB - before, result)
-        c.ctl("west", "backup", "prune", "pg", "--keep", "1")
+        c.ctl("west", "backup", "prune", "pg", "--keep", "1", "--history", result["backup"]["group_id"])
         c.expect_restore("pg", c.content("east"))
 
 

@@ -11,9 +11,9 @@ from protection import SteppedClock
 ALONE = {"alone": True, "sites": ("east",), "stores": 1}
 
 
-def change_and_back_up(c, group):
+def change_and_back_up(c, group, *options):
     c.write("east", os.urandom(4096), volume=f"{group}/db")
-    return c.ctl("east", "backup", "create", group)["backup"]["name"], c.content("east", group)
+    return c.ctl("east", "backup", "create", group, *options)["backup"]["name"], c.content("east", group)
 
 
 @pytest.mark.parametrize("predecessor", [True, False], ids=["onto a predecessor", "and back"])
@@ -38,7 +38,7 @@ def test_a_renamed_group_is_not_restored_from_older_backups_of_its_name(predeces
         with c.volume("east") as v:
             assert (c.root / "image").read_bytes() == v.pread(v.get_size(), 0)
         assert "backup list new" in c.notes("east", "backup", "list", "pg")
-        c.expect_restore("pg", change_and_back_up(c, "pg")[1], "east")
+        c.expect_restore("pg", change_and_back_up(c, "pg", *["--continue"] * predecessor)[1], "east")
 
 
 def test_a_change_that_ends_backups_names_the_group():

@@ -186,7 +186,8 @@ def test_backups_of_the_previous_format_are_restored_served_and_continued():
         expect("the chain continues", c.back_up("new", "west")["backup"]["incremental"])
         expect_served(c, "pg@new", c.content("west"))
         c.ctl("west", "backup", "key", "change", "--new-key-file", str(c.root / "new"), "--generate-key")
-        c.ctl("west", "backup", "prune", "pg", "--keep", "1", "--compact")
+        frozen = c.ctl("west", "backup", "list", "pg")["backups"][0]["group_id"]
+        c.ctl("west", "backup", "prune", "pg", "--keep", "1", "--compact", "--history", frozen)
         expect_served(c, "pg@new", c.content("west"), c.root / "new")
 
 
@@ -225,7 +226,7 @@ def test_a_changed_key_opens_all_backups_and_the_old_one_no_later_ones():
         c.refuses("west", "wrong key", "backup", "list")
 
         (c.repo / "recovery/config").write_bytes(leaked)  # as if the change had been interrupted
-        c.refuses("west", "has been replaced", "backup", "prune", "pg", "--keep", "1")
+        c.refuses("west", "has been replaced", "backup", "prune", "pg@any")
         c.refuses("west", "has been replaced", *change[:-1], str(c.root / "rival"), "--generate-key")
         expect("another site only adopts it", not c.ctl("west", *change)["changed"])
         scatter(c, 10)

@@ -172,6 +172,6 @@ def test_object_lock_outlasts_a_hostile_key_change(minio):
         expect("the locked copies are reported", changed["old_config_versions"] == 2, changed)
         c.back_up("b")
         c.expect_restore("pg@a", c.content("east"))
-        c.refuses("west", "has been replaced", "backup", "prune", "pg", "--keep", "1")
+        c.refuses("west", "has been replaced", "backup", "prune", "pg@a")
         expect("the old key reads nothing later",
                run_offline(c.bin("twinshore"), "backup", "verify", "pg@b", *c.location)[0] != 0)

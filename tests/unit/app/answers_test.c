@@ -228,7 +228,7 @@ END_TEST
 static const char *groups_left(const char *later_labels, const char *earlier_labels, int earlier_s)
 {
 	json_t *left = backups_not_replaced(parse(format(
-		"[{'group':'A','time':%d,'labels':{'csi/owner':'a'%s}}, {'group':'B','time':300,'labels':{%s}}]",
+		"[{'group':'A','group_id':'1','time':%d,'labels':{'csi/owner':'a'%s}}, {'group':'B','time':300,'labels':{%s}}]",
 		earlier_s, earlier_labels, later_labels)));
 
 	return format("%s%s", text_at(json_array_get(left, 0), "group"),
@@ -240,7 +240,12 @@ START_TEST(a_group_is_replaced_only_once_it_has_stopped_running)
 	SCOPE;
 	const char *restored = "'csi/owner':'b','app/source':'backup A@x','app/restored':'200'";
 
-	ck_assert_str_eq(groups_left("'csi/owner':'a'", "", 100), "B");
+	ck_assert_str_eq(groups_left("'csi/owner':'a'", "", 100), "AB");
+	ck_assert_str_eq(groups_left("'app/continues':'1 100','app/restored':'50'", "", 100), "B");
+	ck_assert_str_eq(groups_left("'app/continues':'1 100','app/restored':'200'", "", 101),
+			 "AB");
+	ck_assert_str_eq(groups_left("'app/continues':'2 100','app/source':'backup A@x'", "", 100),
+			 "AB");
 	ck_assert_str_eq(groups_left("'csi/owner':'b'", "", 100), "AB");
 	ck_assert_str_eq(groups_left(restored, "", 100), "B");
 	ck_assert_str_eq(groups_left(restored, "", 250), "AB");

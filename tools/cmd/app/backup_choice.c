@@ -24,7 +24,7 @@ struct walk {
 struct names {
 	const struct recovery *request;
 	const struct storage_site *site;
-	json_t *groups;
+	json_t *groups, *newest; /* the latter has the time of each UUID's newest backup */
 };
 
 static void note_group(void *arg, const struct backup_point *point)
@@ -32,6 +32,8 @@ static void note_group(void *arg, const struct backup_point *point)
 	const struct names *n = arg;
 	const char *name = n->request->snapshot;
 
+	if (point->time_s > member_number(n->newest, point->group_id))
+		json_object_set_new(n->newest, point->group_id, json_integer(point->time_s));
 	if ((n->request->group != NULL ||
 	     group_name_fits(point->group, n->request->namespace, n->site)) &&
 	    (name == NULL || equal(point->name, name) || equal(point->id, name)))
@@ -77,9 +79,10 @@ static int visit(void *arg, const struct backup_contents *contents, json_t *labe
 	const struct recovery *r = w->request;
 	const struct backup_point *point = &contents->point;
 	struct backup_search *search = &w->found[point->standing != BACKUP_CURRENT];
-	json_t *backup = PACK("{ss ss ss sI sI sO* s{}}", "group", point->group, "id", point->id,
-			      "name", point->name, "time", (json_int_t)point->time_s, "bytes",
-			      (json_int_t)point->data_bytes, "labels", labels, "volumes");
+	json_t *backup = PACK("{ss ss ss ss sI sI sO* s{}}", "group", point->group, "group_id",
+			      point->group_id, "id", point->id, "name", point->name, "time",
+			      (json_int_t)point->time_s, "bytes", (json_int_t)point->data_bytes,
+			      "labels", labels, "volumes");
 
 	if (r->snapshot != NULL ? !equal(point->name, r->snapshot) && !equal(point->id, r->snapshot)
 				: point->standing == BACKUP_DISCARDED ||
@@ -182,7 +185,7 @@ static const json_t *choose_group(const struct recovery *r, const json_t *candid
 
 int backup_choose(const struct recovery *r, struct origin *o)
 {
-	struct names names = {r, o->site, PACK("{}")};
+	struct names names = {r, o->site, PACK("{}"), PACK("{}")};
 	json_t *candidates = PACK("[]");
 	struct backup_point point;
 	const json_t *chosen;
@@ -218,6 +221,8 @@ int backup_choose(const struct recovery *r, struct origin *o)
 	o->id = r->snapshot != NULL ? format("%s", point.id) : text_at(chosen, "id");
 	o->data_bytes =
 		r->snapshot != NULL ? point.data_bytes : (uint64_t)number_at(chosen, "bytes");
+	o->continues = format("%s %lld", text_at(chosen, "group_id"),
+			      (long long)member_number(names.newest, text_at(chosen, "group_id")));
 	o->volumes = at(chosen, "volumes");
 	o->time_s = r->snapshot != NULL ? point.time_s : number_at(chosen, "time");
 	return 0;

@@ -7,9 +7,9 @@
  * the claims go, the capture follows them.  A backup just before they were all gone then yields to an earlier one
  * with more claims.
  *
- * A restore makes a new group, so an application can have backups under several names.  A cluster runs one
- * application of a name at a time, so its later group replaces the earlier.  Between clusters, a group replaces
- * only the one that it was restored from, and only if that one has not run since.
+ * A restore makes a new group, so an application can have backups under several names.  A group replaces only the
+ * one that it was restored from, and only if that one has not run since.  The name of the cluster proves nothing:
+ * a test cluster can have the same, and one cluster can have several groups of a namespace.
  */
 #include "tools/cmd/app/backup_rules.h"
 
@@ -65,17 +65,20 @@ static int64_t label_time_s(const json_t *backup, const char *key)
 static bool replaces(const json_t *later, const json_t *earlier)
 {
 	const char *source = member_text(at(later, "labels"), APP_SOURCE),
+		   *decision = member_text(at(later, "labels"), APP_CONTINUES),
 		   *group = text_at(earlier, "group");
-	int64_t ran_until_s = MIN(number_at(earlier, "time"), label_time_s(earlier, APP_DELETED));
+	int64_t restored_s = label_time_s(later, APP_RESTORED);
+	bool was_deleted = has_key(at(earlier, "labels"), APP_DELETED) &&
+			   label_time_s(earlier, APP_DELETED) <= restored_s;
 
-	if (starts_with(source, format("backup %s@", group)) ||
-	    starts_with(source, format("snapshot %s@", group))) {
-		if (label_time_s(later, APP_RESTORED) >= ran_until_s)
-			return true;
-	}
-	return number_at(later, "time") > number_at(earlier, "time") &&
-	       equal(member_text(at(later, "labels"), OWNER),
-		     member_text(at(earlier, "labels"), OWNER));
+	/* The decision has the time of the origin's newest backup, so one clock suffices. */
+	if (is_set(decision))
+		return starts_with(decision, format("%s ", text_at(earlier, "group_id"))) &&
+		       (was_deleted ||
+			number_at(earlier, "time") <= strtoll(strchr(decision, ' '), NULL, 10));
+	return (starts_with(source, format("backup %s@", group)) ||
+		starts_with(source, format("snapshot %s@", group))) &&
+	       (was_deleted || number_at(earlier, "time") <= restored_s);
 }
 
 json_t *backups_not_replaced(const json_t *backups)

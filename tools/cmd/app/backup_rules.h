@@ -6,7 +6,7 @@
 #include "tools/lib/kube/document.h"
 
 /*
- * A backup is described as {group, id, name, time, labels, volumes, claimed, captured}.  `labels` are those of its
+ * A backup is described as {group, group_id, id, name, time, labels, volumes, claimed, captured}.  `labels` are those of its
  * group, `volumes` is the set of its volumes, `claimed` the set of those that its capture names, and `captured`
  * the time at which that capture was made.
  */

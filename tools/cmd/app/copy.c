@@ -187,6 +187,8 @@ static int label_group(struct recovery *r, const struct origin *o, struct app_gr
 	json_t *inherited = copy_of(g->labels);
 
 	set_text(labels, APP_RESTORED, format("%lld", (long long)wall_s()));
+	if (o->repo != NULL && equal(r->namespace, r->plan.mapping.namespace))
+		set_text(labels, APP_CONTINUES, o->continues);
 	/* A restored group admits no TCP client until its allow list is set. */
 	if (o->repo != NULL && set_allow(g, group_label(g, APP_ALLOW)) < 0)
 		return -1;

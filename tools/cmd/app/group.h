@@ -14,6 +14,7 @@
 #define APP_PREVIOUS "app/previous"
 #define APP_SOURCE "app/source"
 #define APP_RESTORED "app/restored"
+#define APP_CONTINUES "app/continues"
 #define APP_REVERTED "app/reverted"
 #define APP_DELETED "app/deleted"
 #define APP_CAPTURE "app/capture"

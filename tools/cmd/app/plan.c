@@ -351,6 +351,38 @@ static int check_classes(struct plan *p)
 			 p->cluster->name, summarize(missing));
 }
 
+/* Clusters put these into every namespace. */
+static bool is_furniture(const char *key, const json_t *object)
+{
+	return is_among(text_at(object, "type"),
+			"kubernetes.io/service-account-token kubernetes.io/dockercfg") ||
+	       starts_with(key_name(key), "system:");
+}
+
+/* A copy brings its Secrets, bindings and security level, which must not reach another application. */
+static int check_vacant(const struct plan *p)
+{
+	const char *key = format("Namespace/%s", p->mapping.namespace);
+	json_t *found = PACK("[]"),
+	       *keys = keys_of(p->existing.objects,
+			       CLAIM " " WORKLOAD_KINDS " Pod Secret RoleBinding" RBAC);
+
+	if (p->overwrite || equal(text_at(p->capture, "namespace"), p->mapping.namespace) ||
+	    plan_owns(p, key))
+		return 0;
+	FOR_ITEMS(item, keys)
+		if (!plan_owns(p, text_of(item)) &&
+		    !is_furniture(text_of(item), inventory_get(&p->existing, text_of(item))))
+			json_array_append(found, item);
+	if (json_array_size(found) == 0)
+		return 0;
+	return fail_hint(
+		"conflict",
+		"Choose another name with --as, or pass --overwrite to restore into it anyway.",
+		"cannot restore to %s in cluster %s: it holds another application: %s", key,
+		p->cluster->name, summarize(found));
+}
+
 int plan_check(struct plan *p)
 {
 	json_t *problems = PACK("[]"), *definitions = keys_of(p->wanted, DEFINITION);
@@ -379,7 +411,7 @@ int plan_check(struct plan *p)
 	if (json_array_size(problems) > 0)
 		return fail_hint("conflict", hint, "cannot restore %s in cluster %s: %s",
 				 p->mapping.namespace, p->cluster->name, summarize(problems));
-	return check_classes(p);
+	return check_vacant(p) < 0 ? -1 : check_classes(p);
 }
 
 json_t *plan_obsolete(const struct plan *p)

@@ -71,10 +71,10 @@ static void name_automatic(const struct site_snapshots *old, const char *prefix,
 	format_into(ret, NAME_BYTES, "%s%s", prefix, utc_format(free_s, true, stamp));
 }
 
-static int back_up_current(struct invocation *v, const char *target, bool full,
+static int back_up_current(struct invocation *v, const char *target, struct backup_source how,
 			   struct site_snapshots *old, struct backup_result *r)
 {
-	struct backup_source source = {v->group, NULL, NULL, full};
+	struct backup_source source = {v->group, NULL, NULL, how.full};
 	struct ts_client *client = v->context.client;
 	char prefix[2 * NAME_BYTES];
 	struct backup_result earlier = {0};
@@ -92,7 +92,8 @@ static int back_up_current(struct invocation *v, const char *target, bool full,
 	if (source.snapshot != NULL &&
 	    backup_create(v->repo, client, &source, &earlier, &v->error) < 0)
 		return -1;
-	source.full = full && source.snapshot == NULL;
+	source.full = how.full && source.snapshot == NULL;
+	source.continues = how.continues;
 	name_automatic(old, prefix, v->snapshot);
 	source.snapshot = v->snapshot;
 	if (site_snapshot_create(client, v->group, v->snapshot, &v->error) < 0 ||
@@ -107,11 +108,11 @@ static int back_up_current(struct invocation *v, const char *target, bool full,
 	return 0;
 }
 
-static int back_up(struct invocation *v, const char *target, bool full, struct site_snapshots *list,
-		   struct backup_result *r)
+static int back_up(struct invocation *v, const char *target, struct backup_source how,
+		   struct site_snapshots *list, struct backup_result *r)
 {
 	if (v->snapshot[0] == '\0' && v->views.items[0].current)
-		return back_up_current(v, target, full, list, r);
+		return back_up_current(v, target, how, list, r);
 	if (v->snapshot[0] == '\0') {
 		const struct site_snapshot *newest;
 		char time[UTC_BYTES];
@@ -128,9 +129,7 @@ static int back_up(struct invocation *v, const char *target, bool full, struct s
 		ctl_note("this site is not the primary; using its newest snapshot, from %s",
 			 utc_format(newest->time_s, false, time));
 	}
-	return backup_create(v->repo, v->context.client,
-			     &(struct backup_source){v->group, v->snapshot, NULL, full}, r,
-			     &v->error);
+	return backup_create(v->repo, v->context.client, &how, r, &v->error);
 }
 
 struct review_scope {
@@ -175,6 +174,8 @@ static void record_backup(struct invocation *v, const char *target, const struct
 		outcome_note_backup(&o, r);
 	}
 	o.success_s = wall_s();
+	if (r->forked)
+		ctl_note(BACKUP_FORKED_FORMAT, v->group);
 	if (r->owner[0] != '\0')
 		ctl_note(BACKUP_UNPAIRED_FORMAT, v->group, r->owner);
 	if (result_save(&v->context, &v->views.items[0], name, &o, &v->error) < 0)
@@ -191,8 +192,11 @@ static void record_backup(struct invocation *v, const char *target, const struct
 int run_backup_create(struct invocation *v)
 {
 	struct target_options o = {0};
-	bool full = false;
-	const struct opt opts[] = {TARGET_OPTIONS(o), {"--full", NULL, &full}, {NULL}};
+	struct backup_source how = {v->group, v->snapshot};
+	const struct opt opts[] = {TARGET_OPTIONS(o),
+				   {"--full", NULL, &how.full},
+				   {"--continue", NULL, &how.continues},
+				   {NULL}};
 	struct site_snapshots list = {0};
 	char summary[PATH_BYTES];
 	struct backup_result r;
@@ -203,7 +207,7 @@ int run_backup_create(struct invocation *v)
 	if (!command_parse(v, opts, 1, 1) || !command_subject(v) || !repository_open(v, &o) ||
 	    !command_load_views(v))
 		return -1;
-	rc = back_up(v, o.target.name, full, &list, &r);
+	rc = back_up(v, o.target.name, how, &list, &r);
 	free(list.items);
 	if (rc < 0)
 		return -1;
@@ -353,19 +357,76 @@ static void print_pruned(const struct backup_retention *rule, uint64_t deleted_b
 		printf("%s of objects deleted\n", SIZE_SHORT(deleted_bytes));
 }
 
+static void note_history(void *ids, const struct backup_point *p)
+{
+	json_object_set_new(ids, p->group_id, json_string(p->site));
+}
+
+static bool is_group_of_site(const struct invocation *v, const char *id)
+{
+	for (size_t i = 0; i < v->views.count; i++)
+		if (strcmp(v->views.items[i].id, id) == 0)
+			return true;
+	return false;
+}
+
+/* The UUID whose backups a rule prunes: the named one, the group's, or that of a group that had the name. */
+static int choose_history(struct invocation *v, const char *named, char ret[UUID_TEXT_BYTES])
+{
+	char list[PATH_BYTES / 2] = "";
+	struct own_group own;
+	size_t matches = 0;
+	json_t *ids;
+	int rc;
+
+	own_group_load(v->context.client, v->group, &own);
+	format_into(ret, UUID_TEXT_BYTES, "%s", own.id);
+	if (named == NULL && own.id[0] != '\0')
+		return 0;
+	ids = json_object();
+	rc = named == NULL ? views_load(&v->context, "", &v->views, &v->error) : 0;
+	if (rc == 0)
+		rc = backup_list(v->repo, v->group, note_history, ids, &v->error);
+	for (void *i = json_object_iter(ids); i != NULL; i = json_object_iter_next(ids, i)) {
+		const char *id = json_object_iter_key(i);
+		size_t used = strlen(list);
+
+		format_into(list + used, sizeof(list) - used, "%s%.8s from site %s",
+			    used != 0 ? ", " : "", id, member_text(ids, id));
+		if (named != NULL ? strlen(named) >= 8 && starts_with(id, named)
+				  : is_group_of_site(v, id)) {
+			format_into(ret, UUID_TEXT_BYTES, "%s", id);
+			matches++;
+		}
+	}
+	json_decref(ids);
+	if (rc < 0 || matches == 1 || list[0] == '\0')
+		return rc;
+	return FAIL_HINT(
+		&v->error, matches == 0 ? "not_found" : "ambiguous",
+		"If no other cluster needs them, pass one of these group IDs in --history.",
+		"cannot prune the backups of %s: %s; they are of %s", v->group,
+		matches > 1	? "several groups could be meant"
+		: named != NULL ? "--history names none of their groups"
+				: "none is of a group of this site",
+		list);
+}
+
 int run_backup_prune(struct invocation *v)
 {
 	struct backup_retention rule = {.group = v->group,
 					.removed = note_removed,
 					.locked = note_locked,
 					.in_use = note_in_use};
-	const char *keep = NULL, *within = NULL, *periods[RETAIN_PERIODS] = {0};
+	char id[UUID_TEXT_BYTES];
+	const char *history = NULL, *keep = NULL, *within = NULL, *periods[RETAIN_PERIODS] = {0};
 	struct target_options o = {0};
 	const struct opt opts[] = {TARGET_OPTIONS(o),
 				   {"--keep", &keep},
 				   {"--keep-within", &within},
 				   PERIOD_OPTIONS("--keep-", periods),
 				   {"--policy", &rule.policy},
+				   {"--history", &history},
 				   {"--compact", NULL, &rule.compact},
 				   {"--dry-run", NULL, &rule.dry_run},
 				   {NULL}};
@@ -385,8 +446,12 @@ int run_backup_prune(struct invocation *v)
 		return FAIL(
 			&v->error, "usage",
 			"specify either GROUP@BACKUP, or GROUP with --keep or another --keep-* option");
-	if (!repository_open(v, &o))
+	if (rule.point != NULL && history != NULL)
+		return FAIL(&v->error, "usage",
+			    "--history requires a --keep option; name one backup as GROUP@ID");
+	if (!repository_open(v, &o) || (rule.point == NULL && choose_history(v, history, id) < 0))
 		return -1;
+	rule.group_id = rule.point == NULL ? id : NULL;
 	rule.arg = json_pack("{ss sb s[] s[] s[]}", "result", "done", "dry_run", rule.dry_run,
 			     "removed", "locked", "in_use");
 	rc = backup_prune(v->repo, &rule, &deleted, &v->error);

@@ -85,8 +85,10 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 			"this creates a new group; if a replica of %s has survived, --seed continues "
 			"from it instead and avoids a full resync",
 			name);
-	if (backup_restore_resumable(v->repo, v->context.client, v->group, v->snapshot, name, &r,
-				     &v->error) < 0) {
+	if ((o->continues ? backup_restore_continuing(v->repo, v->context.client, v->group,
+						      v->snapshot, &r, &v->error)
+			  : backup_restore_resumable(v->repo, v->context.client, v->group,
+						     v->snapshot, name, &r, &v->error)) < 0) {
 		if (ts_error_is(&v->error, "exists"))
 			COPY(v->error.hint,
 			     "Pass --as NAME to restore it beside the existing group.");
@@ -98,6 +100,10 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 		"the new group has no replicas or policies, and admits no TCP client; to admit the "
 		"same clients as other groups, run 'twinshore group set %s --allow off'",
 		name);
+	if (!o->continues && strcmp(name, v->group) == 0)
+		ctl_note(
+			"its backups start a separate history; if it replaces the original, run 'twinshore backup create %s --continue'",
+			name);
 	return print_restored(v, &r, "", "group", name);
 }
 
@@ -188,6 +194,7 @@ int run_backup_restore(struct invocation *v)
 				   {"--image", &image},
 				   {"--abandon", NULL, &abandon},
 				   {"--seed", NULL, &seed},
+				   {"--continue", NULL, &o.continues},
 				   {"--yes", NULL, &yes},
 				   {NULL}};
 	char volume[NAME_BYTES];
@@ -200,6 +207,9 @@ int run_backup_restore(struct invocation *v)
 		return FAIL(&v->error, "usage",
 			    "--seed restores a whole group under its own name; omit the volume, "
 			    "--as, --image and --abandon");
+	if (o.continues && (seed || as != NULL || image != NULL || abandon || volume[0] != '\0'))
+		return FAIL(&v->error, "usage",
+			    "--continue is for a whole group under its own name");
 	if (seed && cluster_entry_is_arbitrary(&v->ctl))
 		return FAIL(&v->error, "usage", "name the site to seed with --on");
 	if (seed)

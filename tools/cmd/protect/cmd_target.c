@@ -117,6 +117,8 @@ static int open_probed(struct invocation *v, const struct backup_target *t, bool
 {
 	bool exists = backup_open(t, false, &v->repo, &v->error) == 0;
 
+	if (t->read_only)
+		return exists ? 0 : -1;
 	if ((!exists && !ts_error_is(&v->error, "missing")) || probe(v, t, exists) < 0)
 		return -1;
 	if (exists && t->lock_s == 0)
@@ -308,7 +310,7 @@ int run_target_add(struct invocation *v)
 	const char *key = NULL, *endpoint = NULL, *region = NULL, *credentials = NULL, *ca = NULL,
 		   *lock = NULL, *mode = "compliance", *bandwidth = NULL, *jobs = NULL,
 		   *verify = NULL, *location;
-	bool generate = false, replace = false;
+	bool generate = false, replace = false, read_only = false;
 	struct s3_options s3 = {0};
 	const struct opt opts[] = {{"--key-file", &key},
 				   {"--generate-key", NULL, &generate},
@@ -326,6 +328,7 @@ int run_target_add(struct invocation *v)
 				   {"--jobs", &jobs},
 				   {"--verify-every", &verify},
 				   {"--replace", NULL, &replace},
+				   {"--read-only", NULL, &read_only},
 				   {NULL}};
 	struct backup_target t = {.jobs = BACKUP_JOBS_DEFAULT, .verify_s = BACKUP_VERIFY_S_DEFAULT};
 	uint32_t lock_s = 0;
@@ -344,6 +347,10 @@ int run_target_add(struct invocation *v)
 	    !target_take_limits(v, bandwidth, jobs, &t))
 		return -1;
 	t.lock_s = lock_s;
+	t.read_only = read_only;
+	if (read_only && (generate || lock != NULL))
+		return FAIL(&v->error, "usage",
+			    "--read-only cannot be combined with --generate-key or --lock");
 	if (verify != NULL && strcmp(verify, "off") == 0)
 		t.verify_s = 0;
 	else if (!command_seconds(v, "--verify-every", verify, &t.verify_s))
@@ -386,6 +393,8 @@ int run_target_list(struct invocation *v)
 					false, &t, &v->error);
 		if (t.lock_s != 0)
 			duration_format((uint64_t)t.lock_s * SEC_NS, lock);
+		if (t.read_only)
+			COPY(lock, "read-only");
 		json_array_append_new(
 			items, v->ctl.json ? backup_target_document(&t)
 					   : json_pack("[sssss]", t.name, t.location, t.endpoint,

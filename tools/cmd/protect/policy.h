@@ -49,6 +49,8 @@ struct outcome {
 	int64_t lsn, epoch, point_s; /* of that snapshot; earlier versions record no epoch */
 	char group[NAME_BYTES];	     /* the name under which a backup was filed, if known */
 	char owner[NAME_BYTES];	     /* as in struct backup_result */
+	char predecessor[9];	     /* likewise, but only its start */
+	bool forked;		     /* likewise */
 	bool owes_post_hook;
 	int64_t rpo_ms, rto_ms;
 	char error[320]; /* of the last run */

@@ -176,14 +176,15 @@ int policy_load(const json_t *labels, const char *name, struct policy *ret, stru
 char *outcome_encode(const struct outcome *o)
 {
 	json_t *runs = json_array(), *value;
-	json_t *d = json_pack("{sI ss ss sI sI sI sI ss sI sI sI so sI si ss ss}", "success",
-			      (json_int_t)o->success_s, "snapshot", o->snapshot, "target",
-			      o->target, "lsn", (json_int_t)o->lsn, "point", (json_int_t)o->point_s,
-			      "rpo_ms", (json_int_t)o->rpo_ms, "rto_ms", (json_int_t)o->rto_ms,
-			      "error", o->error, "since", (json_int_t)o->since_s, "request",
-			      (json_int_t)o->request_s, "slot", (json_int_t)o->ledger.last_s,
-			      "runs", runs, "epoch", (json_int_t)o->epoch, "post",
-			      o->owes_post_hook, "group", o->group, "owner", o->owner);
+	json_t *d =
+		json_pack("{sI ss ss sI sI sI sI ss sI sI sI so sI si ss ss ss si}", "success",
+			  (json_int_t)o->success_s, "snapshot", o->snapshot, "target", o->target,
+			  "lsn", (json_int_t)o->lsn, "point", (json_int_t)o->point_s, "rpo_ms",
+			  (json_int_t)o->rpo_ms, "rto_ms", (json_int_t)o->rto_ms, "error", o->error,
+			  "since", (json_int_t)o->since_s, "request", (json_int_t)o->request_s,
+			  "slot", (json_int_t)o->ledger.last_s, "runs", runs, "epoch",
+			  (json_int_t)o->epoch, "post", o->owes_post_hook, "group", o->group,
+			  "owner", o->owner, "predecessor", o->predecessor, "forked", o->forked);
 	const char *key;
 	void *next;
 	char *text;
@@ -219,6 +220,7 @@ void outcome_load(const json_t *labels, const char *prefix, const char *name, st
 	*ret = (struct outcome){.success_s = valid_time(member_number(d, "success")),
 				.lsn = member_number(d, "lsn"),
 				.epoch = member_number(d, "epoch"),
+				.forked = member_number(d, "forked") != 0,
 				.owes_post_hook = member_number(d, "post") != 0,
 				.point_s = valid_time(member_number(d, "point")),
 				.rpo_ms = member_number(d, "rpo_ms"),
@@ -229,6 +231,8 @@ void outcome_load(const json_t *labels, const char *prefix, const char *name, st
 	take_name(d, "snapshot", ret->snapshot);
 	take_name(d, "group", ret->group);
 	take_name(d, "owner", ret->owner);
+	FORMAT(ret->predecessor, "%.8s",
+	       name_is_valid(member_text(d, "predecessor")) ? member_text(d, "predecessor") : "");
 	take_name(d, "target", ret->target);
 	outcome_set_error(ret, member_text(d, "error"));
 	while (ret->ledger.count < LEDGER_RANGES_MAX &&

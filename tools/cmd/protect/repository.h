@@ -10,6 +10,7 @@
 struct target_options {
 	const char *name, *bandwidth, *jobs;
 	const char *location, *key_file, *endpoint, *region, *credentials, *profile, *ca_file;
+	bool continues;	      /* --continue of a restore */
 	bool offers_location; /* the command works without a daemon, which its hints should say */
 	struct backup_target target;
 };

@@ -140,7 +140,7 @@ static int try_target(const struct context *c, const struct backup_target *t, bo
 			*last = now;
 	}
 	backup_close(repo);
-	return rc == 0 && writes ? backup_probe(t, false, error) : rc;
+	return rc == 0 && writes && !t->read_only ? backup_probe(t, false, error) : rc;
 }
 
 static int check_job(const struct context *c, const struct job *job, struct ts_error *error)

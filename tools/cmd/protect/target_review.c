@@ -17,6 +17,8 @@ void outcome_note_backup(struct outcome *o, const struct backup_result *r)
 {
 	COPY(o->group, r->point.group);
 	COPY(o->owner, r->owner);
+	FORMAT(o->predecessor, "%.8s", r->predecessor);
+	o->forked = r->forked;
 }
 
 struct review {

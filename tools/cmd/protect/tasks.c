@@ -45,14 +45,18 @@ bool task_needs_attention(const struct task *t)
 int policy_check_site(const struct context *c, const struct policy *p, struct ts_error *error)
 {
 	const char *hooks[] = {p->pre, p->post, p->check}, *target = policy_target(p);
-	struct backup_target unused;
+	struct backup_target t = {0};
 
 	if (p->drill[0] != '\0' && strcmp(p->drill, c->site) != 0)
 		return 0;
 	for (size_t i = 0; i < ARRAY_COUNT(hooks); i++)
 		if (hooks[i][0] != '\0' && hook_check(c, hooks[i], error) < 0)
 			return -1;
-	return target[0] != '\0' ? backup_target_load(c->state, target, &unused, error) : 0;
+	if (target[0] != '\0' && backup_target_load(c->state, target, &t, error) < 0)
+		return -1;
+	return t.read_only && p->backup[0] != '\0'
+		       ? FAIL(error, "permission", "backup target %s is read-only", target)
+		       : 0;
 }
 
 /* Fetched on first use; NULL if that fails. */
@@ -340,6 +344,30 @@ static void report_namesake(struct collector *x)
 	}
 }
 
+/* A fork is a fault.  The backups of a predecessor are none, but no policy ever prunes them. */
+static void report_history(struct collector *x)
+{
+	for (size_t i = 0, count = x->tasks.count; i < count; i++) {
+		const struct task backup = x->tasks.items[i];
+		bool is_superseded = false;
+
+		for (size_t k = 0; k < count; k++)
+			is_superseded |= is_backup_to(&x->tasks.items[k], backup.target) &&
+					 x->tasks.items[k].outcome.lsn > backup.outcome.lsn;
+		if (is_superseded || strcmp(backup.outcome.group, x->group->name) != 0)
+			continue;
+		if (backup.outcome.forked)
+			FORMAT(add_task(x, "history", "", backup.target)->outcome.error,
+			       BACKUP_FORKED_FORMAT, x->group->name);
+		if (backup.outcome.predecessor[0] != '\0') {
+			struct task *t = add_task(x, PREDECESSOR_TASK, "", backup.target);
+
+			t->outcome.success_s = backup.outcome.success_s;
+			COPY(t->site, backup.outcome.predecessor);
+		}
+	}
+}
+
 static void add_pairing(struct collector *x, struct task *t)
 {
 	struct backup_target unused;
@@ -381,6 +409,7 @@ struct tasks tasks_collect(const struct context *c, const struct group_view *g,
 		if (strstr(name, "/review.") != NULL)
 			apply_review(&x, name);
 	report_namesake(&x);
+	report_history(&x);
 	ts_response_free(x.status);
 	return x.tasks;
 }

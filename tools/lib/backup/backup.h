@@ -37,6 +37,7 @@ struct backup_target {
 	uint32_t jobs;		    /* parallel transfers; 0: the default */
 	uint64_t device, inode;	    /* not stored: of the directory when it was opened, or 0 */
 	bool shared;		    /* it is a setting of the cluster */
+	bool read_only;		    /* nothing is written to it, not even a lease */
 };
 
 /* The document of a shared target names no files. */
@@ -120,6 +121,11 @@ enum backup_standing {
 #define BACKUP_DEPOSED_FORMAT \
 	"backup %s@%s is of a discarded history: %s has backups from after a failover that has deposed this primary"
 
+/* Takes a group. */
+#define BACKUP_FORKED_FORMAT                                                                          \
+	"the history of %s has forked: the group that it was restored from has made a later backup; " \
+	"stop one of the two, and if this one is to stay, run 'twinshore backup create --continue' for it"
+
 /* Takes a group and a cluster. */
 #define BACKUP_UNPAIRED_FORMAT                                                                       \
 	"no standby follows these backups: the name %s is paired for another group, of cluster %s; " \
@@ -142,6 +148,8 @@ struct backup_point {
 	uint32_t layers;	   /* that a restore reads; 0: one of them is missing */
 	uint32_t volume_count;
 	enum backup_standing standing;
+	bool continued;	 /* a restored group continues its history */
+	bool consistent; /* the hooks of the application's pods ran before the snapshot */
 	/* If its policy keeps it only for a deleted volume: since and until when.  Otherwise 0. */
 	int64_t deleted_at_s, last_copy_until_s;
 };
@@ -155,7 +163,10 @@ struct backup_result {
 	bool existed;
 	bool has_unfinished_volume; /* a volume was still being restored when the snapshot was taken */
 	bool found_damage;	    /* in an earlier backup, which the new one does not depend on */
-	char rival[NAME_BYTES];	    /* restore: a later backup that is not current, or "" */
+	bool forked; /* create: the group was to continue a history that has gone on without it */
+	char predecessor
+		[UUID_TEXT_BYTES]; /* create: a continued group with backups to prune, or "" */
+	char rival[NAME_BYTES];	   /* restore: a later backup that is not current, or "" */
 	char owner
 		[NAME_BYTES]; /* create: the cluster of another group that the name is paired for, or "" */
 };
@@ -179,25 +190,31 @@ MUST_CHECK int backup_select(struct backup_repo *repo, const char *group, const 
 struct backup_source {
 	const char *group, *snapshot;
 	const char *policy; /* may be NULL */
-	bool full; /* upload everything, even if the repository has a base or this snapshot */
+	bool full;	/* upload everything, even if the repository has a base or this snapshot */
+	bool continues; /* from now on, a restored group continues the history of its origin */
 };
 MUST_CHECK int backup_create(struct backup_repo *repo, struct ts_client *client,
 			     const struct backup_source *source, struct backup_result *ret,
 			     struct ts_error *error);
 
 /* Create the writable group `new_group` from a point, given by name or ID; "" means the newest.
- * That is the newest of the current history (lineage.c).  If it is unclear which of several groups of
- * this name is meant, the call fails with "ambiguous".
+ * That is the newest of the history of the site's group (lineage.c).  Without such a group, the call
+ * fails with "ambiguous" if the name has several histories.
  * The group appears complete or not at all.  An interrupted call can be repeated. */
 MUST_CHECK int backup_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
 			      const char *point, const char *new_group, struct backup_result *ret,
 			      struct ts_error *error);
 
 /* The same, but after an interruption the site keeps the data for a while, and a repeated call
- * continues from there.  backup_restore_abandon frees it, or fails with "not_found". */
+ * continues from there.  backup_restore_abandon frees it, or fails with "not_found".  Another history
+ * of the name is ambiguous also beside the site's own. */
 MUST_CHECK int backup_restore_resumable(struct backup_repo *repo, struct ts_client *client,
 					const char *group, const char *point, const char *new_group,
 					struct backup_result *ret, struct ts_error *error);
+/* The same under the group's own name, with the decision that it continues the point's history. */
+MUST_CHECK int backup_restore_continuing(struct backup_repo *repo, struct ts_client *client,
+					 const char *group, const char *point,
+					 struct backup_result *ret, struct ts_error *error);
 MUST_CHECK int backup_restore_abandon(struct ts_client *client, const char *new_group,
 				      struct ts_error *error);
 
@@ -207,9 +224,10 @@ MUST_CHECK int backup_verify(struct backup_repo *repo, const char *group, const 
 
 struct backup_retention {
 	const char *group;
-	const char *point;	       /* if set, remove only this point */
-	const char *policy, *group_id; /* if set, other points are neither counted nor removed */
-	uint32_t keep;	       /* the newest points of each group UUID; at least one is kept */
+	const char *point; /* if set, remove only this point */
+	/* Other points are neither counted nor removed.  A rule needs `group_id`. */
+	const char *policy, *group_id;
+	uint32_t keep;	       /* the newest points; at least one is kept */
 	int64_t keep_within_s; /* and those at most this much older than the newest */
 	uint32_t keep_periods[RETAIN_PERIODS]; /* and the newest of so many hours, days and so on */
 	uint32_t keep_deleted_s;	       /* and the last with a deleted volume, for so long */

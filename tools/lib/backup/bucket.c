@@ -11,6 +11,31 @@ void backup_count_activity(_Atomic uint64_t *counter)
 	activity = counter;
 }
 
+static int refuse_change(const struct bucket *b, struct ts_error *error)
+{
+	return FAIL_HINT(error, "permission",
+			 "Use another target, or add this one again without --read-only.",
+			 "backup target %s is read-only", b->target->name);
+}
+
+static int refuse_put(struct bucket *b, const char *key, const struct blob *blob, bool exclusive,
+		      struct ts_error *error)
+{
+	return refuse_change(b, error);
+}
+
+static int refuse_remove(struct bucket *b, const char *key, const char *version,
+			 struct ts_error *error)
+{
+	return refuse_change(b, error);
+}
+
+static int refuse_lock(struct bucket *b, const char *key, const char *version, int64_t until_s,
+		       struct ts_error *error)
+{
+	return refuse_change(b, error);
+}
+
 struct bucket *bucket_open(const struct backup_target *target, struct pacer *pacer,
 			   struct ts_error *error)
 {
@@ -21,6 +46,11 @@ struct bucket *bucket_open(const struct backup_target *target, struct pacer *pac
 	if (b != NULL) {
 		b->target = target;
 		b->pacer = pacer;
+	}
+	if (b != NULL && target->read_only) {
+		b->put = refuse_put;
+		b->remove = refuse_remove;
+		b->lock = b->lock != NULL ? refuse_lock : NULL;
 	}
 	return b;
 }

@@ -5,6 +5,7 @@
  * Requests use path-style URLs.  Objects are at most a few MiB, so there are no multipart uploads.
  * Our keys never need URL encoding; listings omit keys that would, because they are not ours.
  */
+#include "tools/lib/backup/ownership.h"
 #include "tools/lib/backup/s3.h"
 
 #define KEY_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-/"
@@ -85,11 +86,17 @@ static int s3_put(struct bucket *b, const char *key, const struct blob *blob, bo
 		return FAIL_HINT(error, error->code,
 				 "Check that the bucket was created with Object Lock enabled.",
 				 "%s (the upload asked for Object Lock)", error->message);
-	if ((r.status != 400 && r.status != 501) || ts_error_is(error, "permission") ||
-	    (md5 && !exclusive))
+	if ((r.status != 400 && r.status != 501) || ts_error_is(error, "permission"))
 		return -1;
-	s->lacks_crc |= !md5;
-	return s3_put(b, key, blob, exclusive && !md5, error);
+	if (!md5) {
+		s->lacks_crc = true;
+		return s3_put(b, key, blob, exclusive, error);
+	}
+	/* Some servers have no conditional writes.  ownership.c refuses those, so a record always has its condition. */
+	return exclusive && !starts_with(key, OWNERS) &&
+			       (r.status == 501 || strcmp(r.reply.code, "NotImplemented") == 0)
+		       ? s3_put(b, key, blob, false, error)
+		       : -1;
 }
 
 static int s3_remove(struct bucket *b, const char *key, const char *version, struct ts_error *error)

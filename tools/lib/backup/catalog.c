@@ -226,7 +226,7 @@ void catalog_free(struct catalog *c)
 	free(c->layers);
 	free(c->points);
 	free(c->records);
-	*c = (struct catalog){.repo = c->repo, .group = c->group, .own_id = c->own_id};
+	*c = (struct catalog){c->repo, c->group, c->own_id, c->keeps_history};
 }
 
 struct point *catalog_point(const struct catalog *c, const char *id)
@@ -267,33 +267,58 @@ struct point *catalog_find(const struct catalog *c, const char *name, struct ts_
 	return NULL;
 }
 
+static bool is_named(const struct point *p, const char *name)
+{
+	return name[0] == '\0' || strcmp(p->info.name, name) == 0;
+}
+
+/* Lists the newest such backup of each group that no other continues. */
+static void refuse_to_guess(const struct catalog *c, const char *name, struct ts_error *error)
+{
+	char list[sizeof(error->message)] = "";
+	json_t *seen = json_object();
+
+	for (size_t i = c->point_count; i-- > 0;) {
+		const struct backup_point *p = &c->points[i].info;
+		size_t used = strlen(list);
+		char time[UTC_BYTES];
+
+		if (!is_named(&c->points[i], name) || p->standing == BACKUP_DISCARDED ||
+		    (name[0] == '\0' && p->continued) || json_object_get(seen, p->group_id) != NULL)
+			continue;
+		json_object_set_new(seen, p->group_id, json_true());
+		format_into(list + used, sizeof(list) - used,
+			    "%sgroup %.8s with %s of %s from site %s (ID %s)",
+			    used != 0 ? ", " : "", p->group_id, p->name,
+			    utc_format(p->time_s, false, time), p->site, p->id);
+	}
+	json_decref(seen);
+	error_set(error, "ambiguous", "Run 'twinshore backup list', and choose one as GROUP@ID.",
+		  "different groups named %s have backups here: %s", c->group, list);
+}
+
 struct point *catalog_select(const struct catalog *c, const char *name, struct ts_error *error)
 {
-	struct point *newest = catalog_find(c, name, error), *rival = NULL;
+	struct point *chosen = catalog_find(c, name, error);
 
-	if (newest != NULL && name[0] == '\0' && lineage_newest(c) != NULL)
-		return lineage_newest(c);
-	for (size_t i = c->point_count; newest != NULL && i-- > 0;) {
-		struct point *p = &c->points[i];
-
-		if (name[0] != '\0' && strcmp(p->info.name, name) != 0)
-			continue;
-		if (c->own_id != NULL && strcmp(p->info.group_id, c->own_id) == 0)
-			return name[0] != '\0' && strcmp(newest->info.group_id, c->own_id) == 0
-				       ? newest
-				       : p;
-		if (rival == NULL && strcmp(p->info.group_id, newest->info.group_id) != 0)
-			rival = p;
+	if (chosen == NULL || strcmp(chosen->info.id, name) == 0)
+		return chosen;
+	/* The current history comes first, and then the backups that it has discarded. */
+	for (struct point *p = c->points; p < c->points + c->point_count; p++)
+		if (is_named(p, name) && p->info.standing != BACKUP_OTHER &&
+		    (p->info.standing < chosen->info.standing ||
+		     (p->info.standing == chosen->info.standing && p > chosen)))
+			chosen = p;
+	if (c->keeps_history && chosen->info.standing != BACKUP_OTHER)
+		return chosen;
+	for (const struct point *p = c->points; p < c->points + c->point_count; p++) {
+		if (is_named(p, name) && strcmp(p->info.group_id, chosen->info.group_id) != 0 &&
+		    (chosen->info.standing == BACKUP_OTHER || lineage_competes(c, p))) {
+			refuse_to_guess(c, name, error);
+			return NULL;
+		}
 	}
-	if (rival == NULL)
-		return newest;
-	error_set(error, "ambiguous",
-		  "Run 'twinshore backup list', and choose one as GROUP@NAME or GROUP@ID.",
-		  "different groups named %s have backups here, including %s from site %s (ID %s) "
-		  "and %s from site %s (ID %s)",
-		  c->group, newest->info.name, newest->info.site, newest->info.id, rival->info.name,
-		  rival->info.site, rival->info.id);
-	return NULL;
+	return chosen;
 }
 
 struct layer *catalog_layer_of(const struct catalog *c, const char *key)

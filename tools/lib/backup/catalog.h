@@ -51,6 +51,16 @@ struct layer {
 	bool verified;	    /* since the catalog was read */
 };
 
+/* Of a restored group: "SOURCE_UUID SOURCE_TIME_S UUID TAKEOVER ORDER_NS".  Labels pass to copies, so it
+ * counts only if the first two are those of LABEL_RESTORED.  The others are a struct continuation. */
+#define LABEL_CONTINUES "twinshore.restore.continues"
+
+/* The decision to continue a history, as the last backup that this history had at the time. */
+struct continuation {
+	char group_id[UUID_TEXT_BYTES]; /* "": there is no decision */
+	int64_t takeover, order_ns;
+};
+
 struct point {
 	struct backup_point info;
 	int64_t order_ns;    /* the snapshot's time, adjusted to fit the history (history.c) */
@@ -64,6 +74,8 @@ struct point {
 	int64_t uploads;    /* the group's STANDBY_UPLOADS */
 	char restored_from
 		[UUID_TEXT_BYTES]; /* the group from whose backup its group was made, or "" */
+	bool records_decision;	   /* false: it is from 0.8.0 or earlier, which inferred that */
+	struct continuation continues;
 	int64_t takeover; /* the result: the generation since which its group was the owner, or 0 */
 };
 
@@ -85,7 +97,8 @@ struct catalog {
 	const char *group;
 	const char
 		*own_id; /* the UUID of the group that the caller knows by this name; may be NULL */
-	struct point *points;	   /* oldest first */
+	bool keeps_history;   /* the caller means its own history, whatever others the name has */
+	struct point *points; /* oldest first */
 	struct ownership *records; /* oldest first */
 	struct layer *layers;
 	size_t point_count, layer_count, record_count;
@@ -130,6 +143,14 @@ void lineage_trace(struct catalog *c);
 struct point *lineage_newest(const struct catalog *c); /* current point, or NULL */
 /* Whether a failover has deposed the primary that took this point's snapshot. */
 bool lineage_is_deposed(const struct catalog *c, const struct point *p);
+/* Whether the point is of another history that the caller could mean in place of its own. */
+bool lineage_competes(const struct catalog *c, const struct point *p);
+/* The decision to continue the history of this group as it is now.  Empty if it has no backups. */
+struct continuation lineage_decide(const struct catalog *c, const char *origin_id);
+/* The decision that the earlier backups of this group record, or that 0.8.0 has inferred for it. */
+struct continuation lineage_decision(const struct catalog *c, const char *group_id);
+/* Whether the history has gained a backup since the decision. */
+bool lineage_has_forked(const struct catalog *c, const struct continuation *decision);
 /* The name of the last point if it is not current, or "". */
 const char *lineage_rival(const struct catalog *c);
 const struct ownership *lineage_owner(const struct catalog *c); /* the last takeover, or NULL */

@@ -129,7 +129,8 @@ static int upload_layer(struct creation *c, const uint8_t id[FINGERPRINT_BYTES],
 	return rc;
 }
 
-/* A restored group has the snapshot of its origin at first, and its backups pass the knowledge on. */
+/* Without LABEL_RESTORED, a restored group has the snapshot of its origin at first, and its backups pass the
+ * knowledge on. */
 static const char *find_origin(const struct creation *c, const char *group_id)
 {
 	for (size_t i = 0; i < c->catalog.point_count; i++)
@@ -145,6 +146,63 @@ static const char *find_origin(const struct creation *c, const char *group_id)
 	return "";
 }
 
+static struct continuation decision_of_restore(const struct label_set *labels,
+					       const struct restore_source *source)
+{
+	const char *text = label_set_get(labels, NULL, LABEL_CONTINUES);
+	struct continuation decision = {0};
+	char prefix[PATH_BYTES], *rest;
+
+	FORMAT(prefix, "%s %llu ", UUID_TEXT(&source->group), (unsigned long long)source->time_s);
+	if (text == NULL || !starts_with(text, prefix) ||
+	    strlen(text) < strlen(prefix) + UUID_TEXT_BYTES)
+		return decision;
+	text += strlen(prefix);
+	FORMAT(decision.group_id, "%.*s", (int)UUID_TEXT_BYTES - 1, text);
+	decision.takeover = strtoll(text + UUID_TEXT_BYTES, &rest, 10);
+	decision.order_ns = strtoll(rest, NULL, 10);
+	return decision;
+}
+
+/* Each backup repeats the origin and the decision, so that they outlive the pruning of the first. */
+static int describe_origin(struct creation *c, struct point *p, struct ts_error *error)
+{
+	const char *restored = label_set_get(&c->content.labels, NULL, LABEL_RESTORED);
+	struct restore_source source = {0};
+
+	if (restored != NULL && restore_source_parse(restored, &source))
+		uuid_format(&source.group, p->restored_from);
+	else
+		COPY(p->restored_from, find_origin(c, p->info.group_id));
+	p->records_decision = true;
+	c->catalog.own_id = p->info.group_id;
+	p->continues = c->source->continues ? lineage_decide(&c->catalog, p->restored_from)
+					    : lineage_decision(&c->catalog, p->info.group_id);
+	c->catalog.own_id = NULL;
+	if (c->source->continues && p->continues.group_id[0] == '\0')
+		return FAIL(
+			error, "not_found",
+			"it has no history to continue: it was not restored from a group with backups under this name");
+	if (p->continues.group_id[0] == '\0')
+		p->continues = decision_of_restore(&c->content.labels, &source);
+	return 0;
+}
+
+static void note_predecessor(const struct catalog *c, const struct point *own,
+			     struct backup_result *result)
+{
+	const struct point *previous = NULL;
+
+	for (const struct point *p = c->points; p < own; p++) {
+		if (!p->info.continued || p->info.standing == BACKUP_OTHER ||
+		    strcmp(p->info.group_id, own->info.group_id) == 0)
+			continue;
+		if (previous != NULL && strcmp(previous->info.group_id, p->info.group_id) == 0)
+			COPY(result->predecessor, p->info.group_id);
+		previous = p;
+	}
+}
+
 /* Where the backup stands, as its group sees it.  This moves the catalog's points. */
 static void judge(struct catalog *c, struct backup_result *result)
 {
@@ -156,6 +214,9 @@ static void judge(struct catalog *c, struct backup_result *result)
 	lineage_trace(c);
 	p = catalog_point(c, result->point.id);
 	result->point.standing = p->info.standing;
+	/* The owners of a pairing have one history, which their records decide. */
+	result->forked = p->takeover == 0 && lineage_has_forked(c, &p->continues);
+	note_predecessor(c, p, result);
 	if (owner != NULL && p->takeover == 0 && p->generation == 0 && !p->left_pairing)
 		COPY(result->owner, owner->cluster);
 }
@@ -173,10 +234,13 @@ static int publish(struct creation *c, struct backup_result *result, struct ts_e
 	p.info.unreadable_bytes = unreadable_bytes(&c->content.unreadable);
 	p.of_branch |= c->snapshot->discarded;
 	point_describe(&p, &c->content.begin, &c->content.labels);
-	COPY(p.restored_from, find_origin(c, p.info.group_id));
+	if (describe_origin(c, &p, error) < 0)
+		return -1;
 	if (c->existing == NULL)
 		p.order_ns = history_place_point(&c->catalog, &c->snapshots, c->snapshot, &p,
 						 (int64_t)c->content.begin.time.v, wall_s());
+	if (c->existing == NULL && p.order_ns <= p.continues.order_ns) /* its clock was ahead */
+		p.order_ns = p.continues.order_ns + 1;
 	p.info.layers = c->base != NULL ? c->base->info.layers + 1 : 1;
 	p.info.stored_bytes = c->layer.stored_bytes;
 	p.info.locked_until_s = lock_deadline(c->catalog.repo);
@@ -231,6 +295,10 @@ static int create(struct creation *c, struct backup_result *result, struct ts_er
 		return -1;
 	reserve_create(repo);
 	c->existing = catalog_point(&c->catalog, c->snapshot->id);
+	if (c->existing != NULL && c->source->continues)
+		return FAIL_HINT(
+			error, "exists", "Run the command at the primary, without a snapshot.",
+			"it has a backup already, and only a new one can continue a history");
 	if (recheck(c, c->existing, wall_s(), result, error) < 0)
 		return -1;
 	if (c->existing != NULL && !c->source->full && point_is_complete(c->existing)) {

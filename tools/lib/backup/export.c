@@ -88,7 +88,7 @@ static int take_data(struct archive_parser *x, const uint8_t *head, const struct
 	return 0;
 }
 
-/* A restored group has neither the other snapshots nor the engine's state, such as holders. */
+/* A restored group has neither the other snapshots nor the engine's state, such as holders.  The origin stays for lineage.c. */
 static int take_labels(struct point_content *content, const uint8_t *head, uint32_t bytes,
 		       struct ts_error *error)
 {
@@ -98,7 +98,8 @@ static int take_labels(struct point_content *content, const uint8_t *head, uint3
 	for (uint32_t i = 0; rc == 0 && i < all.count; i++) {
 		const struct label *l = all.items[i];
 
-		if (l->key[0] != '.' &&
+		if ((l->key[0] != '.' ||
+		     (l->kind == OBJECT_GROUP && strcmp(l->key, LABEL_RESTORED) == 0)) &&
 		    (l->kind != OBJECT_SNAPSHOT || uuid_equal(&l->owner, &content->begin.snapshot)))
 			rc = label_set_add(&content->labels, l);
 	}

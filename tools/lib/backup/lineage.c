@@ -3,9 +3,10 @@
  * Which backups form the current history of a name.
  *
  * Several groups can have backups under one name.  A line is one group, or all the owners that the
- * ownership records name.  A restored group continues the line of its origin if it has taken that
- * one's place.  The caller's own group selects the current line.  Without one, there must be exactly
- * one line that nothing continues; otherwise no backup is current.
+ * ownership records name.  A restored group continues the line of its origin only by a decision,
+ * which each of its backups records, and only until that line gains another backup.  A history is a
+ * line with those that it continues.  The caller's own group selects the current one.  Without such a
+ * group, there must be exactly one line that nothing continues; otherwise no backup is current.
  *
  * Within a line, a backup is discarded if it holds writes that a failover has given up: those of a
  * branch, those of an owner after the recovery point from which the next one started, and those of a
@@ -102,7 +103,7 @@ static const char *line_of_group(const struct catalog *c, const char *id)
 	return NULL;
 }
 
-/* A restore at another site may be a test, and so may one whose origin has gone on. */
+/* 0.8.0 joined a restored group to an origin that had stopped at a site of the same name. */
 static const char *replaced_line(const struct catalog *c, const struct point *first)
 {
 	const char *origin = line_of_group(c, first->restored_from);
@@ -119,35 +120,178 @@ static const char *replaced_line(const struct catalog *c, const struct point *fi
 	return same_site ? origin : "";
 }
 
-/* `lines` maps each line to the one that it continues.  The result is "" if the choice is ambiguous. */
-static const char *current_line(const struct catalog *c, json_t *lines)
+static const struct point *last_of_line(const struct catalog *c, const char *line)
+{
+	for (size_t i = c->point_count; line != NULL && i-- > 0;)
+		if (same(line_of(&c->points[i]), line))
+			return &c->points[i];
+	return NULL;
+}
+
+static struct continuation end_of_line(const struct catalog *c, const char *line)
+{
+	const struct point *last = last_of_line(c, line);
+	struct continuation end = {0};
+
+	if (last != NULL) {
+		end = (struct continuation){.takeover = last->takeover, .order_ns = last->order_ns};
+		COPY(end.group_id, last->info.group_id);
+	}
+	return end;
+}
+
+static struct continuation decision_of_line(const struct catalog *c, const char *line)
+{
+	const struct point *first = NULL;
+
+	for (size_t i = c->point_count; line != NULL && i-- > 0;) {
+		if (!same(line_of(&c->points[i]), line))
+			continue;
+		first = &c->points[i];
+		if (first->continues.group_id[0] != '\0')
+			return first->continues;
+	}
+	return end_of_line(c, first != NULL && !first->records_decision ? replaced_line(c, first)
+									: NULL);
+}
+
+struct continuation lineage_decision(const struct catalog *c, const char *group_id)
+{
+	return decision_of_line(c, line_of_group(c, group_id));
+}
+
+/* `order_ns` rises with each backup of a group, so no two clocks are compared. */
+bool lineage_has_forked(const struct catalog *c, const struct continuation *decision)
+{
+	const struct point *last = last_of_line(c, line_of_group(c, decision->group_id));
+
+	if (last == NULL)
+		return false;
+	return last->takeover != decision->takeover &&
+			       !same(last->info.group_id, decision->group_id)
+		       ? last->takeover > decision->takeover
+		       : last->order_ns > decision->order_ns;
+}
+
+/* Maps each line to the one that it continues, or to "". */
+static json_t *join_lines(const struct catalog *c)
+{
+	json_t *lines = json_object();
+
+	for (const struct point *p = c->points; p < c->points + c->point_count; p++) {
+		struct continuation decision;
+		const char *origin;
+
+		if (json_object_get(lines, line_of(p)) != NULL)
+			continue;
+		decision = decision_of_line(c, line_of(p));
+		origin = line_of_group(c, decision.group_id);
+		if (origin == NULL || same(origin, line_of(p)) || lineage_has_forked(c, &decision))
+			origin = "";
+		json_object_set_new(lines, line_of(p), json_string(origin));
+	}
+	return lines;
+}
+
+/* Returns their number.  `ret` gets one of them, and is unchanged if there is none. */
+static size_t find_successors(json_t *lines, const char *origin, const char **ret)
+{
+	size_t count = 0;
+
+	for (void *i = json_object_iter(lines); i != NULL; i = json_object_iter_next(lines, i)) {
+		if (!same(json_string_value(json_object_iter_value(i)), origin))
+			continue;
+		*ret = json_object_iter_key(i);
+		count++;
+	}
+	return count;
+}
+
+struct continuation lineage_decide(const struct catalog *c, const char *origin_id)
+{
+	const char *line = line_of_group(c, origin_id), *next;
+	json_t *lines = join_lines(c);
+	struct continuation decision;
+
+	for (size_t left = json_object_size(lines);
+	     line != NULL && left > 0 && find_successors(lines, line, &next) == 1 &&
+	     (c->own_id == NULL || !same(next, c->own_id));
+	     left--)
+		line = next;
+	decision = end_of_line(c, line);
+	json_decref(lines);
+	return decision;
+}
+
+static const char *own_line(const struct catalog *c)
 {
 	const char *own = c->own_id != NULL ? line_of_group(c, c->own_id) : NULL;
-	const char *last = line_of(&c->points[c->point_count - 1]);
-	size_t joined = 0;
 
-	if (own != NULL)
-		return own;
-	for (const char *line = last; line[0] != '\0'; line = member_text(lines, line))
-		joined++;
-	return joined == json_object_size(lines) ? last : "";
+	/* A standby has neither backups nor records until it takes over. */
+	return own == NULL && c->keeps_history && c->record_count > 0 ? RECORDED : own;
+}
+
+/* "" if the choice is ambiguous. */
+static const char *current_line(const struct catalog *c)
+{
+	const char *head = "";
+
+	if (own_line(c) != NULL)
+		return own_line(c);
+	for (const struct point *p = c->points; p < c->points + c->point_count; p++) {
+		if (p->info.continued)
+			continue;
+		if (head[0] != '\0' && !same(head, line_of(p)))
+			return "";
+		head = line_of(p);
+	}
+	return head;
 }
 
 static void mark_current_line(struct catalog *c)
 {
-	json_t *lines = json_object();
+	json_t *lines = join_lines(c);
+	size_t left = json_object_size(lines);
+	const char *line;
 
 	for (struct point *p = c->points; p < c->points + c->point_count; p++) {
 		p->info.standing = BACKUP_OTHER;
-		if (json_object_get(lines, line_of(p)) == NULL)
-			json_object_set_new(lines, line_of(p), json_string(replaced_line(c, p)));
+		p->info.continued = find_successors(lines, line_of(p), &line) > 0;
 	}
-	for (const char *line = current_line(c, lines); line[0] != '\0';
-	     line = member_text(lines, line))
+	for (line = current_line(c); line[0] != '\0' && left-- > 0; line = member_text(lines, line))
 		for (struct point *p = c->points; p < c->points + c->point_count; p++)
 			if (same(line_of(p), line))
 				p->info.standing = BACKUP_CURRENT;
 	json_decref(lines);
+}
+
+/* The owners after the first have not been restored. */
+static const char *origin_of_line(const struct catalog *c, const char *line)
+{
+	for (size_t i = c->point_count; i-- > 0;)
+		if (c->points[i].restored_from[0] != '\0' && same(line_of(&c->points[i]), line))
+			return line_of_group(c, c->points[i].restored_from);
+	return NULL;
+}
+
+/* A copy of the own group is no competitor.  One of a predecessor is, if it also claims to continue that. */
+bool lineage_competes(const struct catalog *c, const struct point *p)
+{
+	const char *own = own_line(c);
+
+	if (p->info.standing != BACKUP_OTHER)
+		return false;
+	for (size_t left = c->point_count; own != NULL && left > 0; left--) {
+		const struct point *origin = last_of_line(c, origin_of_line(c, line_of(p)));
+
+		if (origin == NULL)
+			break;
+		if (origin->info.standing != BACKUP_OTHER)
+			return !same(line_of(origin), own) &&
+			       decision_of_line(c, line_of(p)).group_id[0] != '\0';
+		p = origin;
+	}
+	return true;
 }
 
 static void discard(struct point *p)

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <openssl/crypto.h>
 
+#include "proto/protect.h"
 #include "proto/record_snap.h"
 #include "tools/lib/backup/layer.h"
 #include "tools/lib/backup/standby.h"
@@ -187,6 +188,7 @@ void point_describe(struct point *p, const struct archive_begin *begin,
 	ancestry_of_archive(begin, &p->ancestry);
 	p->of_branch |= (begin->snapshot_flags & RECORD_SNAP_BRANCH) != 0;
 	describe_pairing(p, labels);
+	p->info.consistent = label_set_get(labels, &begin->snapshot, PROTECT_CONSISTENT) != NULL;
 	p->info.data_bytes = 0;
 	p->info.volume_count = 0;
 	for (uint32_t i = 0; i < begin->volume_count; i++) {
@@ -233,10 +235,28 @@ int point_store(const struct catalog *c, const struct point *p, const struct poi
 
 	json_object_set_new(document, "xxh3", json_boolean(content->xxh3));
 	json_object_set_new(document, "branch", json_boolean(p->of_branch));
-	json_object_set_new(document, "restored_from", json_string(p->restored_from));
+	json_object_set_new(document, "origin", json_string(p->restored_from));
+	if (p->continues.group_id[0] != '\0')
+		json_object_update_new(
+			document, json_pack("{ss s{ss sI sI}}", "restored_from", p->restored_from,
+					    "continues", "group_id", p->continues.group_id,
+					    "takeover", (json_int_t)p->continues.takeover,
+					    "order_ns", (json_int_t)p->continues.order_ns));
 	unreadable_encode(&content->unreadable, document);
 	FORMAT(key, "points/%s/%s", c->group, p->info.id);
 	return object_put_document(c->repo, key, document, p->info.locked_until_s, error);
+}
+
+static void decode_origin(const json_t *document, struct point *ret)
+{
+	const json_t *continues = json_object_get(document, "continues");
+
+	ret->records_decision = json_object_get(document, "origin") != NULL;
+	COPY(ret->restored_from,
+	     member_text(document, ret->records_decision ? "origin" : "restored_from"));
+	COPY(ret->continues.group_id, member_text(continues, "group_id"));
+	ret->continues.takeover = member_number(continues, "takeover");
+	ret->continues.order_ns = member_number(continues, "order_ns");
 }
 
 int point_decode(const char *key, const struct blob *blob, struct point *ret,
@@ -250,7 +270,7 @@ int point_decode(const char *key, const struct blob *blob, struct point *ret,
 		     decode_content(document, content);
 
 	ret->of_branch = json_is_true(json_object_get(document, "branch"));
-	COPY(ret->restored_from, member_text(document, "restored_from"));
+	decode_origin(document, ret);
 	COPY(ret->info.policy, member_text(document, "policy"));
 	COPY(ret->info.site, member_text(document, "site"));
 	ret->order_ns = member_number(document, "order_ns");

@@ -173,6 +173,18 @@ static const struct point *failback_base(const struct prune *p, struct pass pass
 	return NULL;
 }
 
+static const struct point *newest_consistent(const struct prune *p, struct pass pass)
+{
+	for (size_t i = p->catalog.point_count; !pass.discarded && i-- > 0;) {
+		const struct point *point = &p->catalog.points[i];
+
+		if (point->info.consistent && is_counted(p, point, pass) &&
+		    point_is_complete(point))
+			return point;
+	}
+	return NULL;
+}
+
 /* Apply the rule to the `count` points that it covers. */
 static int select_kept(struct prune *p, struct pass pass, struct retention_item *items,
 		       size_t count, struct ts_error *error)
@@ -223,7 +235,7 @@ static int expire_in_pass(struct prune *p, struct pass pass, struct ts_error *er
 	struct catalog *c = &p->catalog;
 	struct retention_item *items = allocate(c->point_count * sizeof(*items));
 	int64_t until_s = p->rule->dry_run ? 0 : lock_deadline(c->repo);
-	const struct point *base = failback_base(p, pass);
+	const struct point *base = failback_base(p, pass), *consistent = newest_consistent(p, pass);
 	struct layer *oldest_kept = NULL;
 	size_t count = 0;
 	int rc;
@@ -236,7 +248,7 @@ static int expire_in_pass(struct prune *p, struct pass pass, struct ts_error *er
 
 		if (!is_counted(p, point, pass))
 			continue;
-		if (items[--count].keep || point == base) {
+		if (items[--count].keep || point == base || point == consistent) {
 			if (!items[count].broken)
 				oldest_kept = point->layer;
 			if (is_decided(point, pass))
@@ -252,28 +264,18 @@ static int expire_in_pass(struct prune *p, struct pass pass, struct ts_error *er
 	return rc;
 }
 
-/* The backups of a restored copy must not displace those of the original. */
+/* Another cluster's group can have the same name, so a rule applies to one UUID. */
 static int expire_by_rule(struct prune *p, struct ts_error *error)
 {
 	const struct catalog *c = &p->catalog;
-	int rc = catalog_find(c, "", error) != NULL ? 0 : -1;
 	const struct point *own =
 		p->rule->uploaded != NULL ? catalog_point(c, p->rule->uploaded) : NULL;
-	json_t *done = json_object();
 
 	p->deposed = own != NULL && lineage_is_deposed(c, own) ? own : NULL;
-	for (size_t i = 0; rc == 0 && i < c->point_count; i++) {
-		const char *id =
-			p->rule->group_id != NULL ? p->rule->group_id : c->points[i].info.group_id;
-
-		if (json_object_get(done, id) == NULL &&
-		    (expire_in_pass(p, (struct pass){id, false}, error) < 0 ||
-		     expire_in_pass(p, (struct pass){id, true}, error) < 0))
-			rc = -1;
-		json_object_set_new(done, id, json_true());
-	}
-	json_decref(done);
-	return rc;
+	if (catalog_find(c, "", error) == NULL ||
+	    expire_in_pass(p, (struct pass){p->rule->group_id, false}, error) < 0)
+		return -1;
+	return expire_in_pass(p, (struct pass){p->rule->group_id, true}, error);
 }
 
 /* A reader keeps the chain that it found when it began, which may no longer be the best.  Two uses

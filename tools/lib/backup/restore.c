@@ -27,7 +27,7 @@
 struct restore {
 	struct ts_client *client;
 	const char *new_group; /* "": a seed */
-	bool resumable;
+	bool resumable, continues;
 	char token[ID_BYTES];
 	uint64_t packs; /* whose blocks are all in this part or earlier ones */
 	struct point_content content;
@@ -196,6 +196,26 @@ static int mark_as_seed(struct point_content *content, struct ts_error *error)
 	return 0;
 }
 
+/* The label arrives together with the data, so no interruption separates the two. */
+static int record_decision(struct restore *r, const struct catalog *c, const struct point *p,
+			   struct ts_error *error)
+{
+	const struct continuation decision = lineage_decide(c, p->info.group_id);
+	char text[PATH_BYTES];
+
+	if (r->new_group[0] != '\0')
+		label_set_remove(&r->content.labels, &(struct uuid){0}, LABEL_CONTINUES);
+	if (!r->continues)
+		return 0;
+	FORMAT(text, "%s %lld %s %lld %lld", p->info.group_id, (long long)p->info.time_s,
+	       decision.group_id, (long long)decision.takeover, (long long)decision.order_ns);
+	if (label_set_add(&r->content.labels, &(struct label){.kind = OBJECT_GROUP,
+							      .key = LABEL_CONTINUES,
+							      .value = text}) < 0)
+		return FAIL(error, "no_memory", "out of memory");
+	return 0;
+}
+
 static int restore(struct restore *r, struct catalog *c, const char *name,
 		   struct backup_result *result, struct ts_error *error)
 {
@@ -203,7 +223,7 @@ static int restore(struct restore *r, struct catalog *c, const char *name,
 	bool is_seed = r->new_group[0] == '\0';
 	int rc;
 
-	if (p == NULL || load_content(r, c, p, error) < 0 ||
+	if (p == NULL || load_content(r, c, p, error) < 0 || record_decision(r, c, p, error) < 0 ||
 	    (is_seed && mark_as_seed(&r->content, error) < 0))
 		return -1;
 	result->point = p->info;
@@ -223,21 +243,24 @@ static int restore(struct restore *r, struct catalog *c, const char *name,
 	return -1;
 }
 
+enum restore_mode { RESTORE_OWN, RESTORE_SEED, RESTORE_RESUMABLE, RESTORE_CONTINUING };
+
 static int run_restore(struct backup_repo *repo, struct ts_client *client, const char *group,
-		       const char *point, const char *new_group, bool resumable,
+		       const char *point, const char *new_group, enum restore_mode mode,
 		       struct backup_result *ret, struct ts_error *error)
 {
 	struct own_group own;
 	char name[NAME_BYTES];
 	struct lease *lease = NULL;
 	struct restore *r = allocate(sizeof(*r));
-	struct catalog c = {repo, name, own.id};
+	struct catalog c = {repo, name, own.id, mode == RESTORE_OWN};
 	int rc;
 
 	*ret = (struct backup_result){0};
 	r->client = client;
 	r->new_group = new_group;
-	r->resumable = resumable;
+	r->continues = mode == RESTORE_CONTINUING;
+	r->resumable = r->continues || mode == RESTORE_RESUMABLE;
 	own_group_load(client, group, &own);
 	rc = own_group_locate(&own, repo, group, point, name, error);
 	if (rc == 0) {
@@ -260,20 +283,26 @@ int backup_restore(struct backup_repo *repo, struct ts_client *client, const cha
 		   const char *point, const char *new_group, struct backup_result *ret,
 		   struct ts_error *error)
 {
-	return run_restore(repo, client, group, point, new_group, false, ret, error);
+	return run_restore(repo, client, group, point, new_group, RESTORE_OWN, ret, error);
 }
 
 int backup_restore_resumable(struct backup_repo *repo, struct ts_client *client, const char *group,
 			     const char *point, const char *new_group, struct backup_result *ret,
 			     struct ts_error *error)
 {
-	return run_restore(repo, client, group, point, new_group, true, ret, error);
+	return run_restore(repo, client, group, point, new_group, RESTORE_RESUMABLE, ret, error);
+}
+
+int backup_restore_continuing(struct backup_repo *repo, struct ts_client *client, const char *group,
+			      const char *point, struct backup_result *ret, struct ts_error *error)
+{
+	return run_restore(repo, client, group, point, group, RESTORE_CONTINUING, ret, error);
 }
 
 int backup_seed(struct backup_repo *repo, struct ts_client *client, const char *group,
 		const char *point, struct backup_result *ret, struct ts_error *error)
 {
-	return run_restore(repo, client, group, point, "", false, ret, error);
+	return run_restore(repo, client, group, point, "", RESTORE_SEED, ret, error);
 }
 
 int backup_restore_abandon(struct ts_client *client, const char *new_group, struct ts_error *error)

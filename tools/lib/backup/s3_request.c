@@ -4,7 +4,8 @@
  *
  * The payload is unsigned, but a signed checksum header covers it.  Every request that we make can be
  * repeated, so network errors, 5xx replies and error documents inside a 200 are retried with
- * exponential backoff.  So are rejected credentials that may be about to be renewed.
+ * exponential backoff.  So are rejected credentials that may be about to be renewed.  A server's
+ * Retry-After lengthens the pause.  Repeated 503s get a new connection, which may reach another server.
  */
 #include <endian.h>
 #include <openssl/crypto.h>
@@ -22,6 +23,8 @@
 #define ATTEMPTS_MAX 10
 #define FIRST_BACKOFF_NS (40 * MS_NS) /* doubles; about 30 s in all */
 #define RETRY_NS_MAX (180 * SEC_NS)
+#define RETRY_AFTER_NS_MAX (300 * SEC_NS) /* in all, for one request */
+#define RECONNECT_AFTER 2		  /* replies with 503 */
 #define CONNECT_TIMEOUT_S 10L
 #define STALL_TIMEOUT_S 60L
 #define BUFFER_BYTES (512L << 10)
@@ -40,7 +43,9 @@ struct attempt {
 	struct blob *body; /* r->download, or `document` */
 	struct blob document;
 	size_t sent_bytes;
-	uint64_t position; /* in the object, of the next byte that arrives */
+	uint64_t position;	 /* in the object, of the next byte that arrives */
+	uint64_t retry_after_ns; /* that the last reply asks for */
+	uint32_t unavailable;	 /* consecutive replies with 503 */
 	struct s3_credentials keys;
 	char problem[CURL_ERROR_SIZE];
 };
@@ -81,6 +86,17 @@ static size_t on_download(char *data, size_t size, size_t bytes, void *arg)
 	return bytes;
 }
 
+/* A number of seconds, or a date by the server's clock. */
+static uint64_t parse_retry_after(const char *text, int64_t now_s)
+{
+	char *end;
+	int64_t seconds = strtoll(text, &end, 10);
+
+	if (end[strspn(end, " \t")] != '\0')
+		seconds = curl_getdate(text, NULL) - now_s;
+	return (uint64_t)MIN(MAX(seconds, 0), (int64_t)(RETRY_AFTER_NS_MAX / SEC_NS)) * SEC_NS;
+}
+
 static size_t on_header(char *data, size_t size, size_t bytes, void *arg)
 {
 	static const char name[] = "x-amz-object-lock-retain-until-date:";
@@ -99,6 +115,8 @@ static size_t on_header(char *data, size_t size, size_t bytes, void *arg)
 	line[strcspn(line, "\r\n")] = '\0';
 	if (strncasecmp(line, "date:", 5) == 0 && curl_getdate(line + 5, NULL) > 0)
 		a->s->bucket.clock_s = curl_getdate(line + 5, NULL);
+	if (strncasecmp(line, "retry-after:", 12) == 0)
+		a->retry_after_ns = parse_retry_after(line + 12, a->s->bucket.clock_s);
 	return bytes;
 }
 
@@ -109,6 +127,7 @@ static struct http_setup set_connection_options(struct attempt *a)
 	struct http_setup setup = http_prepare(a->s->curl, CONNECT_TIMEOUT_S);
 
 	HTTP_SET(&setup, CURLOPT_PATH_AS_IS, 1L);
+	HTTP_SET(&setup, CURLOPT_FORBID_REUSE, (long)(a->unavailable + 1 >= RECONNECT_AFTER));
 	HTTP_SET(&setup, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 	HTTP_SET(&setup, CURLOPT_LOW_SPEED_LIMIT, 64L);
 	HTTP_SET(&setup, CURLOPT_LOW_SPEED_TIME, STALL_TIMEOUT_S);
@@ -150,12 +169,14 @@ static CURLcode transfer(struct attempt *a)
 		HTTP_SET(&setup, CURLOPT_READDATA, a);
 	}
 	a->body = r->download != NULL ? r->download : &a->document;
+	a->retry_after_ns = 0;
 	a->position = a->sent_bytes = a->body->bytes = a->document.bytes = 0;
 	a->body->locked_until_s = 0;
 	result = http_setup_failed(&setup, a->problem, sizeof(a->problem))
 			 ? setup.result
 			 : curl_easy_perform(curl);
 	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &r->status);
+	a->unavailable = r->status == 503 ? a->unavailable + 1 : 0;
 	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
 	curl_slist_free_all(headers);
 	bucket_pace(&a->s->bucket, 0);
@@ -260,13 +281,22 @@ static int attempt_run(struct attempt *a, struct ts_error *error)
 	return 0;
 }
 
+/* Watchdogs must not take a long pause for a hang. */
+static void pause_for(const struct attempt *a, uint64_t ns)
+{
+	for (; ns > 0; ns -= MIN(ns, SEC_NS)) {
+		sleep_ns(MIN(ns, SEC_NS));
+		bucket_pace(&a->s->bucket, 0);
+	}
+}
+
 static int attempt_until_final(struct attempt *a, struct ts_error *error)
 {
 	int rc = attempt_run(a, error), failures = 0;
-	uint64_t begun = monotonic_ns(), backoff = FIRST_BACKOFF_NS, jitter;
+	uint64_t begun = monotonic_ns(), backoff = FIRST_BACKOFF_NS, jitter, granted = 0;
 
 	while (rc < 0) {
-		uint64_t waited = monotonic_ns() - begun;
+		uint64_t waited = monotonic_ns() - begun - granted;
 
 		if (ts_error_is(error, "credentials")) {
 			if (waited > (was_authorized ? RENEWAL_NS : FIRST_RENEWAL_NS)) {
@@ -275,11 +305,13 @@ static int attempt_until_final(struct attempt *a, struct ts_error *error)
 			}
 			backoff = MIN(backoff, RENEWAL_BACKOFF_NS_MAX);
 		} else if (!ts_error_is(error, "unreachable") || ++failures == ATTEMPTS_MAX ||
-			   waited > RETRY_NS_MAX) {
+			   waited > RETRY_NS_MAX ||
+			   granted + a->retry_after_ns > RETRY_AFTER_NS_MAX) {
 			break;
 		}
 		random_fill(&jitter, sizeof(jitter));
-		sleep_ns(backoff + jitter % backoff);
+		pause_for(a, MAX(backoff, a->retry_after_ns) + jitter % backoff);
+		granted += a->retry_after_ns;
 		backoff = MIN(2 * backoff, BACKOFF_NS_MAX);
 		rc = attempt_run(a, error);
 	}

@@ -14,14 +14,14 @@
 
 json_t *backup_target_document(const struct backup_target *t)
 {
-	return json_pack("{ss ss ss ss ss ss ss sI ss sI si si ss ss ss ss}", "name", t->name,
+	return json_pack("{ss ss ss ss ss ss ss sI ss sI si si ss ss ss ss sb}", "name", t->name,
 			 "location", t->location, "key_file", t->key_file, "endpoint", t->endpoint,
 			 "region", t->region, "ca_file", t->ca_file, "credentials_file",
 			 t->credentials_file, "lock_seconds", (json_int_t)t->lock_s, "lock_mode",
 			 t->lock_governance ? "governance" : "compliance", "bandwidth",
 			 (json_int_t)t->bandwidth_bytes_s, "jobs", (int)t->jobs, "verify_seconds",
 			 (int)t->verify_s, "profile", t->profile, "sse", t->sse, "sse_key",
-			 t->sse_key, "storage_class", t->storage_class);
+			 t->sse_key, "storage_class", t->storage_class, "read_only", t->read_only);
 }
 
 static int explain_missing(const char *name, struct ts_error *error)
@@ -49,6 +49,7 @@ void backup_target_decode(const char *name, const json_t *document, bool shared,
 	COPY(ret->sse, member_text(document, "sse"));
 	COPY(ret->sse_key, member_text(document, "sse_key"));
 	COPY(ret->storage_class, member_text(document, "storage_class"));
+	ret->read_only = json_is_true(json_object_get(document, "read_only"));
 	ret->lock_s = member_number(document, "lock_seconds");
 	ret->lock_governance = strcmp(member_text(document, "lock_mode"), "governance") == 0;
 	ret->bandwidth_bytes_s = (uint64_t)member_number(document, "bandwidth");

@@ -6,6 +6,7 @@
 
 #include "engine/base/types.h"
 #include "engine/base/utf8.h"
+#include "proto/protect.h"
 #include "proto/standby.h"
 #include "tools/lib/client/twinshore.h"
 
@@ -18,7 +19,7 @@ static void print_time(FILE *out, const char *label, int64_t time_s)
 
 static const char *preposition(const char *kind)
 {
-	if (strcmp(kind, OWNERSHIP_TASK) == 0)
+	if (strcmp(kind, OWNERSHIP_TASK) == 0 || strcmp(kind, "history") == 0)
 		return "in";
 	return strcmp(kind, "drill") == 0 || strcmp(kind, STANDBY_TASK) == 0 ? "from" : "to";
 }
@@ -31,6 +32,13 @@ void tasks_print(FILE *out, const Adm__Group *g, bool all)
 		bool standby = strcmp(t->kind, STANDBY_TASK) == 0;
 		char error[1024];
 
+		if (strcmp(t->kind, PREDECESSOR_TASK) == 0) {
+			fprintf(out,
+				"  no policy prunes the backups from before its restore; once it has enough of its own, run "
+				"'twinshore backup prune %s --target %s --history %s --keep 1'\n",
+				g->name, t->target, t->site);
+			continue;
+		}
 		if (fine && !all && !standby)
 			continue;
 		fputs(fine ? "  " : "  ! ", out);

@@ -84,7 +84,8 @@ the engine checks: ISO 8601, exponents and underscores.
 {{- $backup := .Values.backup | default dict }}
 {{- $all := list }}
 {{- range $name, $target := $backup.targets }}
-  {{- $options := omit $target "location" "secret" | include "twinshore.options" | fromJsonArray }}
+  {{- $options := omit $target "location" "secret" "readOnly" | include "twinshore.options" | fromJsonArray }}
+  {{- if $target.readOnly }}{{ $options = append $options "--read-only" }}{{ end }}
   {{- $command := concat (list "backup" "target" "add" $name $target.location "--replace") $options }}
   {{- $all = append $all (dict "setting" (print "target." $name) "secret" $target.secret "command" $command) }}
 {{- end }}
