@@ -35,6 +35,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/types.h"
@@ -615,8 +616,15 @@ static void transfer_done(struct uring_req *r, int res)
 
 static void transfer_finish(struct disk_req *req, struct transfer *t, int rc)
 {
+	struct counters *counters = uring_loop_env(t->disk->loop)->counters;
+	bool is_read = req->kind == DISK_READ;
+
 	assert(t->disk->in_flight > 0);
 	t->disk->in_flight--;
+	if (is_read || req->kind == DISK_WRITE) {
+		counter_add(counters, is_read ? CTR_DISK_READS : CTR_DISK_WRITES, 1);
+		counter_add(counters, is_read ? CTR_DISK_READ_BYTES : CTR_DISK_WRITE_BYTES, req->bytes);
+	}
 	disk_count_completion(&t->disk->disk, req, rc);
 	completion_fire(&req->done, rc);
 }
