@@ -209,12 +209,13 @@ MUST_CHECK int replica_moment_check(const struct replica *r, struct lsn lsn);
 
 /*
  * What would become free if it were deleted now: pages and chunks that only it reaches.  Walks what is
- * its own, so the cost follows the answer.  done: 0, -ERR_NOT_FOUND, -ERR_CORRUPT, -ERR_FAILED.
+ * its own, so the cost follows the answer.  done: 0, -ERR_NOT_FOUND, -ERR_CORRUPT, -ERR_FAILED, -ERR_TIMEOUT.
  */
 struct snapshot_owned {
 	struct completion done;
 	struct uuid snapshot;
-	uint64_t bytes; /* out */
+	struct mono_ns deadline; /* 0: none; may be lowered while it runs */
+	uint64_t bytes;		 /* out */
 	/* fields below are private */
 	struct op op;
 	struct replica *r;

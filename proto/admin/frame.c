@@ -39,23 +39,34 @@ int frame_decode(struct arena *arena, const ProtobufCMessageDescriptor *type,
 	return 0;
 }
 
-int frame_encode(const ProtobufCMessage *message, uint8_t **ret_data, size_t *ret_bytes)
+int frame_encode_reusing(const ProtobufCMessage *message, struct frame_buffer *b, size_t *ret_bytes)
 {
 	size_t n = protobuf_c_message_get_packed_size(message);
-	uint8_t *data;
+	uint8_t *data = b->data;
 
 	if (n > FRAME_BYTES_MAX)
 		return -ERR_TOO_BIG;
-	data = malloc(FRAME_HEAD_BYTES + n);
+	if (b->room < FRAME_HEAD_BYTES + n)
+		data = realloc(b->data, FRAME_HEAD_BYTES + n);
 	if (data == NULL)
 		return -ERR_NOMEM;
+	*b = (struct frame_buffer){data, b->room > FRAME_HEAD_BYTES + n ? b->room : FRAME_HEAD_BYTES + n};
 	for (uint32_t i = 0; i < FRAME_HEAD_BYTES; i++)
 		data[i] = (uint8_t)(n >> (8 * i));
 	if (protobuf_c_message_pack(message, data + FRAME_HEAD_BYTES) != n)
 		UNREACHABLE("the size was asked for before");
-	*ret_data = data;
 	*ret_bytes = FRAME_HEAD_BYTES + n;
 	return 0;
+}
+
+int frame_encode(const ProtobufCMessage *message, uint8_t **ret_data, size_t *ret_bytes)
+{
+	struct frame_buffer b = {0};
+	int rc = frame_encode_reusing(message, &b, ret_bytes);
+
+	if (rc == 0)
+		*ret_data = b.data;
+	return rc;
 }
 
 uint32_t frame_version(uint32_t min, uint32_t max)

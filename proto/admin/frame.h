@@ -27,6 +27,16 @@ MUST_CHECK int frame_decode(struct arena *arena, const ProtobufCMessageDescripto
 /* Gives head and message in one malloc: -ERR_TOO_BIG, -ERR_NOMEM. */
 MUST_CHECK int frame_encode(const ProtobufCMessage *message, uint8_t **ret_data, size_t *ret_bytes);
 
+/* Starts zeroed; the owner frees `data`. */
+struct frame_buffer {
+	uint8_t *data;
+	size_t room;
+};
+
+/* The same into a buffer that grows when necessary. */
+MUST_CHECK int frame_encode_reusing(const ProtobufCMessage *message, struct frame_buffer *b,
+				    size_t *ret_bytes);
+
 /* The version to speak with someone who offers [min, max], or 0: there is none. */
 uint32_t frame_version(uint32_t min, uint32_t max);
 

@@ -175,7 +175,7 @@ static bool export_ended(struct session *s)
 /* Fresh memory for each part would cost more in page faults than the rest of the import. */
 void carry_lend(struct session *s, struct arena *arena)
 {
-	arena->spare = s->carry != NULL ? s->carry->data : NULL;
+	arena->spare = s->carry != NULL ? s->carry->data : s->forward.part;
 	arena->spare_bytes = FRAME_BYTES_MAX;
 }
 

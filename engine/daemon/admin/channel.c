@@ -46,8 +46,10 @@ void channel_events(struct channel *c)
 	channel_reap_recv(c);
 	if (c->send_busy && (c->op.waits & CHANNEL_WAIT_SEND) == 0) {
 		c->send_busy = false;
-		free(c->out);
-		c->out = NULL;
+		if (!c->keeps_out) {
+			free(c->out.data);
+			c->out = (struct frame_buffer){0};
+		}
 		c->broken |= c->send.done.rc < 0;
 	}
 	if (c->timer_on && (c->op.waits & CHANNEL_WAIT_TIMER) == 0)
@@ -130,18 +132,22 @@ void channel_consume(struct channel *c, size_t bytes)
 	c->in_at += bytes;
 }
 
-void channel_send_take(struct channel *c, uint8_t **data, size_t bytes)
+int channel_send(struct channel *c, const ProtobufCMessage *message, bool more)
 {
-	assert(!c->send_busy && c->out == NULL);
-	c->out = *data;
-	*data = NULL;
-	c->send_iov.iov_base = c->out;
-	c->send_iov.iov_len = bytes;
+	int rc;
+
+	assert(!c->send_busy);
+	rc = frame_encode_reusing(message, &c->out, &c->send_iov.iov_len);
+	if (rc < 0)
+		return rc;
+	c->keeps_out = more;
+	c->send_iov.iov_base = c->out.data;
 	c->send.iov = &c->send_iov;
 	c->send.iov_count = 1;
 	c->send_busy = true;
 	completion_arm(&c->send.done, &c->op, CHANNEL_WAIT_SEND); /* K1 */
 	net_send(c->net, &c->send);
+	return 0;
 }
 
 void channel_deadline(struct channel *c, uint64_t ns)
@@ -179,6 +185,6 @@ void channel_abandon(struct channel *c)
 	if (c->op.ready != NULL)
 		op_unqueue(&c->op);
 	free(c->in);
-	free(c->out);
-	c->in = c->out = NULL;
+	free(c->out.data);
+	c->in = c->out.data = NULL;
 }

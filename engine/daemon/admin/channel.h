@@ -15,6 +15,7 @@
 #include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/port/net.h"
+#include "proto/admin/frame.h"
 
 #define CHANNEL_WAIT_RECV 1u
 #define CHANNEL_WAIT_SEND 2u
@@ -33,7 +34,8 @@ struct channel {
 	/* private */
 	uint8_t *in;
 	size_t in_at, in_bytes, in_room, in_max; /* unread: [in_at, in_bytes) */
-	uint8_t *out;
+	struct frame_buffer out;
+	bool keeps_out;
 	struct net_io_req recv, send;
 	struct iovec recv_iov, send_iov;
 	struct timer timer;
@@ -61,8 +63,8 @@ static inline size_t channel_bytes(const struct channel *c)
 	return c->in_bytes - c->in_at;
 }
 void channel_consume(struct channel *c, size_t bytes);
-/* Takes *data (malloc); nothing may be on its way. */
-void channel_send_take(struct channel *c, uint8_t **data, size_t bytes);
+/* Nothing may be on its way.  With `more`, the buffer is kept for the next frame.  Errors of frame_encode. */
+MUST_CHECK int channel_send(struct channel *c, const ProtobufCMessage *message, bool more);
 static inline bool channel_sending(const struct channel *c)
 {
 	return c->send_busy;

@@ -269,6 +269,8 @@ bool forward_request(struct session *s, const Adm__Request *m)
 		f->importing = s->channel.bulk = true;
 		f->import_shard = (uint32_t)shard;
 	}
+	if (f->part == NULL && (IS(m, SNAPSHOT_IMPORT) || IS(m, SNAPSHOT_EXPORT)))
+		f->part = malloc(FRAME_BYTES_MAX); /* optional */
 	if (f->waiting == 0)
 		refuse_unavailable(s);
 	return true;
@@ -315,6 +317,7 @@ static bool next_of(struct session *s, uint32_t shard)
 	int rc;
 
 	arena_init(&arena, FRAME_ARENA_BYTES);
+	carry_lend(s, &arena);
 	rc = bridge_response(s, &f->bridges[shard], &arena, &response, &deadline);
 	if (rc == 0 && !response->more)
 		f->waiting &= ~(1u << shard);
@@ -346,7 +349,8 @@ bool forward_close(struct session *s)
 	bool closed = true;
 
 	free(s->forward.first_error);
-	s->forward.first_error = NULL;
+	free(s->forward.part);
+	s->forward.first_error = s->forward.part = NULL;
 	for (uint32_t shard = 0; shard < SHARDS_MAX; shard++) {
 		bridge_close(s, &s->forward.bridges[shard]);
 		closed = closed && s->forward.bridges[shard] == NULL;

@@ -16,6 +16,7 @@ struct forward {
 	bool creating; /* a group */
 	bool importing;
 	uint32_t import_shard;
+	uint8_t *part; /* of an archive on its way through; see carry_lend */
 	/* The merged result of a request to all shards. */
 	struct scrub_totals scrub;
 	const char *missed;   /* a store that could not be asked */

@@ -8,6 +8,8 @@
 #include "engine/daemon/admin/session.h"
 #include "engine/shard/ops/snapshot_walk.h"
 
+#define LIST_TIMEOUT_MS 30000u /* of a request that names none */
+
 static void begin(struct session *s, struct walk_spec spec)
 {
 	const char *missing;
@@ -32,13 +34,23 @@ static void begin(struct session *s, struct walk_spec spec)
 
 void serve_snapshot_list(struct session *s, const Adm__SnapshotList *m, uint32_t timeout_ms)
 {
-	begin(s, (struct walk_spec){m->group});
+	uint64_t ms = timeout_ms != 0 ? timeout_ms : LIST_TIMEOUT_MS;
+	uint64_t now = clock_now(s->server->env->clock).v;
+
+	begin(s, (struct walk_spec){m->group,
+				    .owned_until.v = m->without_owned ? 1 : now + ms * MS_NS / 2});
 }
 
 void serve_diff(struct session *s, const Adm__Diff *m, uint32_t timeout_ms)
 {
 	if (m->volume[0] == '\0' || name_ok(s, "volume", m->volume))
 		begin(s, (struct walk_spec){m->group, m->from, m->to, m->volume, m->offset});
+}
+
+void look_cancel(struct session *s)
+{
+	if (s->look != NULL)
+		snapshot_walk_cancel(s->look);
 }
 
 void look_free(struct session *s)

@@ -66,6 +66,7 @@ void session_free(struct session *s)
 void session_abandon(struct session *s)
 {
 	look_abandon(s);
+	free(s->forward.part);
 	carry_abandon(s);
 	list_remove(&s->link);
 	channel_abandon(&s->channel);
@@ -73,17 +74,12 @@ void session_abandon(struct session *s)
 }
 
 /* Start sending one frame; the deadline is for the client to take it. */
-static void session_send(struct session *s, const ProtobufCMessage *message)
+static void session_send(struct session *s, const ProtobufCMessage *message, bool is_transfer)
 {
-	uint8_t *data;
-	size_t bytes;
-
-	if (frame_encode(message, &data, &bytes) < 0) {
+	if (channel_send(&s->channel, message, is_transfer) < 0)
 		s->state = SESSION_CLOSE;
-		return;
-	}
-	channel_send_take(&s->channel, &data, bytes);
-	channel_deadline(&s->channel, SEND_NS);
+	else
+		channel_deadline(&s->channel, SEND_NS);
 }
 
 void session_answer(struct session *s, const Adm__Response *response)
@@ -91,7 +87,8 @@ void session_answer(struct session *s, const Adm__Response *response)
 	audit_response(s, response);
 	if (!response->more)
 		s->server->admin_requests++;
-	session_send(s, &response->base);
+	session_send(s, &response->base,
+		     response->more && response->body_case == ADM__RESPONSE__BODY_ARCHIVE_PART);
 }
 
 static uint32_t error_exit_code(int rc)
@@ -174,7 +171,7 @@ static void session_send_hello_with_sites(struct session *s, Adm__Hello *answer)
 		sites[i].version = i == 0 ? (char *)s->server->o.version : list[i].version;
 		pointers[answer->n_sites++] = &sites[i];
 	}
-	session_send(s, &answer->base);
+	session_send(s, &answer->base, false);
 }
 
 static void session_hello(struct session *s, const Adm__Hello *hello)
@@ -209,7 +206,7 @@ static void session_hello(struct session *s, const Adm__Hello *hello)
 		session_send_hello_with_sites(s, &answer);
 		return;
 	}
-	session_send(s, &answer.base);
+	session_send(s, &answer.base, false);
 }
 
 /* Look for a Hello or a Request; false: wait. */
@@ -321,6 +318,7 @@ static void session_step(struct op *op)
 		return; /* wait: bytes, room, deadline, conductor, events */
 	}
 	members_end(s);
+	look_cancel(s);
 	channel_shut(&s->channel);
 	if (op->waits == 0 && forward_close(s) && carry_close(s))
 		session_free(s); /* last: s is gone */

@@ -99,6 +99,7 @@ void members_end(struct session *s);  /* nothing is waited for any more */
 
 /* The next part; false: wait. */
 bool look_next(struct session *s);
+void look_cancel(struct session *s); /* what it waits for ends soon */
 void look_free(struct session *s);    /* nothing of it is in flight */
 void look_abandon(struct session *s); /* the world is dead: memory only */
 

@@ -2,7 +2,7 @@
 /*
  * Queries about snapshots that have to read the store's maps.
  *
- * A list asks the store what each snapshot owns.  A diff opens both snapshots and walks the delta of each volume.
+ * A list asks the store what each snapshot owns, until its time is up.  A diff opens both snapshots and walks the delta of each volume.
  * One request to the store is in flight at a time, and the shard does not stop before the walk is closed.
  */
 #include "engine/shard/ops/snapshot_walk.h"
@@ -99,12 +99,18 @@ int snapshot_walk_open(struct conductor *c, const struct walk_spec *spec, const 
 	l->conductor = c;
 	l->op = spec->op;
 	l->bit = spec->bit;
+	l->owned.deadline = spec->owned_until;
 	snprintf(l->group, sizeof(l->group), "%s", spec->group);
 	rc = spec->to == NULL ? open_list(l, r) : open_diff(l, r, spec, ret_missing);
 	if (rc < 0)
 		snapshot_walk_close(&l);
 	*ret = l;
 	return rc;
+}
+
+void snapshot_walk_cancel(struct snapshot_walk *w)
+{
+	w->owned.deadline.v = 1;
 }
 
 void snapshot_walk_close(struct snapshot_walk **w)

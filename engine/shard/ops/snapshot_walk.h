@@ -14,6 +14,7 @@ struct walk_spec {
 	uint64_t offset;       /* in that volume */
 	struct op *op;	       /* waits with `bit` while the store works */
 	uint32_t bit;
+	struct mono_ns owned_until; /* when a list stops counting what snapshots own; 0: never */
 };
 
 struct walk_part {
@@ -41,6 +42,7 @@ MUST_CHECK int snapshot_walk_open(struct conductor *c, const struct walk_spec *s
 				  const char **ret_missing, struct snapshot_walk **ret);
 /* 1: here is a part; 0: wait for the op; or an error.  The texts of *ret belong to the walk. */
 MUST_CHECK int snapshot_walk_next(struct snapshot_walk *w, struct walk_part *ret);
+void snapshot_walk_cancel(struct snapshot_walk *w);   /* a list stops counting */
 void snapshot_walk_close(struct snapshot_walk **w);   /* while the op does not wait; accepts NULL */
 void snapshot_walk_abandon(struct snapshot_walk **w); /* a simulated crash: frees memory only */
 

@@ -803,6 +803,9 @@ static void deep_progress(struct verifies *x, uint64_t now)
 	if (x->phase != VERIFY_IDLE || now < x->look_at.v || c->stopping || c->store_failed)
 		return;
 	x->look_at.v = now + SEC_NS;
+	verify_hash_release(&x->query);
+	for (uint32_t i = 0; i < VERIFY_SERVES; i++)
+		verify_hash_release(&c->verifies->serves[i].query);
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 

@@ -61,7 +61,8 @@ struct verify_query {
 	struct replica_sums sums;
 	uint32_t phase;
 	struct replica_read read;
-	uint8_t *data; /* while it hashes; the owner frees it if it abandons the query */
+	uint8_t *data; /* kept from one row of hashes to the next; the owner frees it */
+	bool is_hashing;
 	uint32_t next_block;
 };
 /* done fires 0; the answer, or why there is none, is in `row`. */
@@ -72,6 +73,7 @@ uint64_t verify_row_differs(const struct verify_row *a, const struct verify_row 
 
 /* verify_hash.c: continue a query whose `sums` are known.  Returns 0, 1 while it waits, or an error. */
 int verify_hash_step(struct verify_query *q, uint32_t wait_bit);
+void verify_hash_release(struct verify_query *q); /* its buffer, unless that is in use */
 
 /* verify_upgrade.c */
 bool verify_difference_is_kept(const struct replica *r);

@@ -38,12 +38,22 @@ static void hash_blocks(struct verify_query *q)
 	}
 }
 
+void verify_hash_release(struct verify_query *q)
+{
+	if (q->is_hashing)
+		return;
+	free(q->data);
+	q->data = NULL;
+}
+
 int verify_hash_step(struct verify_query *q, uint32_t wait_bit)
 {
 	uint32_t count = VERIFY_BLOCKS;
 
-	if (q->data == NULL) {
+	if (q->data == NULL)
 		q->data = aligned_alloc(BLOCK_BYTES, (size_t)VERIFY_BLOCKS * BLOCK_BYTES);
+	if (!q->is_hashing) {
+		q->is_hashing = true;
 		q->read = (struct replica_read){.done.rc = q->sums.done.rc};
 		q->next_block = 0;
 	}

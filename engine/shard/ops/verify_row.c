@@ -156,8 +156,7 @@ static void query_end(struct verify_query *q, int rc)
 	struct completion *done = q->done;
 
 	q->row.rc = rc;
-	free(q->data);
-	q->data = NULL;
+	q->is_hashing = false;
 	if (q->snap != NULL)
 		replica_snapshot_close(&q->snap);
 	conductor_detach(q->c);

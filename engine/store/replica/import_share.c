@@ -25,7 +25,7 @@
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 
-#define BUFFER_BLOCKS 32u
+#define BUFFER_BLOCKS 28u	    /* from 128 KiB on, the daemon maps each allocation afresh */
 #define SHARE_SKIP (-ERR_NOT_FOUND) /* go on with the next donor */
 
 static bool has_bit(const uint64_t *bits, uint32_t i)

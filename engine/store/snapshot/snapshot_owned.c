@@ -14,6 +14,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
+#include "engine/port/clock.h"
 #include "engine/port/env.h"
 #include "engine/store/common/wait_set.h"
 #include "engine/store/state/replica_state.h"
@@ -71,6 +72,11 @@ static void owned_end(struct snapshot_owned *q, int rc)
 	replica_release(r);
 }
 
+static bool is_late(const struct snapshot_owned *q, const struct replica *r)
+{
+	return q->deadline.v != 0 && clock_now(r->env->clock).v >= q->deadline.v;
+}
+
 void replica_snapshot_owned(struct replica *r, struct snapshot_owned *q)
 {
 	struct snapshot *snap = replica_snap_find(r, &q->snapshot);
@@ -79,6 +85,10 @@ void replica_snapshot_owned(struct replica *r, struct snapshot_owned *q)
 	q->bytes = 0;
 	if (r->failed || snap == NULL || !snap->listed || snap->missing) {
 		completion_fire(&q->done, r->failed ? -ERR_FAILED : -ERR_NOT_FOUND);
+		return;
+	}
+	if (is_late(q, r)) {
+		completion_fire(&q->done, -ERR_TIMEOUT);
 		return;
 	}
 	w = calloc(1, sizeof(*w));
@@ -213,6 +223,8 @@ static void owned_step(struct op *op)
 		if (w->rc == 0)
 			w->rc = page_arrived(q, slot);
 	}
+	if (w->rc == 0 && is_late(q, q->r))
+		w->rc = -ERR_TIMEOUT;
 	while (w->rc == 0 && w->flying.count < READS &&
 	       disk_depth_admits(depth, w->flying.count, READS_MIN)) {
 		slot = wait_set_free_slot(&w->flying);

@@ -58,7 +58,8 @@ static int check_empty(struct call *call, const struct pool *pool, const Adm__Ob
 	if (group->snapshot_count == 0)
 		return 0;
 	return pool_stream(call, pool,
-			   REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = group->name),
+			   REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = group->name,
+				      .without_owned = true),
 			   refuse_kept_snapshots, NULL);
 }
 

@@ -190,6 +190,13 @@ int cmd_snapshot_list(struct ctl *ctl, int argc, char **argv)
 		show_snapshots(stdout, listed.list, listed.count);
 	if (rc == 0 && !ctl->json)
 		last_copies_show(ctl, group, NULL);
+	for (size_t i = 0; rc == 0 && i < listed.count; i++) {
+		if (listed.list[i]->pinned && !listed.list[i]->owned_known) {
+			ctl_note("OWN is missing where the maps could not be read in time; a longer "
+				 "--timeout allows more");
+			break;
+		}
+	}
 	return rc;
 }
 

@@ -69,7 +69,8 @@ static bool has_snapshot(struct waiter *w)
 	w->found = false;
 	EXPLAIN(w, "this site does not have the snapshot");
 	return client_stream(&w->ctl,
-			     REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = (char *)w->name),
+			     REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = (char *)w->name,
+					.without_owned = true),
 			     ADM__RESPONSE__BODY_SNAPSHOTS, find_snapshot, w) == 0 &&
 	       w->found;
 }

@@ -59,7 +59,9 @@ int site_snapshots(struct ts_client *client, const char *group, struct site_snap
 		   struct ts_error *error)
 {
 	ret->count = 0;
-	if (site_stream(client, REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = (char *)group),
+	if (site_stream(client,
+			REQUEST_OF(SNAPSHOT_LIST, snapshot_list, .group = (char *)group,
+				   .without_owned = true),
 			ADM__RESPONSE__BODY_SNAPSHOTS, add_snapshots, ret, error) < 0)
 		return -1;
 	return history_load(client, group, ret, error);
