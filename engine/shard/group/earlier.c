@@ -25,6 +25,7 @@
 #include "engine/shard/group/features.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot_catalog.h"
+#include "engine/store/unverified.h"
 #include "proto/round.h"
 
 #define W_EARLIER 1024u
@@ -151,6 +152,15 @@ static struct uuid choose_like(const struct group *g, struct lsn lsn)
 	return like;
 }
 
+/* A delta passes on whatever differs in its base, and a comparison does not. */
+static bool snapshots_are_trusted(const struct group *g)
+{
+	struct snapshot_info info;
+
+	return !replica_is_unverified(own_replica(g)) &&
+	       replica_snapshot_by_name(own_replica(g), DIFFERENCE_SNAPSHOT, &info) < 0;
+}
+
 /* An asynchronous replica claims kept data only for a snapshot whose size it knows. */
 static bool can_measure(const struct group *g)
 {
@@ -205,7 +215,7 @@ static void copy_begin(struct group *g)
 					.earlier = e->want.s,
 					.earlier_lsn = e->want.lsn,
 					.like = choose_like(g, e->want.lsn),
-					.like_is_base = rounds_are_received(g),
+					.like_is_base = rounds_are_received(g) || snapshots_are_trusted(g),
 					.wake = &g->op};
 
 	if (store_room(g->c->store) != STORE_ROOM_OK && !spec.measure)
