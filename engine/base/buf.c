@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "engine/base/memory.h"
 
 #define BUF_ALIGN 4096u
 #define BUF_WIPE_BYTES 64u
@@ -48,6 +49,7 @@ int buf_pool_open(const struct buf_pool_sizes *sizes, struct buf_pool **ret_pool
 {
 	uint64_t bytes = 0, bufs = 0;
 	struct buf_pool *p;
+	void *arena;
 
 	for (int i = 0; i < BUF_CLASS_COUNT; i++) {
 		bytes += (uint64_t)sizes->count[i] * buf_class_bytes[i];
@@ -60,9 +62,11 @@ int buf_pool_open(const struct buf_pool_sizes *sizes, struct buf_pool **ret_pool
 	if (p->bufs == NULL)
 		goto err_after_pool;
 	p->arena_bytes = bytes;
-	p->arena = aligned_alloc(BUF_ALIGN, bytes == 0 ? BUF_ALIGN : bytes);
-	if (p->arena == NULL)
+	/* Each buffer of 1 MiB then lies in one huge page, and reaches the disk as one request. */
+	if (posix_memalign(&arena, bytes < HUGE_PAGE_BYTES ? BUF_ALIGN : HUGE_PAGE_BYTES,
+			   bytes == 0 ? BUF_ALIGN : bytes) != 0)
 		goto err_after_bufs;
+	p->arena = arena;
 	memcpy(p->count, sizes->count, sizeof(p->count));
 	buf_pool_cut(p);
 	*ret_pool = p;

@@ -18,8 +18,6 @@
 
 #include "engine/base/types.h"
 
-#define HUGE_PAGE_BYTES ((size_t)2 << 20)
-
 void memory_advise_huge(void *base, size_t bytes)
 {
 	(void)madvise(base, bytes, MADV_HUGEPAGE);

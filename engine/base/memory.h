@@ -5,6 +5,8 @@
 
 #include <stddef.h>
 
+#define HUGE_PAGE_BYTES ((size_t)2 << 20)
+
 /*
  * Uninitialized memory, aligned for direct I/O; release it with free().  Returns NULL if there is
  * none.  It becomes resident in steps of up to 2 MiB, so use it only for densely used buffers.
