@@ -225,6 +225,27 @@ static int await_registration(struct conductor_request *r, const struct group *g
 	return now < s->again.v && now + ANSWER_RESERVE_NS < s->deadline.v ? -ERR_AGAIN : 0;
 }
 
+/* A site that does not know the group ignores the survey, but says so in a search. */
+static bool others_have_answered(struct conductor_request *r, const struct group *g)
+{
+	const struct conductor *c = g->c;
+	const struct copy_reports *reports;
+
+	if (survey_is_complete(g))
+		return true;
+	reports = copy_search(g->c, &g->uuid, g->name, request_state(r)->began);
+	if (reports == NULL)
+		return false;
+	for (const struct peer_site *p = c->peers; p < c->peers + c->peer_count; p++) {
+		const struct copy_report *x = copy_report_of(reports, p->site);
+
+		if (peer_is_connected(p) && !survey_has_answer(g, p->site) &&
+		    (x == NULL || x->epoch != 0 || x->cfg != 0))
+			return false;
+	}
+	return true;
+}
+
 static int request_adopt(struct conductor_request *r)
 {
 	struct conductor *c = r->c;
@@ -252,7 +273,7 @@ static int request_adopt(struct conductor_request *r)
 	}
 	if (s->pass++ == 0)
 		survey_start(g);
-	if (!survey_is_complete(g) || survey_delays_start(g) ||
+	if (!others_have_answered(r, g) || survey_delays_start(g) ||
 	    clock_now(c->env->clock).v < s->again.v)
 		return -ERR_AGAIN;
 	replica_status(replica, &st);
