@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a job costs each site, in counts that do not depend on the machine's speed, and volumes to run jobs on."""
+import contextlib
+import random
+import re
+from collections import Counter
+from pathlib import Path
+
+import nbd
+
+from cluster import wait_for
+
+BLOCK, MIB = 4096, 1 << 20
+RUN = 64 << 10  # of a sparse volume
+METRICS = {"reads": 'disk_requests_total{op="read"}', "read_bytes": 'disk_bytes_total{op="read"}',
+           "written_bytes": 'disk_bytes_total{op="write"}'}
+
+
+def counts(c, site):
+    text = c.metrics(site)
+    found = Counter({key: int(re.search(rf"^twinshore_{re.escape(name)} (\d+)$", text, re.M)[1])
+                     for key, name in METRICS.items()})
+    found["sent_bytes"] = sum(c.sent(site).values())
+    found["page_faults"] = int(Path(f"/proc/{c.procs[site].pid}/stat").read_text().rpartition(")")[2].split()[7])
+    return found
+
+
+def settle(c):
+    """Wait until every site has destaged all of its groups."""
+    for site in c.sites:
+        wait_for(f"{site} has destaged", 600,
+                 lambda site=site: all(g["fold_lsn"] == g["head_lsn"] for g in c.status(site)["groups"]))
+
+
+@contextlib.contextmanager
+def measured(c):
+    """Yields {site: counts}, which is filled in after the block."""
+    settle(c)
+    before, cost = {site: counts(c, site) for site in c.sites}, {}
+    yield cost
+    settle(c)
+    cost.update({site: counts(c, site) - before[site] for site in c.sites})
+
+
+class Volume:
+    """The volume pg/db at east, with `data_bytes` of incompressible data.
+
+    A `spacing` above 1 leaves holes: the data is then in runs of 64 KiB, and the volume is that much larger.
+    """
+
+    def __init__(self, c, data_bytes, spacing=1):
+        self.c, self.data_bytes, self.spacing, self.random = c, data_bytes, spacing, random.Random(data_bytes)
+        self.snapshots, self.used_bytes = [], data_bytes
+        c.ctl("east", "volume", "create", "pg/db", "--size", str(data_bytes * spacing))
+        step = MIB if spacing == 1 else RUN
+        self.write((offset * spacing, step) for offset in range(0, data_bytes, step))
+
+    def write(self, ranges):
+        handle = nbd.NBD()
+        handle.connect_uri(self.c.uri("east"))
+        for offset, length in ranges:
+            data = nbd.Buffer.from_bytearray(bytearray(self.random.randbytes(length)))
+            handle.aio_pwrite(data, offset, completion=self.completed)
+            while handle.aio_in_flight() >= 32:
+                handle.poll(-1)
+        while handle.aio_in_flight():
+            handle.poll(-1)
+        handle.flush()
+        handle.shutdown()
+
+    @staticmethod
+    def completed(error):
+        assert error.value == 0
+        return 1
+
+    def change(self, blocks):
+        """Overwrite that many blocks at random, and return their size."""
+        places = self.random.sample(range(0, self.data_bytes, BLOCK), blocks)
+        self.write((at // RUN * RUN * self.spacing + at % RUN, BLOCK) for at in places)
+        self.used_bytes += blocks * BLOCK if self.snapshots else 0
+        return blocks * BLOCK
+
+    def snapshot(self):
+        self.snapshots.append(f"s{len(self.snapshots)}")
+        self.c.snapshot("east", self.snapshots[-1])
+        return self.snapshots[-1]
+
+    def age(self, snapshots):
+        """Take snapshots that differ in 1% of the blocks, and so in nearly every leaf of the map."""
+        for _ in range(snapshots):
+            self.snapshot()
+            self.change(self.data_bytes // BLOCK // 100)

@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The cost of a job follows the data that it needs, not the number of snapshots. The bounds have wide margins."""
+import pytest
+
+from cluster import wait_for
+from job_costs import MIB, Volume, measured
+from volume_data import BLOCK, read_blocks
+
+DATA = 64 * MIB
+
+
+def aged(c, snapshots):
+    wait_for("a group can be created", 60, lambda: c.run("east", "group", "create", "pg", "--copies", "1")[0] == 0)
+    volume = Volume(c, DATA)
+    volume.age(snapshots)
+    return volume
+
+
+def add_target(c):
+    c.ctl("east", "backup", "target", "add", "t", c.path("vault", ""), "--key-file", c.path("east", "key"),
+          "--generate-key")
+
+
+def test_only_the_list_reads_what_snapshots_own(cluster):
+    c = cluster(sites=["east"], stores=1)
+    volume = aged(c, 12)
+    add_target(c)
+    c.ctl("east", "backup", "create", f"pg@{volume.snapshot()}")
+    volume.change(1)
+    last = volume.snapshot()
+    with measured(c) as listing:
+        assert all(snapshot["owned"] is not None for snapshot in c.snapshots("east").values())
+    with measured(c) as others:
+        c.wait("east", f"snapshot={last}")
+        c.ctl("east", "backup", "create", f"pg@{last}")
+    assert others["east"]["reads"] < 100 < listing["east"]["reads"] / 3
+
+
+def test_a_new_copy_reads_each_snapshot_as_a_delta(cluster):
+    c = cluster(south="pair", stores=1, tls=False)
+    volume = aged(c, 12)
+    with measured(c) as cost:
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        c.wait("south", f"snapshot={volume.snapshots[-1]}")
+    assert sum(site["read_bytes"] for site in cost.values()) < 6 * volume.used_bytes
+    for name in volume.snapshots[::5]:
+        for half in 0, DATA // BLOCK // 2:
+            east, south = (read_blocks(c, site, half, DATA // BLOCK // 2, f"pg/db@{name}") for site in c.sites)
+            assert east and east == south
+    assert c.ctl("south", "df")["snapshots"] <= 1.1 * c.ctl("east", "df")["snapshots"]
+
+
+@pytest.mark.parametrize("stores", [1, 2])
+def test_transfers_reuse_their_buffers(cluster, stores):
+    c = cluster(sites=["east"], stores=stores, size="1GiB")
+    name, archive = aged(c, 0).snapshot(), c.path("east", "archive")
+    add_target(c)
+    for command in (("backup", "create", f"pg@{name}"), ("snapshot", "export", f"pg@{name}", archive),
+                    ("backup", "restore", "pg", "--as", "restored"), ("snapshot", "import", archive, "--as", "copy")):
+        with measured(c) as cost:
+            c.ctl("east", *command)
+        print(command[:2], cost["east"]["page_faults"] / (DATA // MIB))
+        assert cost["east"]["page_faults"] < 128 * DATA // MIB, command
