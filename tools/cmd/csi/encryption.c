@@ -48,8 +48,8 @@ static int check_empty(struct call *call, const struct attachment *attachment, c
 static int make_filesystem(struct call *call, const struct attachment *attachment, char *mapping,
 			   const char *fs_type)
 {
-	char *ext4[] = {"mkfs.ext4", "-qF", "-m0", "-b4096", "-Enodiscard", mapping, NULL};
-	char *xfs[] = {"mkfs.xfs", "-qKf", "-ssize=4096", mapping, NULL};
+	char *ext4[] = {MKFS_EXT4, "-Enodiscard", mapping, NULL};
+	char *xfs[] = {MKFS_XFS, "-f", mapping, NULL};
 	int rc = luks_set_formatting(call, attachment, true);
 
 	if (rc == 0)

@@ -290,10 +290,8 @@ static int run_job(struct job *job, const struct attachment *attachment, char *c
 int format_volume(struct call *call, const struct attachment *attachment, int fd,
 		  const struct access *access)
 {
-	char *ext4[] = {
-		"mkfs.ext4", "-qF", "-m0", "-b4096", "-Enodiscard,assume_storage_prezeroed=1",
-		NULL};
-	char *xfs[] = {"mkfs.xfs", "-qK", "-ssize=4096", NULL};
+	char *ext4[] = {MKFS_EXT4, "-Enodiscard,assume_storage_prezeroed=1", NULL};
+	char *xfs[] = {MKFS_XFS, NULL};
 	struct job job = {call, attachment->volume, fd, .lacks = "filesystem",
 			  .device_bytes = device_bytes(device_index(attachment->device))};
 

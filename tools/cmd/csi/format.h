@@ -6,6 +6,10 @@
 #include "tools/cmd/csi/capability.h"
 #include "tools/lib/attach/attachment.h"
 
+/* Newer releases of mkfs enable orphan_file and nrext64, which Linux 5.14 cannot mount. */
+#define MKFS_EXT4 "mkfs.ext4", "-qF", "-m0", "-b4096", "-O^orphan_file"
+#define MKFS_XFS "mkfs.xfs", "-qK", "-ssize=4096", "-inrext64=0"
+
 bool format_was_interrupted(int fd);
 
 /* GRPC_FAILED_PRECONDITION if the volume has a byte that is neither zero nor an earlier attempt's. */
