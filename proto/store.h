@@ -41,7 +41,7 @@
 /* Feature bits known to this version.  An unknown compat bit is ignored, an unknown ro_compat bit
  * allows reading only, an unknown incompat bit refuses.  A store without a bit is of an older version:
  * it is opened, and the first checkpoint sets the bit. */
-/* An unreadable map page was freed, so what only it referred to is still counted. */
+/* An unreadable map page was freed, or an audit has found damage, so counts can be too high. */
 #define STORE_COMPAT_LOST_PAGE 1ull
 #define STORE_COMPAT_KNOWN STORE_COMPAT_LOST_PAGE
 #define STORE_RO_COMPAT_KNOWN 0ull
@@ -233,6 +233,22 @@ struct disk_scrub {
 	uint64_t bytes, repaired, unrepairable;
 };
 
+/* The audit of the reference counts.  Older versions write zeroes, so that it runs again. */
+#define AUDIT_TRUSTED 1u /* an audit has ended, or this version has formatted the store */
+#define AUDIT_RUNNING 2u
+#define AUDIT_REQUESTED 4u
+#define AUDIT_HAS_CORRECTED 8u /* the running one */
+#define AUDIT_DANGLING 16u     /* it has found a reference that cannot be counted */
+#define AUDIT_WAS_DANGLING 32u /* it has, or the one before */
+struct disk_audit {
+	uint64_t flags;
+	uint64_t window;     /* the first chunk of the disk that this pass watches */
+	uint64_t block;	     /* the offset in all volumes that it has reached */
+	uint64_t verify_end; /* up to this offset, blocks are read too */
+	uint64_t pages;	     /* visited */
+	uint64_t corrected;  /* counts, by all audits */
+};
+
 struct disk_root {
 	struct disk_page page;
 	uint64_t seq;
@@ -243,7 +259,8 @@ struct disk_root {
 	struct disk_table labels;		       /* zero before STORE_INCOMPAT_LABELS */
 	uint64_t overflow_pages;		       /* that lie in data segments */
 	struct disk_scrub scrub;
-	uint8_t zero[PAGE_BYTES - 64 - 24 - 8 * 24 - 56];
+	struct disk_audit audit;
+	uint8_t zero[PAGE_BYTES - 64 - 24 - 8 * 24 - 56 - 48];
 };
 _Static_assert(sizeof(struct disk_root) == PAGE_BYTES, "root");
 _Static_assert(offsetof(struct disk_root, snapshots) == 200, "root");

@@ -35,6 +35,8 @@ struct store_check {
 	/* out: the store has freed an unreadable map page, and this is the space below it */
 	bool lost_page;
 	uint64_t reclaimable_bytes;
+	uint64_t too_low;   /* out: nonzero if any count is too low */
+	uint64_t corrected; /* out: counts that audits have raised in the life of the store */
 	bool unsure;	/* out: something else was bad: what is reached is not known for certain */
 };
 
@@ -43,7 +45,7 @@ void store_check(struct env *env, struct disk *disk, struct store_check *c);
 
 /*
  * Repair what can be repaired without losing anything: copies of the superblock and of the floors that
- * lost, from those that won; references that the tables count and nobody holds, if everything that can be
+ * lost, from those that won; counts that are too low, by an audit; references that the tables count and nobody holds, if everything that can be
  * reached was read and was right.  Content is never touched.  Whether it is good now is what a check
  * afterwards says.
  */

@@ -45,7 +45,7 @@ void store_repair_set(struct store *s, const struct store_repair *repair);
 enum repair_result {
 	REPAIR_DONE, /* written again in place, proven by reading it back */
 	REPAIR_FAILED, /* nobody had it: reads of it fail; told once per block while it is remembered */
-	REPAIR_PAGE, /* a page of a map is lost, both copies: blocks from `block` on cannot be found; told once */
+	REPAIR_PAGE, /* blocks from `block` on are lost (audit.h), as with both copies of a map page; told once */
 	REPAIR_JOURNAL, /* a record that was kept for peers or to go back in is bad; `block` is its LSN */
 };
 struct repair_note {

@@ -57,6 +57,7 @@ struct store_opts {
 	enum store_spill spill;
 	uint32_t discard_delay_ms; /* discard what has been free this long, unless on a file; 0: never */
 	bool keep_staging; /* unfinished copies survive an opening for writing */
+	bool unaudited;	   /* the counts are known to be wrong: begin with a first audit */
 	bool read_only;	       /* inspect and check: writes nothing, recovers in memory */
 	const struct leaks *leaks; /* references that nobody holds, to be dropped; NULL (leaks.h) */
 	uint32_t mutant;	   /* seeded bug for tests (enum store_mutant), 0 in products */
@@ -112,6 +113,11 @@ enum store_mutant {
 	STORE_MUTANT_GROWTH_UNGATED,   /* an import adds a level to a map that is being captured */
 	STORE_MUTANT_TRIM_UNCHARGED,   /* a trim is admitted without the pages that it copies */
 	STORE_MUTANT_TRIM_MARKED,      /* a trim during a copy leaves a map page for each 2 MiB */
+	STORE_MUTANT_AUDIT_UNGATED,    /* imports change maps during a round of the audit */
+	STORE_MUTANT_AUDIT_UNVERIFIED, /* the audit does not read what was counted too low */
+	STORE_MUTANT_AUDIT_ONE_OFFSET, /* it misses a block that two volume offsets claim */
+	STORE_MUTANT_AUDIT_FEW_OWNERS, /* it reports damage only for the first 64 trees */
+	STORE_MUTANT_AUDIT_FREES,      /* deleted trees are freed during the first audit */
 };
 
 /*

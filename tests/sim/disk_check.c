@@ -59,5 +59,7 @@ bool disk_check(struct sim_disk *disk, bool reads_data, char text[DISK_CHECK_TEX
 	run_check(disk, &check);
 	if (check.done.rc < 0 && text[0] == '\0')
 		(void)snprintf(text, DISK_CHECK_TEXT_BYTES, "%s", err_text(check.done.rc));
+	if (check.corrected != 0 && text[0] == '\0')
+		(void)snprintf(text, DISK_CHECK_TEXT_BYTES, "an audit has corrected a count");
 	return text[0] == '\0';
 }

@@ -334,6 +334,8 @@ static void restart_and_check(struct run *r)
 	store_check(r->env, &r->disk->disk, &check);
 	if (!succeeds(r, &check.done, "store_check") || !store_start(r))
 		return;
+	if (check.corrected != 0)
+		fail(r, "an audit has corrected a count");
 	for (uint32_t group = 0; group < GROUPS; group++)
 		content_check(r, group);
 }

@@ -294,6 +294,8 @@ static void offline_check(struct ss *s)
 	(void)ss_wait(s, "store_check");
 	if (c.done.rc != 0)
 		ss_fail(s, "store_check answered %s", err_name(c.done.rc));
+	if (c.corrected != 0)
+		ss_fail(s, "an audit has corrected a count");
 	s->kinds[SS_CHECKS]++;
 }
 

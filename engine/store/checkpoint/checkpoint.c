@@ -586,7 +586,7 @@ static int assign_tables(struct checkpoint *cp)
 	if (rc == 0)
 		rc = space_page_take(sp, &cp->root_address);
 	if (rc == 0 && old_root != DISK_NONE)
-		space_page_give(sp, old_root);
+		space_page_drop(sp, old_root);
 	cp->assign = (struct table_assign){0};
 	return rc;
 }
@@ -685,6 +685,7 @@ static int step_root(struct checkpoint *cp)
 	root->labels = table_root(&cp->tables[TABLE_LABELS], 0);
 	root->overflow_pages = space_overflow_pages(cp->s->space);
 	root->scrub = cp->s->scrub_bookmark;
+	root->audit = cp->s->audit_state.saved;
 	cp->root_crc = page_seal(root, &name, cp->progress->seq + 1, &cp->s->uuid);
 	page_writer_put(&cp->writer, cp->root_address, root);
 	page_writer_push(&cp->writer);

@@ -54,6 +54,7 @@ static void format_step(struct op *op)
 			return;
 		}
 		f->phase = FORMAT_CHECKPOINT;
+		f->s->audit_state.saved.flags = AUDIT_TRUSTED;
 		completion_arm(&f->part, op, 1);
 		checkpoint_run(f->s->checkpoint,
 			       &f->part); /* FM1: its last writes are the superblocks */

@@ -28,6 +28,7 @@
 #include "engine/store/destage/past.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/replica_fold.h"
+#include "engine/store/scrub/audit_turn.h"
 #include "engine/store/scrub/twins.h"
 #include "engine/store/snapshot/past_state.h"
 #include "engine/store/snapshot/snapshot_state.h"
@@ -227,6 +228,8 @@ static void opening_end(struct store_opening *o, int rc)
 		rc = stall_watch_open(s, &s->stall);
 	if (rc == 0)
 		rc = discard_open(s, &s->discard);
+	if (rc == 0)
+		rc = audit_open(s, &s->audit);
 	if (rc == 0) {
 		s->ready = true;
 		usage_refresh(s);
@@ -287,6 +290,9 @@ static int root_check(struct store_opening *o)
 	/* A repair frees everything that was below the lost page. */
 	o->s->lost_page = (super->compat & STORE_COMPAT_LOST_PAGE) != 0 && o->s->opts.leaks == NULL;
 	o->s->scrub_bookmark = o->root->scrub;
+	o->s->audit_state.saved = o->root->audit;
+	if (o->s->opts.unaudited)
+		o->s->audit_state.saved = (struct disk_audit){.corrected = o->root->audit.corrected};
 	checkpoint_set_durable(o->s->checkpoint, super->root_seq, super->root_address);
 	return snapshot_load_begin(&o->snaps, o->s, o->root);
 }

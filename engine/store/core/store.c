@@ -38,6 +38,7 @@
 #include "engine/store/state/read_pool.h"
 #include "engine/store/state/spill.h"
 #include "engine/store/state/store_state.h"
+#include "engine/store/scrub/audit_turn.h"
 #include "engine/store/scrub/twins.h"
 #include "engine/store/core/core.h"
 #include "engine/store/replica/replica_fold.h"
@@ -62,6 +63,8 @@ static void on_failed(struct store *s)
 	if (s->checkpoint != NULL)
 		checkpoint_wake(&s->progress);
 	growing_stop(s);
+	if (s->audit != NULL)
+		audit_wake_waiter(s->audit);
 	store_imports_go(s);
 }
 
@@ -210,6 +213,7 @@ void store_free(struct store **sp)
 		s->cache->closing = true;
 	import_pool_close(&s->import_pool);
 	scrub_close(&s->scrub, s->abandoned);
+	audit_close(&s->audit);
 	rewrites_close(&s->rewrites);
 	twins_close(&s->twins);
 	past_close(&s->past);

@@ -39,6 +39,7 @@
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
 #include "engine/base/log.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/checkpoint/checkpoint.h"
@@ -50,6 +51,7 @@
 #include "engine/store/destage/past.h"
 #include "engine/store/repair/rewrite.h"
 #include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/scrub/audit_turn.h"
 #include "engine/store/scrub/twins.h"
 #include "engine/store/replica/journal_pool.h"
 #include "engine/store/replica/replica_fold.h"
@@ -88,7 +90,8 @@ enum fold_phase {
 	FOLD_DISCARDED, /* until what was read ahead has arrived */
 	FOLD_REWRITE,
 	FOLD_PAST,
-	FOLD_STEAL,	 /* then back to `after` */
+	FOLD_AUDIT,	 /* then back to `after` */
+	FOLD_STEAL,	 /* the same */
 	FOLD_CHECKPOINT, /* the same */
 };
 
@@ -103,6 +106,7 @@ struct fold {
 	struct leaf_load load;
 	struct map_readahead ahead;
 	int discard_rc;	     /* how the turn ended */
+	bool audited;	     /* the audit had the last turn */
 	bool loading;	     /* load was started and not looked at */
 	struct ghost *ghost; /* FOLD_DISCARD: being given back */
 	struct mono_ns ghost_retry; /* no ghost gets a turn before this */
@@ -292,10 +296,11 @@ static void fold_step(struct op *op)
 				return; /* wait: past.c, merge.c */
 			past_ended(f);
 			break;
+		case FOLD_AUDIT:
 		case FOLD_STEAL:
 		case FOLD_CHECKPOINT:
 			if ((op->waits & BIT_CHECKPOINT) != 0)
-				return; /* wait: checkpoint.c */
+				return; /* wait: checkpoint.c, audit.c */
 			if (f->phase == FOLD_CHECKPOINT) {
 				waits_fire_all(&f->checkpoint_now, f->checkpoint_done.rc);
 				waits_check(f);
@@ -341,6 +346,21 @@ static void start_steal(struct fold *f)
 	phase_set(f, FOLD_STEAL);
 	completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
 	checkpoint_steal(f->s->checkpoint, &f->checkpoint_done);
+}
+
+/* The audit takes turns with all other work.  True: it has begun one. */
+static bool start_audit(struct fold *f)
+{
+	bool had_turn = f->audited && !audit_goes_first(f->s->audit);
+
+	f->audited = !had_turn && audit_wants_turn(f->s->audit);
+	if (!f->audited)
+		return false;
+	f->after = f->phase;
+	phase_set(f, FOLD_AUDIT);
+	completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
+	audit_turn(f->s->audit, &f->checkpoint_done);
+	return true;
 }
 
 static void past_ended(struct fold *f)
@@ -465,6 +485,8 @@ static bool ghost_begin(struct fold *f, struct ghost *g)
 
 static struct ghost *ghost_next(struct fold *f)
 {
+	if (audit_is_first(f->s) && !SEEDED_BUG(f->s->opts.mutant, STORE_MUTANT_AUDIT_FREES))
+		return NULL; /* another tree may need what it would free */
 	if (f->ghost_retry.v != 0 && clock_now(f->s->env->clock).v < f->ghost_retry.v) {
 		timer_arm(f);
 		return NULL;
@@ -513,7 +535,7 @@ static int idle_step(struct fold *f)
 		twins_run(f->s->twins, &f->rewrite_done);
 		return 0;
 	}
-	return work_step(f);
+	return start_audit(f) || work_step(f) == 0 || start_audit(f) ? 0 : 1;
 }
 
 /* Destaging, and what frees space.  Returns as idle_step. */
@@ -680,6 +702,8 @@ static int batch_step(struct fold *f)
 		start_steal(f);
 		return 0;
 	}
+	if (start_audit(f))
+		return 0;
 	completion_arm(&f->batch_done, &f->op, BIT_BATCH);
 	fold_batch_run(f->batch, &f->batch_done);
 	return 1; /* wait: the next batch */
@@ -773,6 +797,8 @@ static bool ghost_end(struct fold *f, struct ghost *g)
 	}
 	if (!map_is_quiet(m) || map_is_pinned(m))
 		return false;
+	if ((f->s->audit_state.saved.flags & AUDIT_WAS_DANGLING) != 0)
+		store_audit_request(f->s); /* it may have dropped the reference of another tree */
 	list_remove(&g->link);
 	map_destroy(&m); /* g is in it */
 	return true;

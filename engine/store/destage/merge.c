@@ -142,6 +142,7 @@ bool merge_wants_turn(struct merge *m)
 
 void store_note_space_claim(struct store *s)
 {
+	store_audit_hurry(s);
 	if (s->merge != NULL)
 		s->merge->claimed_until.v = now_ns(s->merge) + CLAIM_NS;
 }

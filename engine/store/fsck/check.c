@@ -12,15 +12,14 @@
  *                  reads has its chunk, its leaf or a page above: what such trees share is never written in
  *                  place.  A tree that a durable checkpoint calls a ghost is read by nobody, and fold may
  *                  have dropped its references in memory (fold F8); one that this opening made a ghost, of a
- *                  record of deletion, is still the snapshot or volume that it was.  So those that are read
- *                  are walked first, and (2) goes by the references found until the first ghost.
+ *                  record of deletion, is still the snapshot or volume that it was.
  *                  A snapshot has no journal: nothing excuses its blocks.
  *              CK3 What an inner entry says of a child (digest, newest, used) is what the child says.
  *              CK4 A digest is of the content at the journal's end: leaves overlaid by the index, so that
  *                  two sites agree whatever each has folded.
  *              CK5 A page whose second copy is right loses nothing: it is a note.
- * States.      OPEN -> JOURNAL (record by record) -> TABLES -> MAP (page by page; home of each leaf) ->
- *              UNREACHED -> CLOSE.
+ * States.      OPEN -> JOURNAL (record by record) -> TABLES -> MAP (page by page) -> DATA (each block
+ *              once, by the walk of the audit) -> UNREACHED -> CLOSE.
  * Ownership.   The walk owns its buffers; the caller owns struct store_check.
  * Failure.     Bad bytes are reported, never asserted; what lies below a bad page is not reached.
  */
@@ -55,8 +54,7 @@ static int journal_step(struct checking *k);
 static int tables_step(struct checking *k);
 static int tree_step(struct checking *k);
 static int page_step(struct checking *k);
-static int home_step(struct checking *k);
-static void suspects_judge(struct checking *k);
+static int data_step(struct checking *k);
 static void unreached(struct checking *k);
 static void digests(struct checking *k);
 static void check_end(struct checking *k, int rc);
@@ -81,6 +79,7 @@ void store_check(struct env *env, struct disk *disk, struct store_check *c)
 	struct checking *k = calloc(1, sizeof(*k));
 
 	c->bad_count = c->pages = c->chunks = c->blocks = c->records = c->digest_all = 0;
+	c->corrected = c->too_low = 0;
 	c->unsure = c->lost_page = false;
 	c->reclaimable_bytes = 0;
 	if (k == NULL) {
@@ -122,8 +121,8 @@ static void check_step(struct op *op)
 		case CHECK_ADDRESSES:
 			rc = check_addresses_step(k);
 			break;
-		case CHECK_HOME:
-			rc = home_step(k);
+		case CHECK_DATA:
+			rc = data_step(k);
 			break;
 		case CHECK_CLOSE:
 			check_end(k, k->part.rc);
@@ -145,7 +144,7 @@ static void check_end(struct checking *k, int rc)
 		free(k->trees[i].leaves.items);
 	free(k->trees);
 	free(k->uptos);
-	suspects_fini(&k->suspects);
+	tree_walk_close(&k->walk);
 	free(k->arena);
 	store_free(&k->s); /* after a failure only; read-only, nothing is in flight */
 	op_unqueue(&k->op);
@@ -176,14 +175,13 @@ static int opened(struct checking *k)
 			  "floors: %u of %u copies are good; opening for writing repairs them",
 			  supers_good_floors(k->s->supers), SUPER_COPIES);
 	k->seen = calloc(pages / 8 + 1, 1);
-	k->arena = aligned_alloc(PAGE_BYTES,
-				 (MAP_DEPTH_MAX + 2) * PAGE_BYTES + CHUNK_READS * CHUNK_BYTES);
+	k->arena = aligned_alloc(PAGE_BYTES, (MAP_DEPTH_MAX + 2) * PAGE_BYTES);
 	if (k->seen == NULL || k->arena == NULL)
 		return -ERR_NOMEM;
 	for (uint32_t i = 0; i <= MAP_DEPTH_MAX; i++)
 		k->frames[i].page = k->arena + i * PAGE_BYTES;
-	k->chunk_data = k->arena + (MAP_DEPTH_MAX + 1) * PAGE_BYTES;
-	k->addresses = (void *)(k->chunk_data + CHUNK_READS * CHUNK_BYTES);
+	k->addresses = (void *)(k->arena + (MAP_DEPTH_MAX + 1) * PAGE_BYTES);
+	k->c->corrected = k->s->audit_state.saved.corrected;
 	k->r = store_first_replica(k->s);
 	k->phase = CHECK_JOURNAL;
 	return 0;
@@ -288,9 +286,11 @@ bool check_see(struct checking *k, uint64_t unit)
 /* Was it reached before? */
 bool check_see_page(struct checking *k, uint64_t address, const char *what)
 {
-	if (address % PAGE_BYTES != 0 || space_refs(k->s->space, address) == 0)
+	if (address % PAGE_BYTES != 0 || space_refs(k->s->space, address) == 0) {
 		check_say(k, CHECK_BAD, "page at %" PRIu64 " (%s) is in use but marked free",
 			  address, what);
+		k->c->too_low++;
+	}
 	if (check_see(k, address / PAGE_BYTES))
 		return true;
 	k->c->pages++;
@@ -323,7 +323,6 @@ static void tree_is_snapshots(struct checking *k, const char *volume)
 	struct check_tree *t = &k->trees[k->tree_count - 1];
 	char *end = strrchr(t->name, '/');
 
-	t->strict = true;
 	if (end != NULL)
 		snprintf(end, sizeof(t->name) - (size_t)(end - t->name), "/%s", volume);
 }
@@ -355,8 +354,8 @@ static int snapshots_step(struct checking *k, struct replica *r)
 	return rc;
 }
 
-/* Trees being given back: those that a durable checkpoint calls so, or the others.  CK2 */
-static int ghosts_step(struct checking *k, bool durable)
+/* Trees being given back. */
+static int ghosts_step(struct checking *k)
 {
 	int rc = 0;
 
@@ -364,7 +363,7 @@ static int ghosts_step(struct checking *k, bool durable)
 		const struct ghost *g = container_of(link, struct ghost, link);
 		struct volume_root root = {.root = CHUNK_NONE};
 
-		if (rc < 0 || (g->after == 0) != durable)
+		if (rc < 0)
 			continue;
 		map_root_get(g->map, &root);
 		rc = tree_add(k, NULL, &root, "-");
@@ -413,10 +412,7 @@ static int tables_step(struct checking *k)
 	     r = store_next_replica(k->s, r))
 		rc = snapshots_step(k, r);
 	if (rc == 0)
-		rc = ghosts_step(k, false);
-	k->read_count = k->tree_count;
-	if (rc == 0)
-		rc = ghosts_step(k, true);
+		rc = ghosts_step(k);
 	free(volumes);
 	k->phase = CHECK_TREE;
 	return rc;
@@ -454,15 +450,23 @@ static int tree_step(struct checking *k)
 						 .crc = t->root.root_crc,
 						 .digest = t->root.root_digest};
 
-		if (k->tree == k->read_count)
-			suspects_judge(k);
 		if (t->root.root != CHUNK_NONE) {
 			page_read(k, &entry, (uint16_t)t->root.depth, 0);
 			return 1;
 		}
 		k->tree++;
 	}
-	suspects_judge(k); /* no ghost came */
+	k->phase = CHECK_DATA;
+	return 0;
+}
+
+static int data_step(struct checking *k)
+{
+	int rc = k->c->skip_home ? 0 : check_data_step(k);
+
+	if (rc != 0)
+		return rc;
+	tree_walk_close(&k->walk);
 	unreached(k);
 	if (k->c->digest)
 		digests(k);
@@ -570,6 +574,7 @@ static int page_step(struct checking *k)
 					&t->leaves, (const struct disk_leaf *)(const void *)f->page,
 					f->index, replica_index(t->r), t->root.volume.slot);
 			check_leaf_begin(k, f);
+			f->next = MAP_FAN + 1; /* as an inner page whose entries were all looked at */
 			return 0;
 		} else {
 			f->next = 1;
@@ -592,64 +597,6 @@ static int page_step(struct checking *k)
 	return 0;
 }
 
-/* --- home --- */
-
-static void block_is_bad(struct checking *k, const struct check_tree *t, uint64_t block,
-			 uint64_t at)
-{
-	check_say(k, CHECK_BAD,
-		  "%s: block %" PRIu64 " in the data area at %" PRIu64 " has a wrong checksum",
-		  t->name, block, at);
-}
-
-/* CK2 (1) */
-static bool fold_may_write(const struct check_tree *t, uint64_t block)
-{
-	return t->r != NULL &&
-	       index_has_below(replica_index(t->r), t->root.volume.slot, block, t->upto);
-}
-
-static void suspect(struct checking *k, uint64_t first, uint64_t chunk, uint16_t blocks)
-{
-	struct suspect one = {.tree = k->tree, .block = first, .chunk = chunk, .blocks = blocks};
-
-	for (uint32_t i = 0; i < k->depth; i++)
-		one.pages[one.page_count++] = k->frames[i].entry.address;
-	if (suspects_add(&k->suspects, &one) < 0)
-		check_say(k, CHECK_BAD, "cannot track suspect blocks: out of memory");
-}
-
-static void chunk_check(struct checking *k, uint32_t r)
-{
-	struct check_frame *f = &k->frames[k->depth - 1];
-	const struct check_tree *t = &k->trees[k->tree];
-	const struct disk_leaf *leaf = (const void *)f->page;
-	uint64_t at = k->chunk_reqs[r].off, first = f->index * LEAF_BLOCKS + k->chunk_of[r];
-	const uint32_t *crcs =
-		&leaf->chunks[k->chunk_of[r] / CHUNK_BLOCKS].crcs[k->chunk_of[r] % CHUNK_BLOCKS];
-	uint16_t doubtful = 0;
-
-	if (k->chunk_reqs[r].done.rc < 0) {
-		check_say(k, CHECK_BAD, "%s: chunk at %" PRIu64 " cannot be read", t->name, at);
-		return;
-	}
-	for (uint32_t b = 0; b < k->chunk_reqs[r].bytes / BLOCK_BYTES; b++) {
-		const uint8_t *data = k->chunk_data + r * CHUNK_BYTES + b * BLOCK_BYTES;
-
-		k->c->blocks++;
-		if (block_checksum(leaf_checksum_kind(leaf, k->chunk_of[r] + b), data) == crcs[b])
-			continue;
-		if (t->r == NULL && !t->strict)
-			continue; /* of no use to anybody */
-		if (fold_may_write(t, first + b))
-			doubtful = (uint16_t)(doubtful | 1u << b);
-		else
-			block_is_bad(k, t, first + b, at + b * BLOCK_BYTES);
-	}
-	if (doubtful != 0)
-		suspect(k, first, at, doubtful);
-}
-
 /* References found so far to a page, or to a block. */
 static uint32_t found(const struct checking *k, uint64_t at)
 {
@@ -661,67 +608,6 @@ static uint32_t found(const struct checking *k, uint64_t at)
 				   (uint32_t)(i % REFS_PER_SLOT));
 }
 
-/* Every tree that is read has been walked.  CK2 (2) */
-static void suspects_judge(struct checking *k)
-{
-	for (uint32_t n = 0; n < k->suspects.count; n++) {
-		const struct suspect *u = &k->suspects.list[n];
-		bool shared = false;
-
-		for (uint32_t i = 0; i < u->page_count; i++)
-			shared = shared || found(k, u->pages[i]) > 1;
-		for (uint32_t b = 0; b < CHUNK_BLOCKS; b++)
-			if (mask_has(u->blocks, b) &&
-			    (shared || found(k, u->chunk + b * BLOCK_BYTES) > 1))
-				block_is_bad(k, &k->trees[u->tree], u->block + b,
-					     u->chunk + b * BLOCK_BYTES);
-	}
-	k->suspects.count = 0;
-}
-
-/* Read the next blocks of one entry that are adjacent on the disk, if there are any. */
-static void run_read(struct checking *k, const struct disk_leaf *leaf, uint32_t r)
-{
-	uint64_t at = DISK_NONE, bytes = BLOCK_BYTES;
-
-	while (k->chunk_next < LEAF_BLOCKS && at == DISK_NONE)
-		at = leaf_address(leaf, k->addresses, k->chunk_next++);
-	if (at == DISK_NONE)
-		return;
-	k->chunk_of[r] = k->chunk_next;
-	for (; k->chunk_next % CHUNK_BLOCKS != 0 &&
-	       leaf_address(leaf, k->addresses, k->chunk_next) == at + bytes;
-	     k->chunk_next++)
-		bytes += BLOCK_BYTES;
-	completion_arm(&k->chunk_reqs[r].done, &k->op, BIT_CHUNK(r));
-	disk_io(k->disk, &k->chunk_reqs[r], DISK_READ, 0, at, k->chunk_data + r * CHUNK_BYTES,
-		bytes);
-}
-
-/* All chunks of the leaf in the topmost frame. */
-static int home_step(struct checking *k)
-{
-	struct check_frame *f = &k->frames[k->depth - 1];
-	const struct disk_leaf *leaf = (const void *)f->page;
-
-	for (uint32_t r = 0; r < CHUNK_READS; r++) {
-		if ((k->op.waits & BIT_CHUNK(r)) != 0)
-			continue;
-		if (k->chunk_of[r] > 0) {
-			k->chunk_of[r]--;
-			chunk_check(k, r);
-			k->chunk_of[r] = 0;
-		}
-		run_read(k, leaf, r);
-	}
-	if (k->op.waits != 0)
-		return 1;
-	f->level = 1; /* done: as an inner page whose entries were all looked at */
-	f->next = MAP_FAN + 1;
-	k->phase = CHECK_PAGE;
-	return 0;
-}
-
 /* --- what nobody reached --- */
 
 /* One page, or the blocks of a chunk from `at` on that have the same counts; returns their number. */
@@ -731,6 +617,7 @@ static uint32_t unit_compare(struct checking *k, uint64_t at, bool page)
 	uint8_t blocks = 1;
 	bool unsure;
 
+	k->c->too_low += is > count;
 	if (count == is || count == 0)
 		return 1; /* in use and marked free: said where it was found */
 	for (uint64_t next = at + BLOCK_BYTES;

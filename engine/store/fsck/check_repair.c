@@ -5,11 +5,11 @@
  * Invariants.  CR1 A copy of the superblock, or of the floors, is only overwritten when it lost against what
  *                  opening the store for writing believes (superblock U1, U2).
  *              CR2 A count is only lowered, and only to what was reached, and only when all that can be
- *                  reached was read and was right, and no journal has a hole.  What is in use and marked
- *                  free, or counted too low, may have been overwritten: it is told, not hidden.
+ *                  reached was read and was right, and no journal has a hole.  Counts that are too low are
+ *                  first raised by an audit (scrub/audit.c), which lists what has been overwritten.
  *              CR3 Counts are lowered like by everybody else: in memory first, durable with one checkpoint,
  *                  free to be taken only then.  A crash before leaves the leak.
- * States.      LOAD -> SETTLE -> WALK -> OPEN -> CHECKPOINT -> CLOSE -> done.
+ * States.      LOAD -> SETTLE -> WALK -> [OPEN -> AUDIT -> CHECKPOINT -> CLOSE -> WALK ->] OPEN -> CHECKPOINT -> CLOSE.
  * Ownership.   The repairing owns superblocks, then the store; the caller owns struct check_repair.
  * Failure.     What cannot be opened is left as it is: the check says what is wrong.
  * Limits.      leaks.h.
@@ -24,9 +24,10 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/base/vformat.h"
+#include "engine/store/scrub/audit_turn.h"
 #include "engine/store/space/leaks.h"
 #include "engine/store/space/space_blocks.h"
-#include "engine/store/state/store_parts.h"
+#include "engine/store/state/store_state.h"
 #include "engine/store/super/superblock.h"
 
 #define LINE_BYTES 240
@@ -36,6 +37,7 @@ enum repair_phase {
 	REPAIR_SETTLE,
 	REPAIR_WALK,
 	REPAIR_OPEN,
+	REPAIR_AUDIT,
 	REPAIR_CHECKPOINT,
 	REPAIR_CLOSE
 };
@@ -52,6 +54,7 @@ struct repairing {
 	struct leaks leaks;
 	struct store *s;
 	int rc; /* of the checkpoint */
+	bool auditing, audited;
 };
 
 PRINTF_LIKE(2, 3)
@@ -100,6 +103,18 @@ static int loaded(struct repairing *p)
 	return 0;
 }
 
+static int walk(struct repairing *p)
+{
+	leaks_fini(&p->leaks);
+	p->phase = REPAIR_WALK;
+	p->walk.skip_home = p->walk.skip_journal = true;
+	p->walk.memory_bytes = p->q->memory_bytes;
+	p->walk.leaks = &p->leaks;
+	completion_arm(&p->walk.done, &p->op, 1);
+	store_check(p->env, p->disk, &p->walk);
+	return 0;
+}
+
 static int settled(struct repairing *p)
 {
 	uint32_t good = supers_good_floors(p->supers);
@@ -112,13 +127,7 @@ static int settled(struct repairing *p)
 		p->q->repaired++;
 	}
 	supers_close(&p->supers, false);
-	p->phase = REPAIR_WALK;
-	p->walk.skip_home = p->walk.skip_journal = true;
-	p->walk.memory_bytes = p->q->memory_bytes;
-	p->walk.leaks = &p->leaks;
-	completion_arm(&p->walk.done, &p->op, 1);
-	store_check(p->env, p->disk, &p->walk);
-	return 0;
+	return walk(p);
 }
 
 /* CR2 */
@@ -128,15 +137,18 @@ static int walked(struct repairing *p)
 
 	if (p->walk.done.rc < 0)
 		return p->walk.done.rc;
-	if (p->walk.unsure) {
+	p->auditing = p->walk.too_low > 0 && !p->audited;
+	if (p->auditing) {
+		opts = (struct store_opts){.memory_bytes = p->q->memory_bytes, .unaudited = true};
+	} else if (p->walk.unsure) {
 		say(p,
 		    "not repaired: %zu reference counts look too high, but some metadata could "
 		    "not be read",
 		    p->leaks.count);
 		return 1;
-	}
-	if (p->leaks.count == 0 && !p->walk.lost_page)
+	} else if (p->leaks.count == 0 && !p->walk.lost_page) {
 		return 1;
+	}
 	p->phase = REPAIR_OPEN;
 	completion_arm(&p->part, &p->op, 1);
 	store_open(p->env, p->disk, &opts, &p->s, &p->part);
@@ -159,6 +171,24 @@ static void leaks_tell(struct repairing *p)
 	p->q->repaired += p->leaks.count;
 }
 
+static int audit_step(struct repairing *p)
+{
+	struct store_audit_status status;
+
+	if (p->auditing && !store_is_failed(p->s) && !audit_is_idle(p->s->audit, &p->op))
+		return 0;
+	store_audit_status(p->s, &status);
+	if (p->auditing) {
+		say(p, "raised %" PRIu64 " reference counts that were too low",
+		    status.corrected - p->walk.corrected);
+		p->q->repaired += status.corrected - p->walk.corrected;
+	}
+	p->phase = REPAIR_CHECKPOINT; /* CR3 */
+	completion_arm(&p->part, &p->op, 1);
+	store_checkpoint(p->s, &p->part);
+	return 0;
+}
+
 /* 0: wait; 1: done; or an error. */
 static int phase_step(struct repairing *p)
 {
@@ -172,13 +202,14 @@ static int phase_step(struct repairing *p)
 	case REPAIR_OPEN:
 		if (p->part.rc < 0)
 			return p->part.rc;
-		p->phase = REPAIR_CHECKPOINT; /* CR3 */
-		completion_arm(&p->part, &p->op, 1);
-		store_checkpoint(p->s, &p->part);
-		return 0;
+		store_audit_pace(p->s, NULL, 0);
+		p->phase = REPAIR_AUDIT;
+		return audit_step(p);
+	case REPAIR_AUDIT:
+		return audit_step(p);
 	case REPAIR_CHECKPOINT:
 		p->rc = p->part.rc;
-		if (p->rc == 0)
+		if (p->rc == 0 && !p->auditing)
 			leaks_tell(p);
 		p->phase = REPAIR_CLOSE;
 		completion_arm(&p->part, &p->op, 1);
@@ -186,7 +217,8 @@ static int phase_step(struct repairing *p)
 		return 0;
 	case REPAIR_CLOSE:
 		p->rc = p->rc < 0 ? p->rc : p->part.rc;
-		return p->rc < 0 ? p->rc : 1;
+		p->audited = true;
+		return p->rc < 0 ? p->rc : p->auditing ? walk(p) : 1;
 	}
 	UNREACHABLE("repair phase");
 }

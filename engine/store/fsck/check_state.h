@@ -5,14 +5,12 @@
 
 #include "engine/store/check.h"
 #include "engine/store/fsck/check_digest.h"
-#include "engine/store/fsck/check_suspect.h"
+#include "engine/store/scrub/tree_walk.h"
 #include "engine/store/space/refs.h"
 #include "engine/store/state/store_state.h"
 
-#define CHUNK_READS 8u
 #define LINE_BYTES 240
 #define BIT_PART 1u
-#define BIT_CHUNK(i) (2u << (i))
 
 enum check_phase {
 	CHECK_OPEN,
@@ -21,7 +19,7 @@ enum check_phase {
 	CHECK_TREE,
 	CHECK_PAGE,
 	CHECK_ADDRESSES,
-	CHECK_HOME,
+	CHECK_DATA,
 	CHECK_CLOSE
 };
 
@@ -30,7 +28,6 @@ struct check_tree {
 	char name[3 * NAME_BYTES_MAX + 8];
 	struct replica *r; /* NULL: a ghost, or a snapshot's */
 	struct lsn upto;   /* of r: fold was at work on no record from here on */
-	bool strict;	   /* a snapshot's: no journal excuses what is in home */
 	struct volume_root root;
 	struct leaf_digests leaves;
 	uint64_t leaf_count; /* of the volume; 0: no digest was asked for */
@@ -67,17 +64,13 @@ struct checking {
 	struct disk_addresses *addresses; /* of the leaf in the topmost frame */
 	struct check_tree *trees;
 	uint32_t tree_count, tree;
-	uint32_t read_count; /* trees that somebody reads stand first */
-	struct lsn *uptos;   /* of each replica in order: check_tree.upto */
+	struct lsn *uptos; /* of each replica in order: check_tree.upto */
 	uint32_t upto_count;
-	struct suspects suspects;
 	struct check_frame frames[MAP_DEPTH_MAX + 1];
 	uint32_t depth; /* frames in use */
 	struct disk_req page_req;
-	struct disk_req chunk_reqs[CHUNK_READS];
-	uint32_t chunk_of[CHUNK_READS];
-	uint8_t *chunk_data;
-	uint32_t chunk_next;
+	struct tree_walk *walk;
+	struct walk_round round;
 	uint8_t *arena;
 };
 
@@ -89,5 +82,7 @@ bool check_see_page(struct checking *k, uint64_t address, const char *what);
 
 void check_leaf_begin(struct checking *k, const struct check_frame *f);
 int check_addresses_step(struct checking *k);
+/* Verify all data blocks.  Returns 1 while it waits, 0 at the end, or -ERR_NOMEM. */
+int check_data_step(struct checking *k);
 
 #endif

@@ -60,6 +60,7 @@ void map_destroy(struct map **mp)
 		return;
 	assert(m->cache->closing || m->loads == 0);
 	cache_forget_map(m->cache, m);
+	free(m->loss);
 	free(m);
 }
 
@@ -411,9 +412,10 @@ static int blocks_share(struct space *sp, struct cpage *p)
 static int page_copy(struct cpage *p)
 {
 	struct space *sp = p->map->cache->opts.space;
-	int rc = cpage_promise(p->map->cache, p);
+	/* A changed page can only seem shared, because a damaged map has claimed its place. */
+	int rc = p->dirty ? -ERR_CORRUPT : cpage_promise(p->map->cache, p);
 
-	assert(!p->dirty && !p->loading);
+	assert(!p->loading);
 	if (rc == 0)
 		rc = p->level > 0 ? children_share(sp, inner_of(p)) : blocks_share(sp, p);
 	if (rc < 0)

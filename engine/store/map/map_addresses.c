@@ -54,7 +54,7 @@ int addresses_write(struct cpage *leaf, struct page_writer *w)
 
 	if (!leaf_has_packed(cpage_leaf(leaf))) {
 		if (ref->address != 0)
-			space_page_give(c->opts.space, ref->address);
+			space_page_drop(c->opts.space, ref->address);
 		*ref = (struct disk_ref){0};
 		return 0;
 	}
@@ -67,7 +67,7 @@ int addresses_write(struct cpage *leaf, struct page_writer *w)
 		if (rc < 0)
 			return rc;
 		if (ref->address != 0)
-			space_page_give(c->opts.space, ref->address);
+			space_page_drop(c->opts.space, ref->address);
 	}
 	cpage_unpromise(c, p);
 	*ref = (struct disk_ref){name.address, page_seal(p->image, &name, c->seq, &c->opts.store)};

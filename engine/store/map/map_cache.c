@@ -295,6 +295,33 @@ void cache_forget_map(struct map_cache *c, struct map *m)
 	m->root_page = NULL;
 }
 
+void map_cache_forget_clean(struct map *m)
+{
+	for (uint32_t level = 0; level <= m->depth; level++) {
+		LIST_FOR_EACH_SAFE(link, &m->cached) {
+			struct cpage *p = container_of(link, struct cpage, of_map);
+
+			if (p->on == ON_LRU)
+				cache_forget(m->cache, p);
+		}
+	}
+}
+
+void map_cache_disown(struct map_cache *c, uint64_t address)
+{
+	for (uint32_t level = 0; level <= MAP_DEPTH_MAX; level++) {
+		LIST_FOR_EACH(link, &c->dirty[level]) {
+			struct cpage *p = container_of(link, struct cpage, link);
+
+			if (p->address != address)
+				continue;
+			p->address = DISK_NONE;
+			p->birth = 0;
+			(void)!cpage_promise(c, p); /* or it comes out of the reserve for rewrites */
+		}
+	}
+}
+
 void cpage_pin(struct cpage *p)
 {
 	p->pins++;
@@ -491,7 +518,8 @@ static void load_step(struct op *op)
 	if (rc < 0 && p->map->store != NULL)
 		p->map->cache->opts.page_lost(
 			p->map->store, p->map, slot->ref.address,
-			(p->index << p->level * MAP_FAN_SHIFT) * LEAF_BLOCKS);
+			(p->index << p->level * MAP_FAN_SHIFT) * LEAF_BLOCKS,
+			(uint64_t)LEAF_BLOCKS << p->level * MAP_FAN_SHIFT);
 	if (rc == 0)
 		rc = load_addresses(slot);
 	if (rc > 0)
@@ -629,7 +657,10 @@ int cache_write_page(struct map_cache *c, struct cpage *p, struct page_writer *w
 			  (unsigned long long)at, c->opts.disk->name);
 		return -ERR_CORRUPT;
 	}
-	assert_slow(at == DISK_NONE || space_refs(c->opts.space, at) == 1);
+	if (at != DISK_NONE && space_refs(c->opts.space, at) == 0) {
+		space_page_drop(c->opts.space, at); /* notes it, before the place is taken again */
+		at = p->address = DISK_NONE;
+	}
 	rc = p->level == 0 ? addresses_write(p, w) : 0;
 	if (rc != 0)
 		return rc < 0 ? rc : 0;

@@ -34,8 +34,9 @@ struct map_cache_opts {
 	uint64_t growth_bytes; /* further slots, which become resident only in place of an eviction */
 	/* For maps of a store: the first copy of a page was bad, and the second one was read instead. */
 	void (*page_suspect)(struct store *s, uint64_t address);
-	/* Both copies of a page of m are bad; the first block below it. */
-	void (*page_lost)(struct store *s, const struct map *m, uint64_t address, uint64_t block);
+	/* Both copies of a page of m are bad; the first block below it, and their number. */
+	void (*page_lost)(struct store *s, const struct map *m, uint64_t address, uint64_t block,
+			  uint64_t count);
 };
 
 enum cpage_list { ON_NONE, ON_FREE, ON_LRU, ON_DIRTY, ON_WRITING };
@@ -123,6 +124,7 @@ struct map {
 	struct disk_inner_entry root; /* as of the last write-out */
 	uint64_t used_blocks;
 	struct map_usage usage;
+	struct map_loss *loss; /* state/audit_state.c; NULL: none */
 	uint64_t grace_blocks; /* admitted since the store became full (admission.c) */
 	struct map_recount {   /* what merge.c has found in the leaves below leaf_no */
 		uint64_t leaf_no, owned_blocks;
@@ -161,6 +163,9 @@ struct cpage *cache_create(struct map_cache *c, struct map *m, struct cpage *par
 			   uint64_t index);
 void cache_forget(struct map_cache *c, struct cpage *p);   /* clean, unpinned, childless */
 void cache_forget_map(struct map_cache *c, struct map *m); /* every page of it, dirty or not */
+void map_cache_forget_clean(struct map *m);		   /* all pages that can be read again */
+/* Dirty pages at this address leave it, with its reference, to another map that names it too. */
+void map_cache_disown(struct map_cache *c, uint64_t address);
 void cpage_pin(struct cpage *p);
 void cpage_unpin(struct cpage *p);
 void cpage_set_dirty(struct cpage *p);

@@ -81,7 +81,6 @@ static void entry_clear(struct leaf *l, uint32_t i, uint16_t blocks)
 	uint32_t freed = 0;
 
 	assert(l->page.pins > 0 && (leaf_of(l)->flags & LEAF_BY_BLOCK) != 0);
-	assert_slow(leaf_is_private(l));
 	if ((c->valid & blocks) != 0)
 		freed += space_part_drop(sp, (struct chunk_part){c->chunk, c->valid & blocks});
 	if ((c->based & blocks) != 0)

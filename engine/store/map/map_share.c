@@ -175,7 +175,7 @@ static void leaf_release(struct leaf *l)
 	p->map->used_blocks = used_blocks; /* the donor's leaf has as many of both */
 	p->map->usage.reserved_blocks = reserved_blocks;
 	if (cpage_leaf(p)->addresses.address != 0)
-		space_page_give(c->opts.space, cpage_leaf(p)->addresses.address);
+		space_page_drop(c->opts.space, cpage_leaf(p)->addresses.address);
 	cpage_unpromise(c, p->addresses);
 	p->addresses->dirty = false;
 }

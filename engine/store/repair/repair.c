@@ -28,6 +28,7 @@
 #include "engine/store/replica.h"
 #include "engine/store/repair/rewrite.h"
 #include "engine/store/snapshot/snapshot_state.h"
+#include "engine/store/space/space_audit.h"
 #include "engine/store/state/replica_state.h"
 
 #define FAILED_MAX 64u
@@ -228,14 +229,31 @@ static bool map_owner(struct store *s, const struct map *m, struct repair_reques
 	return false;
 }
 
-void repair_page_lost(struct store *s, const struct map *m, uint64_t address, uint64_t block)
+bool repair_range_lost(struct store *s, const struct repair_request *q, uint64_t count)
+{
+	struct replica *r = replica_find(s, &q->group);
+	struct snapshot *snap = r != NULL ? replica_snap_find(r, &q->snapshot) : NULL;
+	bool is_news;
+
+	if (uuid_is_nil(&q->snapshot)) {
+		is_news = r != NULL && replica_loss_add(r, (struct lost_range){q->volume, q->block,
+									       q->block + count});
+	} else {
+		is_news = snap != NULL && snap->listed && !snap->damaged;
+		snapshot_set_damaged(r, &q->snapshot, true);
+	}
+	if (is_news)
+		failed_tell(s->rewrites, q, REPAIR_PAGE, -ERR_CORRUPT);
+	return is_news;
+}
+
+void repair_page_lost(struct store *s, const struct map *m, uint64_t address, uint64_t block,
+		      uint64_t count)
 {
 	struct repair_request q = {.block = block, .crc = (uint32_t)(address / PAGE_BYTES)};
 
-	if (!map_owner(s, m, &q))
-		return;
-	snapshot_set_damaged(replica_find(s, &q.group), &q.snapshot, true);
-	failed_tell(s->rewrites, &q, REPAIR_PAGE, -ERR_CORRUPT);
+	if (map_owner(s, m, &q) && repair_range_lost(s, &q, count))
+		store_audit_request(s); /* it finds who else has that page */
 }
 
 void repair_journal_bad(struct store *s, const struct uuid *group, struct lsn lsn)
@@ -304,7 +322,7 @@ void rewrite_queue(struct store *s, const struct repair_request *q, uint64_t off
 
 bool rewrites_wait(const struct rewrites *w)
 {
-	return !list_empty(&w->waiting);
+	return !list_empty(&w->waiting) && !audit_is_first(w->s); /* another map may have the place */
 }
 
 void rewrites_run(struct rewrites *w, struct completion *done)
@@ -390,7 +408,14 @@ static int rewrite_look(struct rewrites *w)
 	if (rc < 0 || w->leaf == NULL || may_be_outdated(w, &x->q))
 		return 0;
 	at = leaf_place(w->leaf, (uint32_t)(x->q.block % LEAF_BLOCKS));
-	return at.kind == PLACE_HOME && at.off == x->off && at.crc == x->q.crc ? 2 : 0;
+	if (at.kind != PLACE_HOME || at.off != x->off || at.crc != x->q.crc)
+		return 0;
+	if (space_may_rewrite(w->s->space, x->off))
+		return 2;
+	(void)repair_range_lost(w->s, &x->q, 1);
+	if (w->snap != NULL)
+		w->snap->scrub_failed = true;
+	return 0;
 }
 
 static void rewrite_io(struct rewrites *w, enum disk_kind kind, uint8_t *data)

@@ -51,7 +51,10 @@ struct mend {
 void mend_begin(struct store *s, struct mend *m);
 void mend_unqueue(struct mend *m);
 
-/* Both copies of a page of m are bad; the first block below it. */
-void repair_page_lost(struct store *s, const struct map *m, uint64_t address, uint64_t block);
+/* Both copies of a page of m are bad; the first block below it, and their number. */
+void repair_page_lost(struct store *s, const struct map *m, uint64_t address, uint64_t block,
+		      uint64_t count);
+/* So many blocks from q->block on cannot be repaired in place.  Returns true if that is news. */
+bool repair_range_lost(struct store *s, const struct repair_request *q, uint64_t count);
 
 #endif

@@ -371,7 +371,10 @@ static enum admit_result wait_for_space(struct replica *r, const struct admit_re
 
 	if (fits && !c->unsure && bytes > space_free_bytes(s->space))
 		journal_pool_reclaim(s);
-	return wait_or(ADMIT_FULL, r, q, fits || c->unsure || (!c->zeroes && store_history_give(s)),
+	store_audit_hurry(s);
+	return wait_or(ADMIT_FULL, r, q,
+		       fits || c->unsure || (!c->zeroes && store_history_give(s)) ||
+			       (c->charge.blocks > 0 && store_holds_space_back(s)),
 		       (follower || c->charge.blocks > 0) && store_is_freeing(s));
 }
 

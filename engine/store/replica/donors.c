@@ -427,7 +427,7 @@ static bool is_thick(const struct replica *r, uint32_t slot)
 
 static void open_volume(struct replica *r, const struct replica_import *im, struct donor *donor)
 {
-	for (uint32_t i = 0; i < r->volume_count && !r->failed && !r->trees_bad; i++) {
+	for (uint32_t i = 0; i < r->volume_count && !r->failed && !replica_trees_are_bad(r); i++) {
 		if (!is_live(&r->volumes[i]) ||
 		    !uuid_equal(&r->volumes[i].v.uuid, &donor->id.volume))
 			continue;

@@ -195,10 +195,12 @@ static int import_check(const struct replica_import *im, struct import_job *j)
 	for (uint32_t i = 0; i < im->count; i++) {
 		const uint8_t *data = im->data + (size_t)i * BLOCK_BYTES;
 
-		if (block_is_placeholder(data, im->crcs[i], &kind))
+		if (block_is_placeholder(data, im->crcs[i], &kind)) {
 			j->newly_unreadable |= list_unreadable(im, im->block + i);
-		else if (!block_checksum_identify(data, im->crcs[i], &kind))
+			im->r->has_placeholders = true;
+		} else if (!block_checksum_identify(data, im->crcs[i], &kind)) {
 			return -ERR_CORRUPT; /* I2 */
+		}
 		j->checksums[i] = kind;
 		replica_note_checksum(im->r, kind);
 	}

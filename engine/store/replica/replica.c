@@ -198,7 +198,7 @@ void replica_trees_bad(struct replica *r)
 
 bool replica_trees_are_bad(const struct replica *r)
 {
-	return r->trees_bad;
+	return r->trees_bad || replica_has_lost_data(r);
 }
 
 void replica_set_staging(struct replica *r, bool staging)

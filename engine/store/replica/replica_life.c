@@ -324,6 +324,7 @@ static int build(struct replica_maker *m, const struct replica *from)
 	if (from != NULL && from->staging) {
 		r->stage_mark = from->stage_mark;
 		r->displaces_data = from->displaces_data;
+		r->has_placeholders = from->has_placeholders;
 		r->stage_progress = from->stage_progress;
 	}
 	replica_journal_opts(r, &opts);

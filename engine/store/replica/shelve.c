@@ -55,6 +55,9 @@ static int shelve(struct store *s, const struct uuid *group)
 	rc = replica_stage_keep(staging, &kept); /* its name may have been taken since */
 	if (rc < 0)
 		return rc;
+	old = replica_snap_find(r, &kept.uuid);
+	if (old != NULL && old->pinned && staging->has_placeholders)
+		return -ERR_CORRUPT; /* the damaged one may have what the source has lost */
 	snap = snapshot_of_now(staging);
 	if (snap == NULL)
 		return -ERR_NOMEM;
@@ -63,7 +66,6 @@ static int shelve(struct store *s, const struct uuid *group)
 		snapshot_free(&snap);
 		return rc;
 	}
-	old = replica_snap_find(r, &kept.uuid);
 	if (old != NULL) { /* damaged or missing; its readers keep it until they close */
 		memcpy(kept.name, old->name, sizeof(kept.name));
 		snapshot_index_remove(old);

@@ -37,7 +37,7 @@ struct stage_switch {
 	struct fold_turn turn;
 	struct replica *old;
 	struct lsn old_commit;
-	bool switched;
+	bool switched, needs_branch;
 	struct timer timer;
 	uint32_t tries; /* checkpoints that did not pin what is to be kept */
 	struct completion part, *done;
@@ -144,6 +144,8 @@ static void switch_step(struct op *op)
 
 	if (op->waits != 0)
 		return; /* wait: the turn, or the checkpoint */
+	if (w->needs_branch && w->branch.done.rc < 0)
+		w->part.rc = -ERR_CORRUPT;
 	if (w->switched && w->part.rc == 0 && switch_keeps_waiting(w))
 		return; /* wait: another checkpoint */
 	if (w->switched || (w->part.rc < 0 && w->part.rc != -ERR_AGAIN)) {
@@ -165,6 +167,9 @@ static void switch_step(struct op *op)
 /*
  * The old replica has a block that the source has lost, in a version that cannot be proved the same.  We
  * must neither serve it nor destroy it, so it is kept in a branch.  A failure does not stop the switch.
+ *
+ * A damaged replica was not compared, so it may have any block that the source has lost.  It is replaced only
+ * once it is a branch.
  */
 static void keep_displaced_data(struct stage_switch *w)
 {
@@ -172,8 +177,10 @@ static void keep_displaced_data(struct stage_switch *w)
 	struct replica *old = replica_find(w->s, &w->group);
 	struct snapshot_info existing;
 
-	if (staging == NULL || old == NULL || !staging->displaces_data ||
-	    replica_branch_at_tail(old, &existing))
+	if (staging == NULL || old == NULL || replica_branch_at_tail(old, &existing))
+		return;
+	w->needs_branch = staging->has_placeholders && replica_has_lost_data(old);
+	if (!staging->displaces_data && !w->needs_branch)
 		return;
 	log_warn(w->s->env->log, "store",
 		 "group %s: this site may have blocks that are unreadable at the primary; keeping "

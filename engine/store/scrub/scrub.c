@@ -14,7 +14,8 @@
  *              SC8 Then the journal below fold, which is kept for peers and to go back in, record by record; what is
  *                  damaged is given up (replica_journal_bad).  From fold on it is read with the live volumes: their
  *                  newest blocks are there; and fold reads it soon.
- * States.      PAGES -> DATA (scrub_data.c) -> JOURNAL -> DRAIN -> SUPERS -> FLOORS -> FLOORS -> done.
+ *              SC9 An audit (audit.c) follows the pages, so that no repair overwrites a place that another map has.
+ * States.      PAGES -> AUDIT -> DATA (scrub_data.c) -> JOURNAL -> DRAIN -> SUPERS -> FLOORS -> FLOORS -> done.
  * Ownership.   The request is the caller's.
  * Limits.      One pass at a time.
  */
@@ -28,6 +29,7 @@
 #include "engine/store/state/store_state.h"
 #include "engine/store/replica.h"
 #include "engine/store/repair/rewrite.h"
+#include "engine/store/scrub/audit_turn.h"
 #include "engine/store/scrub/scrub_data.h"
 #include "engine/store/scrub/twins.h"
 #include "engine/store/state/replica_state.h"
@@ -40,6 +42,7 @@
 
 enum scrub_phase {
 	SCRUB_PAGES,
+	SCRUB_AUDIT,
 	SCRUB_DATA,
 	SCRUB_JOURNAL,
 	SCRUB_DRAIN,
@@ -120,7 +123,7 @@ int store_scrub_start(struct store *s, struct store_scrub *q, uint64_t bytes_s)
 	if (scrub_data_open(s, q, &x->pace, &x->data) < 0)
 		return -ERR_NOMEM;
 	x->q = q;
-	x->phase = q->no_pages || s->opts.read_only ? SCRUB_DATA : SCRUB_PAGES;
+	x->phase = s->opts.read_only ? SCRUB_DATA : q->no_pages ? SCRUB_AUDIT : SCRUB_PAGES;
 	x->look = (struct twins_look){0};
 	x->looking = x->reading = false;
 	x->lsn.v = 0;
@@ -216,6 +219,11 @@ static int phase_step(struct scrub *x)
 	switch (x->phase) {
 	case SCRUB_PAGES:
 		return pages_step(x);
+	case SCRUB_AUDIT:
+		if ((!x->q->no_pages || audit_is_first(x->s)) && !audit_is_idle(x->s->audit, &x->op))
+			return 1; /* wait: SC9 */
+		x->phase = SCRUB_DATA;
+		return 0;
 	case SCRUB_DATA:
 		return data_step(x);
 	case SCRUB_JOURNAL:
@@ -255,7 +263,9 @@ static int pages_step(struct scrub *x)
 			return q->done.rc;
 	}
 	if (q->end) {
-		x->phase = SCRUB_DATA;
+		if (audit_is_idle(x->s->audit, NULL))
+			store_audit_request(x->s);
+		x->phase = SCRUB_AUDIT;
 		return 0;
 	}
 	if (now < x->pace.due.v)
@@ -385,6 +395,7 @@ static void scrub_end(struct scrub *x, int rc)
 
 	record_unref(&x->record.record);
 	let_go(x);
+	(void)audit_is_idle(x->s->audit, NULL);
 	x->q = NULL;
 	scrub_data_close(&x->data);
 	if (x->closer != NULL)

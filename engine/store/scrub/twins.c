@@ -22,6 +22,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/store/space/space_audit.h"
 #include "engine/store/space/space_tables.h"
 #include "engine/store/state/store_state.h"
 
@@ -238,7 +239,7 @@ static void page_judge(struct twins *t, uint64_t page, const uint8_t *is, const 
 			good = known;
 	}
 	if (good == NULL) {
-		t->q->bad += !whole;
+		t->q->bad += !whole && !space_is_pinned(t->s->space, page);
 		return;
 	}
 	if (memcmp(good, is, PAGE_BYTES) != 0)

@@ -783,7 +783,8 @@ bool replica_snaps_needed(struct replica *r)
 
 static bool gives_in_batches(const struct replica *r)
 {
-	return r->snaps.roots > GIVE_ROOTS && !r->s->failed && !r->s->closing;
+	return r->snaps.roots > GIVE_ROOTS && !r->s->failed && !r->s->closing &&
+	       !audit_is_first(r->s); /* which frees no batch */
 }
 
 static uint32_t ghosts_waiting(const struct store *s)

@@ -5,7 +5,7 @@
 
 #include "engine/base/err.h"
 #include "engine/store/space/leaks.h"
-#include "engine/store/space/space_blocks.h"
+#include "engine/store/space/space_audit.h"
 #include "engine/store/space/space_tables.h"
 
 #define LEAKS_STEP 1024u
@@ -36,16 +36,9 @@ int leaks_drop(const struct leaks *l, struct space *sp)
 	for (size_t i = 0; i < l->count; i++)
 		if (space_refs(sp, l->at[i].at) != l->at[i].counted)
 			return -ERR_CORRUPT;
-	for (size_t i = 0; i < l->count; i++) {
-		const struct leak *k = &l->at[i];
-
-		for (uint32_t n = k->reached; n < k->counted; n++) {
-			if (k->page)
-				space_page_drop(sp, k->at);
-			for (uint64_t b = 0; b < k->blocks && !k->page; b++)
-				(void)space_part_drop(sp, chunk_part_at(k->at + b * BLOCK_BYTES));
-		}
-	}
+	for (const struct leak *k = l->at; k < l->at + l->count; k++)
+		for (uint64_t b = 0; b < k->blocks; b++)
+			space_lower_refs(sp, k->at + b * BLOCK_BYTES, k->reached);
 	space_set_overflow_pages(sp, l->overflow_pages);
 	return 0;
 }

@@ -13,7 +13,7 @@
  *                  operation after the other), so then busy := used where something was given.
  *              S5  Segments that the disk has grown by are taken only when a checkpoint that counts them
  *                  is durable: recovery takes a journal segment beyond the count for damage.
- * Failure.     A full table is an answer. A wrong give is our bug: asserted.
+ * Failure.     A full table is an answer. A page that is dropped although it is free is noted (space_audit.c).
  * Limits.      256 chunks and 4096 pages per segment.
  */
 #include "engine/store/space/space_state.h"
@@ -272,6 +272,7 @@ int space_chunk_take(struct space *sp, uint64_t *ret_chunk)
 	sp->chunks_busy++;
 	segment_touch(sp, i);
 	*ret_chunk = i * sp->segment_bytes + (uint64_t)bit * CHUNK_BYTES;
+	claims_clear(sp, *ret_chunk, UINT16_MAX);
 	return 0;
 }
 
@@ -312,20 +313,23 @@ void space_chunk_untake(struct space *sp, uint64_t chunk)
 	segment_touch(sp, i);
 }
 
-void space_page_give(struct space *sp, uint64_t page)
+void space_page_drop(struct space *sp, uint64_t page)
 {
-	uint32_t i = segment_of(sp, page);
-	struct segment *g = &sp->segments[i];
+	uint32_t i = (uint32_t)(page / sp->segment_bytes), refs;
 	uint32_t bit = (uint32_t)(page % sp->segment_bytes / PAGE_BYTES);
+	struct segment *g;
 
 	assert(!sp->captured); /* S4 */
-	if (g->kind == SEGMENT_HOME) {
-		space_overflow_drop(sp, page);
+	if (!space_page_is_used(sp, page)) {
+		space_overflow_drop(sp, page); /* which also notes a page that is free */
 		return;
 	}
-	assert(g->kind == SEGMENT_META && page % PAGE_BYTES == 0);
-	assert(bit_get(sp->slots[g->slot].used, bit) && g->used > 0);
-	assert_slow(refs_extra(&sp->refs, i, bit) == 0);
+	refs = space_refs(sp, page);
+	if (refs > 1 && refs_wide_set(&sp->refs, i, bit, refs - 2) < 0)
+		sp->blocks.error = -ERR_NOMEM;
+	if (refs > 1)
+		return;
+	g = &sp->segments[i];
 	bit_clear(sp->slots[g->slot].used, bit);
 	if (bit_get(sp->slots[g->slot].used, bit ^ sp->pages_per_segment / 2))
 		sp->pages_single -= 2;

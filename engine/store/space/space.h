@@ -70,12 +70,11 @@ MUST_CHECK int space_map_page_take(struct space *sp, uint64_t *ret_page);
  * must have ended before the next page is taken. */
 bool space_twin_is_free(const struct space *sp, uint64_t page);
 uint64_t space_page_bytes(const struct space *sp, uint64_t page); /* with its second copy */
-/* What has one reference only becomes reusable after the next checkpoint.  Map pages and chunks are
- * dropped (below); given are pages that are never shared: those of tables. */
+/* What has one reference only becomes reusable after the next checkpoint.  Pages and shared chunks
+ * are dropped (below). */
 void space_chunk_give(struct space *sp, uint64_t chunk);
 /* Takeable again at once: taken since the last capture, and never part of anything. */
 void space_chunk_untake(struct space *sp, uint64_t chunk);
-void space_page_give(struct space *sp, uint64_t page);
 
 /*
  * References (space_refs.c).  What is taken has one; each further parent page, or root in a table, that

@@ -92,9 +92,15 @@ static void counts_increment(struct counts *c, uint16_t carry)
 	}
 }
 
+/* Those of the blocks that are counted.  A damaged map can name others. */
+static uint16_t counted_blocks(struct space *sp, const struct counts *c, uint16_t blocks)
+{
+	sp->audit.is_inconsistent |= (blocks & ~c->held) != 0;
+	return blocks & c->held;
+}
+
 static void counts_decrement(struct counts *c, uint16_t borrow)
 {
-	assert((borrow & ~c->held) == 0);
 	for (uint32_t k = 0; k <= PLANES && borrow != 0; k++) {
 		c->planes[k] ^= borrow;
 		borrow &= c->planes[k];
@@ -208,7 +214,9 @@ static uint16_t dropped_blocks(const struct space *sp, const struct counts *c)
 
 uint16_t space_vacant(const struct space *sp, uint64_t chunk)
 {
-	const struct segment_gaps *gaps = sp->segments[chunk / sp->segment_bytes].gaps;
+	uint64_t segment = chunk / sp->segment_bytes;
+	const struct segment_gaps *gaps =
+		segment < sp->segment_count ? sp->segments[segment].gaps : NULL;
 
 	if (gaps == NULL || sp->blocks.error != 0)
 		return 0;
@@ -221,16 +229,42 @@ void space_part_take(struct space *sp, struct chunk_part part)
 	uint16_t vacant = space_vacant(sp, part.chunk);
 
 	assert((part.blocks & ~vacant) == 0 && (part.blocks & c.held) == 0);
+	claims_clear(sp, part.chunk, part.blocks);
 	counts_increment(&c, part.blocks);
 	(void)counts_store(sp, &c);
 	vacant_set(sp, &c, vacant ^ part.blocks);
+}
+
+void space_block_set_refs(struct space *sp, uint64_t address, uint32_t refs)
+{
+	struct chunk_part part = chunk_part_at(address);
+	struct counts c = counts_load(sp, part.chunk);
+	struct segment *g = &sp->segments[c.segment];
+
+	if (c.held == 0) { /* its other blocks become gaps */
+		sp->chunks_busy += !bit_get(g->chunks_busy, c.unit);
+		bit_set(g->chunks_busy, c.unit);
+		bit_set(g->chunks, c.unit);
+		g->used++;
+		sp->chunks_used++;
+		segment_touch(sp, c.segment);
+		segment_note_freed(sp, c.segment);
+		c.held = WHOLE_CHUNK;
+	}
+	c.depth = PLANES;
+	for (uint32_t k = 0; k < PLANES; k++)
+		c.planes[k] = (uint16_t)(mask_has(refs, k) ? c.planes[k] | part.blocks
+							   : c.planes[k] & ~part.blocks);
+	(void)counts_store(sp, &c);
+	vacant_set(sp, &c, space_vacant(sp, part.chunk) & ~(uint32_t)part.blocks);
 }
 
 void space_part_untake(struct space *sp, struct chunk_part part)
 {
 	struct counts c = counts_load(sp, part.chunk);
 
-	if (sp->blocks.error != 0)
+	part.blocks = counted_blocks(sp, &c, part.blocks);
+	if (part.blocks == 0 || sp->blocks.error != 0)
 		return;
 	counts_decrement(&c, part.blocks);
 	if (counts_store(sp, &c) != 0) {
@@ -294,7 +328,10 @@ int space_part_share(struct space *sp, struct chunk_part part)
 
 	if (sp->blocks.error != 0)
 		return -ERR_NOMEM;
-	assert(!sp->captured && (part.blocks & ~c.held) == 0);
+	assert(!sp->captured);
+	part.blocks = counted_blocks(sp, &c, part.blocks);
+	if (part.blocks == 0)
+		return 0;
 	counts_increment(&c, part.blocks);
 	if (c.planes[PLANES] != 0)
 		return -ERR_FULL;
@@ -310,6 +347,7 @@ uint32_t space_part_drop(struct space *sp, struct chunk_part part)
 	struct segment_gaps *gaps;
 	uint16_t held;
 
+	part.blocks = counted_blocks(sp, &c, part.blocks);
 	if (part.blocks == 0 || sp->blocks.error != 0)
 		return 0;
 	assert(!sp->captured);
@@ -336,6 +374,14 @@ uint32_t space_block_refs(const struct space *sp, uint64_t address)
 	struct counts c = counts_load(sp, chunk_part_at(address).chunk);
 
 	return count_of(&c, (uint32_t)(address % CHUNK_BYTES / BLOCK_BYTES));
+}
+
+void space_chunk_refs(const struct space *sp, uint64_t chunk, uint32_t ret[CHUNK_BLOCKS])
+{
+	struct counts c = counts_load(sp, chunk);
+
+	for (uint32_t block = 0; block < CHUNK_BLOCKS; block++)
+		ret[block] = count_of(&c, block);
 }
 
 uint16_t space_part_unshared(const struct space *sp, struct chunk_part part)

@@ -26,6 +26,7 @@ MUST_CHECK int space_part_share(struct space *sp, struct chunk_part part);
 uint32_t space_part_drop(struct space *sp, struct chunk_part part);
 
 uint32_t space_block_refs(const struct space *sp, uint64_t address);
+void space_chunk_refs(const struct space *sp, uint64_t chunk, uint32_t ret[CHUNK_BLOCKS]);
 /* The blocks of `part` that have exactly one reference. */
 uint16_t space_part_unshared(const struct space *sp, struct chunk_part part);
 /* The unshared blocks that neither the last checkpoint nor a journal record shares. */

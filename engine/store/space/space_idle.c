@@ -15,7 +15,8 @@ static bool chunks_are_clear(const struct space *sp, uint64_t off, uint64_t byte
 {
 	const struct segment *g;
 
-	if (sp->recovering || sp->fresh_count > 0 || off / sp->segment_bytes >= sp->segment_count)
+	if (sp->recovering || sp->audit.is_unaudited || sp->fresh_count > 0 ||
+	    off / sp->segment_bytes >= sp->segment_count)
 		return false;
 	g = &sp->segments[off / sp->segment_bytes];
 	off %= sp->segment_bytes;

@@ -83,7 +83,7 @@ uint64_t space_small_bytes(const struct space *sp)
 }
 
 /* The checkpoint knows nothing in it: what it says of a segment is older than the record. */
-static void make_home(struct space *sp, uint32_t segment)
+void space_make_home(struct space *sp, uint32_t segment)
 {
 	struct segment *g = &sp->segments[segment];
 
@@ -108,7 +108,7 @@ int space_chunk_name_again(struct space *sp, uint64_t chunk)
 		return -ERR_CORRUPT;
 	g = &sp->segments[segment];
 	if (g->kind == SEGMENT_FREE || (g->kind == SEGMENT_JOURNAL && !g->claimed))
-		make_home(sp, (uint32_t)segment);
+		space_make_home(sp, (uint32_t)segment);
 	if (g->kind != SEGMENT_HOME)
 		return -ERR_CORRUPT;
 	g = home_of(sp, chunk, &bit);
@@ -138,6 +138,7 @@ void space_chunk_adopt(struct space *sp, uint64_t chunk)
 
 	assert(!sp->captured); /* S4 */
 	assert(bit_get(g->chunks_named, bit) && !bit_get(g->chunks, bit));
+	claims_clear(sp, chunk, UINT16_MAX);
 	bit_set(g->chunks, bit);
 	g->used++;
 	sp->chunks_used++;

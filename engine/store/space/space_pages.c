@@ -60,15 +60,15 @@ static int slot_more(struct space *sp, uint32_t *ret_slot)
 	return 0;
 }
 
-static uint64_t page_mark(struct space *sp, uint32_t s, uint32_t bit)
+uint64_t space_page_mark(struct space *sp, uint32_t s, uint32_t bit)
 {
 	if (bit_get(sp->slots[s].used, bit ^ sp->pages_per_segment / 2))
 		sp->pages_single += 2;
 	bit_set(sp->slots[s].used, bit);
+	sp->pages_busy += !bit_get(sp->slots[s].busy, bit);
 	bit_set(sp->slots[s].busy, bit);
 	sp->segments[sp->slots[s].segment].used++;
 	sp->pages_used++;
-	sp->pages_busy++;
 	slot_touch(sp, s);
 	segment_touch(sp, sp->slots[s].segment);
 	return sp->slots[s].segment * sp->segment_bytes + (uint64_t)bit * PAGE_BYTES;
@@ -98,7 +98,7 @@ int space_page_take(struct space *sp, uint64_t *ret_page)
 		bit = slot_more(sp, &s);
 	if (bit < 0)
 		return bit;
-	*ret_page = page_mark(sp, s, (uint32_t)bit);
+	*ret_page = space_page_mark(sp, s, (uint32_t)bit);
 	return 0;
 }
 
@@ -167,7 +167,7 @@ int space_map_page_take(struct space *sp, uint64_t *ret_page)
 		bit = filling_find(sp, pairs);
 	if (bit < 0)
 		return space_page_take(sp, ret_page);
-	*ret_page = page_mark(sp, sp->filling, (uint32_t)bit);
+	*ret_page = space_page_mark(sp, sp->filling, (uint32_t)bit);
 	return 0;
 }
 

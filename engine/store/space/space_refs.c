@@ -8,7 +8,7 @@
  *                  durable checkpoint.  Only an exclusive chunk may be written in place: a crash brings
  *                  the dropped reference back, and with it a reader of the old bytes.
  *              SR3 Between capture and durable nothing is added or dropped (S4).
- * Failure.     A drop of what nobody holds is our bug: asserted.
+ * Failure.     A reference to free space is not counted, but noted (space_audit.c).
  */
 #include "engine/store/space/space_state.h"
 
@@ -26,11 +26,6 @@ static uint32_t place_of(const struct space *sp, uint64_t addr, uint32_t *ret_un
 	return (uint32_t)segment;
 }
 
-static bool in_use(const struct space *sp, uint64_t addr)
-{
-	return space_chunk_is_used(sp, addr - addr % CHUNK_BYTES) || space_page_is_used(sp, addr);
-}
-
 uint32_t space_refs(const struct space *sp, uint64_t addr)
 {
 	uint32_t unit, segment;
@@ -45,7 +40,7 @@ int space_ref_add(struct space *sp, uint64_t addr)
 {
 	uint32_t unit, segment;
 
-	assert(!sp->captured && in_use(sp, addr)); /* SR1, SR3 */
+	assert(!sp->captured); /* SR3 */
 	if (!space_page_is_used(sp, addr))
 		return space_part_share(sp, chunk_part_at(addr));
 	segment = place_of(sp, addr, &unit);
@@ -59,18 +54,6 @@ void space_chunk_drop(struct space *sp, uint64_t chunk)
 	assert(!sp->captured && space_chunk_is_used(sp, chunk));
 	if (!refs_drop(&sp->refs, segment, unit))
 		space_chunk_give(sp, chunk);
-}
-
-void space_page_drop(struct space *sp, uint64_t page)
-{
-	uint32_t unit, segment = place_of(sp, page, &unit);
-	uint32_t extra = space_page_is_used(sp, page) ? refs_wide_extra(&sp->refs, segment, unit) : 0;
-
-	assert(!sp->captured && in_use(sp, page));
-	if (extra == 0)
-		space_page_give(sp, page); /* which counts an overflow page as a block */
-	else if (refs_wide_set(&sp->refs, segment, unit, extra - 1) < 0)
-		sp->blocks.error = -ERR_NOMEM;
 }
 
 bool space_has_wide_counts(const struct space *sp)

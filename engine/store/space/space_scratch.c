@@ -21,7 +21,7 @@
 
 bool space_scratch_is_available(const struct space *sp)
 {
-	return !sp->recovering && sp->fresh_count == 0 &&
+	return !sp->recovering && !sp->audit.is_unaudited && sp->fresh_count == 0 &&
 	       sp->free_count > space_reserve(sp) + MARGIN_SEGMENTS &&
 	       space_free_bytes(sp) > sp->committed_bytes + MARGIN_SEGMENTS * sp->segment_bytes;
 }

@@ -8,6 +8,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/saturate.h"
 #include "engine/store/space/refs.h"
+#include "engine/store/space/space_audit.h"
 #include "engine/store/space/space_tables.h"
 
 #define CHUNK_WORDS 4u
@@ -55,6 +56,13 @@ struct space_scratch {
 	uint32_t pinned; /* not in free_count; SEGMENT_NONE: none */
 };
 
+/* The state of space_audit.c. */
+struct space_audit {
+	bool is_inconsistent, is_unaudited;
+	uint16_t *claims;
+	uint64_t first_chunk, chunk_count;
+};
+
 /* The position of the pass over the tables that is under way; zero between passes. */
 struct space_pass {
 	uint32_t refs_slot, segment;
@@ -94,6 +102,7 @@ struct space {
 
 	struct space_blocks blocks;
 	struct space_scratch scratch;
+	struct space_audit audit;
 	uint64_t pages_promised, committed_bytes, share_bytes_max;
 	uint32_t raised_floor; /* of the journals, by space_set_pinned */
 	uint32_t small_count; /* chunks that serve as journal segments */
@@ -120,6 +129,22 @@ void space_chunk_import(struct space *sp, uint64_t chunk, const uint32_t *counts
 /* space_blocks.c: the segment's counts are durable; make its gaps vacant, and return their number. */
 uint32_t space_gaps_settle(struct space *sp, uint32_t segment);
 void space_gaps_free(struct space *sp, uint32_t segment);
+
+/* space_blocks.c: in a data segment, to a count above zero. */
+void space_block_set_refs(struct space *sp, uint64_t address, uint32_t refs);
+/* space_pages.c: a page of a slot that is not in use becomes so; returns its address. */
+uint64_t space_page_mark(struct space *sp, uint32_t slot, uint32_t bit);
+/* space_names.c: a free segment, or one that no journal has claimed, becomes a data segment. */
+void space_make_home(struct space *sp, uint32_t segment);
+
+/* These blocks are being allocated, so whoever the audit has seen there is gone. */
+static inline void claims_clear(struct space *sp, uint64_t chunk, uint16_t blocks)
+{
+	uint64_t i = chunk / CHUNK_BYTES - sp->audit.first_chunk;
+
+	if (i < sp->audit.chunk_count)
+		sp->audit.claims[i] &= (uint16_t)~blocks;
+}
 
 /* space.c: a chunk that may be taken; the caller marks it.  A journal can take from the reserve. */
 MUST_CHECK int space_chunk_find(struct space *sp, bool for_journal, uint32_t *ret_segment,

@@ -36,7 +36,7 @@ static int level_resize(struct table *t, struct space *sp, uint32_t level, uint3
 
 	for (uint32_t i = count; i < t->count[level]; i++)
 		if (pages[i].ref.address != DISK_NONE)
-			space_page_give(sp, pages[i].ref.address);
+			space_page_drop(sp, pages[i].ref.address);
 	if (count > t->max[level]) {
 		uint32_t max = count + count / 2 + 8;
 
@@ -90,7 +90,7 @@ int table_freshen(struct table *t, struct space *sp, uint32_t i)
 		if (rc < 0)
 			return rc;
 		if (p->ref.address != DISK_NONE)
-			space_page_give(sp, p->ref.address);
+			space_page_drop(sp, p->ref.address);
 		p->ref.address = address;
 		p->fresh = true;
 	}

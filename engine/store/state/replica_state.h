@@ -193,6 +193,7 @@ struct replica {
 	struct wall_ns commit_wall; /* of the newest committed record; 0: not known */
 	uint64_t content_generation, last_forced_epoch;
 	struct replica_stamps stamps;
+	bool has_placeholders; /* staging: the source could not read some block */
 	bool displaces_data; /* staging: a placeholder has replaced what may be its lost version */
 	bool pin_broken[REPLICA_PINS];
 	bool peer_rejoins; /* replica_set_rejoining */

@@ -160,6 +160,10 @@ void map_discard(struct map **mp)
 	*mp = NULL;
 	if (m == NULL)
 		return;
+	if (m->loss != NULL) {
+		map_loss_forget(m);
+		store_audit_request(m->store);
+	}
 	m->ghost.map = m;
 	m->ghost.next = 0;
 	if (!SEEDED_BUG(m->store->opts.mutant, STORE_MUTANT_GHOST_AT_ONCE))

@@ -6,6 +6,7 @@
 #define TS_STORE_STORE_STATE_H
 
 #include "engine/base/change_log.h"
+#include "engine/store/state/audit_state.h"
 #include "engine/store/state/crowding.h"
 #include "engine/store/state/destage_watch.h"
 #include "engine/store/state/dormant.h"
@@ -25,6 +26,7 @@
 #include "engine/store/state/sweep.h"
 #include "engine/store/state/watermark_state.h"
 
+struct audit;
 struct beside;
 struct checkpoint;
 struct discard;
@@ -113,6 +115,8 @@ struct store {
 	struct twins *twins;
 	struct scrub *scrub;
 	struct disk_scrub scrub_bookmark; /* stored by each checkpoint */
+	struct audit *audit; /* NULL until the store is ready */
+	struct audit_state audit_state;
 	struct stall_watch *stall;
 	struct discard *discard;
 

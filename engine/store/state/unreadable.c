@@ -20,6 +20,7 @@
 
 #define RANGES_MAX 2048u
 #define LABEL_PREFIX ".unreadable/"
+#define LOST_PREFIX LABEL_PREFIX "lost "
 
 static int compare_volumes(const struct unreadable_range *a, const struct unreadable_range *b)
 {
@@ -191,7 +192,7 @@ int unreadable_to_labels(const struct replica *r, struct label_set *set)
 			       UUID_TEXT(&range->snapshot));
 		rc = label_set_add(set, &(struct label){.key = key, .value = ""});
 	}
-	return rc;
+	return rc < 0 ? rc : losses_to_labels(r, LOST_PREFIX, set);
 }
 
 static bool parse(const char *text, struct unreadable_range *ret)
@@ -216,8 +217,10 @@ void unreadable_from_labels(struct replica *r)
 
 		(void)snprintf(key, sizeof(key), "%s", r->labels.set.items[i]->key);
 		label_set_remove(&r->labels.set, NULL, key);
-		if (parse(key + strlen(LABEL_PREFIX), &range) &&
-		    !starts_before(l, find(l, &range), &range, range.end))
+		if (strncmp(key, LOST_PREFIX, strlen(LOST_PREFIX)) == 0)
+			loss_from_label(r, key + strlen(LOST_PREFIX));
+		else if (parse(key + strlen(LABEL_PREFIX), &range) &&
+			 !starts_before(l, find(l, &range), &range, range.end))
 			l->version += insert(l, &range);
 	}
 }

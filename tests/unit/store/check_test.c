@@ -212,7 +212,7 @@ START_TEST(block_that_a_snapshot_has_is_bad_although_another_one_is_being_given_
 	snapshot(b, 2);
 	write_again(b);
 	delete_durably(b, 2);
-	spoil(b, 1);
+	spoil(b, 2); /* the volume and the snapshot */
 }
 END_TEST
 
@@ -227,7 +227,7 @@ START_TEST(block_that_a_clone_has_is_bad_although_its_base_is_being_given_back)
 	fold(clone);
 	write_again(b);
 	delete_durably(b, 1);
-	spoil(b, 1);
+	spoil(b, 2); /* the volume and the clone */
 	sb_clone_close(&clone);
 }
 END_TEST
@@ -250,6 +250,51 @@ START_TEST(block_of_a_snapshot_is_bad_until_its_deletion_is_in_a_checkpoint)
 }
 END_TEST
 
+START_TEST(check_reads_a_shared_block_once)
+{
+	const uint32_t blocks = 3 * 480, snapshots = 12;
+	struct store_check c = {.skip_journal = true}, maps = {.skip_journal = true, .skip_home = true};
+	struct rb *b = prepared();
+	uint64_t before, map_bytes;
+
+	for (uint32_t block = 0; block < blocks; block += 16) {
+		write_blocks(b, block, 16);
+		rb_settle(b);
+	}
+	for (uint32_t id = 1; id <= snapshots; id++) {
+		snapshot(b, id);
+		for (uint32_t leaf = 0; leaf < 3; leaf++)
+			write_blocks(b, leaf * LEAF_BLOCKS + id, 1);
+		rb_settle(b);
+	}
+	fold(b);
+	rb_crash(b);
+	before = b->f->sim_disk->counts.read_bytes;
+	ck_assert_uint_eq(check_bench_run(b->f, &maps), 0);
+	map_bytes = b->f->sim_disk->counts.read_bytes - before;
+	ck_assert_uint_eq(check_bench_run(b->f, &c), 0);
+	ck_assert_uint_eq(c.blocks, blocks + 3 * snapshots);
+	ck_assert_uint_le(b->f->sim_disk->counts.read_bytes - before - 2 * map_bytes,
+			  (c.blocks + c.pages) * BLOCK_BYTES);
+	rb_close(&b);
+}
+END_TEST
+
+START_TEST(bad_block_is_reported_for_every_snapshot_that_has_it)
+{
+	struct rb *b = prepared();
+
+	for (uint32_t id = 1; id <= 70; id++) { /* more than one mask of owners holds */
+		snapshot(b, id);
+		if (id % 10 == 0)
+			write_blocks(b, AT + 1, 1);
+	}
+	rb_settle(b);
+	fold(b);
+	spoil(b, 71);
+}
+END_TEST
+
 Suite *make_suite(SRunner *runner)
 {
 	Suite *suite = suite_create("store/check");
@@ -266,6 +311,8 @@ Suite *make_suite(SRunner *runner)
 		       block_that_a_snapshot_has_is_bad_although_another_one_is_being_given_back);
 	tcase_add_test(c, block_that_a_clone_has_is_bad_although_its_base_is_being_given_back);
 	tcase_add_test(c, block_of_a_snapshot_is_bad_until_its_deletion_is_in_a_checkpoint);
+	tcase_add_test(c, check_reads_a_shared_block_once);
+	tcase_add_test(c, bad_block_is_reported_for_every_snapshot_that_has_it);
 	suite_add_tcase(suite, c);
 	srunner_set_fork_status(runner, CK_NOFORK);
 	return suite;

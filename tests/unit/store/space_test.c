@@ -207,7 +207,7 @@ START_TEST(tables_written_and_read_back_say_the_same)
 	}
 	for (int i = 0; i < 100; i += 3) {
 		space_chunk_give(sp, chunks[i]);
-		space_page_give(sp, pages[i]);
+		space_page_drop(sp, pages[i]);
 	}
 	space_recovery_begin(back);
 	for (uint32_t p = 0; p < space_segments_pages(sp); p++) {

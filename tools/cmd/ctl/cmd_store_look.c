@@ -93,6 +93,7 @@ static void check_json(const char *path, const struct look *l, const struct stor
 	json_text(&j, "result", c->bad_count == 0 ? "ok" : "bad");
 	json_number(&j, "bad", c->bad_count);
 	json_number(&j, "reclaimable_bytes", c->reclaimable_bytes);
+	json_number(&j, "corrected_counts", c->corrected);
 	json_number(&j, "pages", c->pages);
 	json_number(&j, "chunks", c->chunks);
 	json_number(&j, "blocks", c->blocks);
@@ -122,7 +123,9 @@ static int check_told(const struct ctl *ctl, const char *path, const struct look
 		printf("%s: %s, %llu bad\n", path, c->bad_count == 0 ? "ok" : "BAD",
 		       (unsigned long long)c->bad_count);
 	}
-	if ((c->bad_count != 0 || c->lost_page) && !c->unsure && !l->repair)
+	if (c->too_low != 0 && !l->repair)
+		ctl_note("reference counts are too low; run 'twinshore store check %s --repair'", path);
+	else if ((c->bad_count != 0 || c->lost_page) && !c->unsure && !l->repair)
 		ctl_note("no data is affected; leaked space, which remains when a corrupt map page "
 			 "is replaced, is freed by 'twinshore store check %s --repair'",
 			 path);
