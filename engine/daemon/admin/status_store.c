@@ -51,6 +51,10 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	m->incarnation = r->incarnation;
 	m->scrub_done = r->scrub.done_bytes;
 	m->scrub_total = r->scrub.total_bytes;
+	m->audit_percent = r->scrub.audit_percent;
+	m->repairs = r->scrub.repairs;
+	m->repair_bytes = r->scrub.repair_bytes;
+	m->repair_obstacle = arena_format(a, "%s", r->scrub.repair_obstacle);
 	m->volume_snapshots = r->snapshot_volumes;
 	m->volume_snapshots_limit = r->snapshot_volumes_max;
 	m->grow_done = r->grow_done_bytes;

@@ -18,6 +18,7 @@ enum cluster_message {
 	CLUSTER_RELEASE_ASK,
 	CLUSTER_RELEASE_ANSWER,
 	CLUSTER_STALLED,
+	CLUSTER_LOSS,
 	CLUSTER_OTHERS = 16,
 	CLUSTER_SUMMARY_ASK,
 	CLUSTER_SUMMARY_ANSWER,
@@ -64,6 +65,7 @@ struct admitted_copy {
 };
 
 struct cluster_state {
+	struct mono_ns loss_notice_at;
 	struct store_offer offers[CLUSTER_SITES_MAX][SHARDS_MAX]; /* by index of conductor.peers */
 	struct mono_ns report_at, dormant_report_at, ask_at, announce_until;
 	uint64_t greeted[CLUSTER_SITES_MAX][SHARDS_MAX]; /* the session that got the first report */
@@ -194,6 +196,10 @@ bool cluster_replica_streams(const struct group *g, uint32_t site);
 struct vg_cmd cluster_change(const struct vg_view *now, const struct vg_view *next);
 enum group_relocation cluster_describe(const struct group *g, char *text, size_t bytes);
 void cluster_status(const struct group *g, struct group_status *s);
+
+/* loss_notice.c */
+void loss_notices_progress(struct conductor *c);
+void loss_notice_received(struct conductor *c, const struct link_msg *m, struct cursor *in);
 
 /* copy_progress.c */
 void copy_progress_update(struct group *g, struct plan_group *facts); /* in each pass */

@@ -16,6 +16,7 @@
 #include "engine/shard/controller/locality.h"
 #include "engine/shard/controller/salvage.h"
 #include "engine/shard/controller/unreliable.h"
+#include "engine/shard/group/lost_data.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/deleted.h"
@@ -172,7 +173,7 @@ static void gather_replicas(struct group *g, struct plan_group *ret)
 		r->streaming = r->available && cluster_replica_streams(g, site);
 		r->complete = (site == g->view.config.relocation.to ||
 			       g->view.config.three_copies || site == ret->local_site) &&
-			      group_site_has_snapshots(g, site) &&
+			      group_site_has_snapshots(g, site) && !loss_site_lacks_data(g, site) &&
 			      (site != g->c->o.site || !salvage_awaits_list(g));
 		for (uint32_t k = 0; k < SITES_MAX; k++)
 			if (own->lost[k].site == site)
@@ -221,7 +222,8 @@ static bool switch_over(struct group *g, uint32_t to)
 	struct group_cluster *own = g->cluster;
 
 	if (now_ns(g) < own->switch_at.v || now_ns(g) < g->wish.switch_until.v ||
-	    handover_is_running(g) || !cluster_replica_streams(g, to) || group_peer_is_sick(g, to))
+	    handover_is_running(g) || !cluster_replica_streams(g, to) ||
+	    group_peer_is_sick(g, to) || loss_site_lacks_data(g, to))
 		return false;
 	own->switch_at.v = now_ns(g) + SWITCH_RETRY_NS;
 	g->c->o.ops->request_switchover(g, to, SWITCH_NS);
@@ -473,6 +475,7 @@ void cluster_progress(struct conductor *c)
 	if (c->stopping || c->repl == NULL)
 		return;
 	cluster_reports_progress(c);
+	loss_notices_progress(c);
 	observe_clients(c, now);
 	if (!state->attention || now < state->pass_at.v || c->store_failed)
 		return;

@@ -12,6 +12,7 @@
 
 #include "engine/shard/controller/cluster.h"
 #include "engine/shard/controller/salvage.h"
+#include "engine/shard/group/lost_data.h"
 #include "engine/store/snapshot_catalog.h"
 
 #define PAGE_SNAPSHOTS 24u
@@ -258,8 +259,9 @@ static enum plan_release judge(const struct group *g, uint32_t site, uint64_t cf
 	r.confirmed &= g->c->o.ops->repair_is_settled(g);
 	r.peer_complete = true;
 	FOR_EACH_SYNC_PEER(p, g) {
-		r.peer_complete &=
-			cluster_replica_streams(g, p->site) && group_site_has_snapshots(g, p->site);
+		r.peer_complete &= cluster_replica_streams(g, p->site) &&
+				   group_site_has_snapshots(g, p->site) &&
+				   loss_digest(g, p->site) == 0;
 	}
 	find_epoch(g, &epoch, &r);
 	verdict = plan_release(&r);

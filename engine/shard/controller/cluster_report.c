@@ -292,6 +292,8 @@ void cluster_receive(struct conductor *c, const struct link_msg *m)
 		cluster_admit_answered(c, m, &in);
 	else if (type == CLUSTER_STALLED)
 		copy_stall_received(c, m, &in);
+	else if (type == CLUSTER_LOSS)
+		loss_notice_received(c, m, &in);
 	else if (type == CLUSTER_RELEASE_ASK)
 		cluster_release_asked(c, m, &in);
 	else if (type == CLUSTER_RELEASE_ANSWER)

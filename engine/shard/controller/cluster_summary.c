@@ -15,6 +15,7 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/diagnosis/diagnosis.h"
+#include "engine/shard/group/lost_data.h"
 
 #define OUTSTANDING_MAX 16U
 #define OLDEST_BYTES 12U
@@ -301,6 +302,26 @@ bool summary_is_incomplete(struct conductor *c, const struct vg_view *v, uint32_
 	return s != NULL ? (s->flags & flag) != 0 : summary_is_opening(c, v);
 }
 
+static uint8_t needs_flag(const struct vg_view *v, uint32_t site)
+{
+	struct vg_peers peers = vg_peers(v, v->primary);
+
+	for (uint32_t i = 0; i < peers.count; i++)
+		if (peers.ids[i] == site)
+			return (uint8_t)(SUMMARY_NEEDS_PRIMARY << (i + 1));
+	return site == v->primary ? SUMMARY_NEEDS_PRIMARY : 0;
+}
+
+/* A primary of an earlier release does not know, but the damaged site does. */
+bool summary_needs_site(struct conductor *c, const struct vg_view *v, uint32_t site)
+{
+	const struct group *g = conductor_group(c, &v->vg);
+	const struct group_summary *s = summary_of(c, v);
+
+	return (g != NULL && loss_site_is_needed(g, site)) ||
+	       (s != NULL && (s->flags & needs_flag(v, site)) != 0);
+}
+
 /* --- answering --- */
 
 static void send_answer(struct conductor *c, const struct uuid *group,
@@ -369,6 +390,8 @@ void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor 
 	s.cfg = g->open_phase == OPEN_DONE ? g->view.cfg : 0;
 	s.bytes = cluster_group_bytes(g);
 	s.flags = snapshot_flags(g);
+	for (uint32_t i = 0; i < v->site_count; i++)
+		s.flags |= loss_site_is_needed(g, v->site[i].id) ? needs_flag(v, v->site[i].id) : 0;
 	s.flags |= SUMMARY_HEALTH;
 	c->o.ops->health(g, &s.health);
 	if (cluster_describe(g, s.text, sizeof(s.text)) == GROUP_RELOCATION_BLOCKED)

@@ -10,6 +10,8 @@ enum summary_flag {
 	SUMMARY_BLOCKED = 1,
 	SUMMARY_PRIMARY_INCOMPLETE = 2, /* it is not known to have all snapshots */
 	SUMMARY_PEER_INCOMPLETE = 4,
+	SUMMARY_NEEDS_PRIMARY =
+		8, /* see loss_site_is_needed; the next two bits are for its peers */
 	SUMMARY_HEALTH = 128,
 };
 
@@ -39,6 +41,8 @@ bool summary_is_opening(struct conductor *c, const struct vg_view *v);
 bool summary_awaits_primary(struct conductor *c, const struct vg_view *v);
 /* Whether an in-sync site may lack snapshots, according to the primary or else to the view. */
 bool summary_is_incomplete(struct conductor *c, const struct vg_view *v, uint32_t site);
+/* Whether all other in-sync sites are known to have lost data that this one has. */
+bool summary_needs_site(struct conductor *c, const struct vg_view *v, uint32_t site);
 /* The space that another copy needs, from the primary or the local replica.  0: unknown. */
 uint64_t summary_bytes(struct conductor *c, const struct vg_view *v);
 

@@ -8,8 +8,7 @@
  *                  so any site that answers will do.
  *              RP3 For a block of a snapshot the snapshot is asked for first, then the live volume: the peer may not have
  *                  that snapshot (a branch).
- *              RP4 A map that cannot be read is not repaired but replaced, by the same way and rules as an operator's
- *                  resync (request_resync.c RS1, RS2).
+ *              RP4 A map that cannot be read is not repaired but replaced (group/lost_data.c).
  * States.      waiting -> ASK (peer after peer) -> PAUSE (a peer may be a commit behind) -> ASK -> done.
  * Ownership.   Requests are the store's until done; asks are a pool.
  * Limits.      ASKS at a time, the others wait in order.
@@ -18,6 +17,7 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/core/repair_fetch.h"
+#include "engine/store/audit.h"
 #include "engine/store/repair.h"
 
 #define ASKS 4u
@@ -86,6 +86,7 @@ int repairs_open(struct conductor *c)
 	}
 	c->repairs = x;
 	store_repair_set(c->store, &port);
+	store_audit_pace(c->store, &c->sched.jobs, sched_check_cap(c->o.scrub_bytes_s, false));
 	return 0;
 }
 
@@ -96,6 +97,7 @@ void repairs_close(struct conductor *c)
 	struct list_link *link;
 
 	store_repair_set(c->store, NULL);
+	store_audit_pace(c->store, NULL, SCHED_SCRUB_BYTES_S);
 	for (uint32_t i = 0; i < ASKS; i++) {
 		struct ask *a = &x->asks[i];
 
@@ -170,8 +172,7 @@ static void ask_step(struct op *op)
 	/* wait: the pause */
 }
 
-/* A map of the live volumes is damaged for good: what is here is replaced by a copy, as soon as this site is a
- * secondary that may be rebuilt.  RP4 */
+/* RP4 */
 static void page_tell(struct conductor *c, struct group *g, const struct repair_note *n)
 {
 	static const struct uuid none;
@@ -183,18 +184,14 @@ static void page_tell(struct conductor *c, struct group *g, const struct repair_
 			snapshot_sync_rescan(g);
 		}
 		conductor_event(c, EVENT_REPAIR, g, "bad", "bad", 0, 0,
-				"a map page of volume %u in a snapshot is unrecoverable; its range "
-				"starting at block %llu cannot be read at this site",
+				"volume %u of a snapshot has lost data at this site, starting at "
+				"block %llu",
 				n->volume, block);
 		return;
 	}
-	conductor_event(
-		c, EVENT_REPAIR, g, "bad", "bad", 0, 0,
-		"a map page of volume %u is unrecoverable, starting at block %llu; this site "
-		"will be rebuilt once it is a secondary (twinshore switchover)",
-		n->volume, block);
-	if (g != NULL)
-		group_map_lost(g);
+	conductor_event(c, EVENT_REPAIR, g, "bad", "bad", 0, 0,
+			"volume %u has lost data at this site, starting at block %llu", n->volume,
+			block);
 }
 
 void repairs_tell(struct conductor *c)

@@ -565,7 +565,7 @@ static void check_content(const struct group_context *x)
 	char volume[2 * NAME_BYTES_MAX + 2];
 	bool repeats;
 
-	REPORT_IF(x, o->map_corrupt, CAUSE_MAP_CORRUPT);
+	REPORT_IF(x, o->map_corrupt && o->repair_obstacle == NULL, CAUSE_MAP_CORRUPT);
 	REPORT_IF(x, o->corrupt_snapshot[0] != '\0', CAUSE_SNAPSHOT_CORRUPT,
 		  .name = o->corrupt_snapshot);
 	REPORT_IF(x, has_branch, CAUSE_BRANCH_KEPT, .name = o->branch);
@@ -578,7 +578,9 @@ static void check_content(const struct group_context *x)
 		  .name = x->g->role != GROUP_ROLE_PRIMARY ? x->subject.self
 			  : x->g->peer_count == 1	   ? name_of(x, x->g->peers[0].site)
 							   : "REPLICA");
-	if (found->range_count == 0)
+	REPORT_IF(x, o->repair_obstacle != NULL, CAUSE_DATA_LOST, .size = found->unreadable_bytes,
+		  .n = first->offset, .name = first->volume, .detail = o->repair_obstacle);
+	if (found->range_count == 0 || o->map_corrupt)
 		return;
 	snprintf(volume, sizeof(volume), "%s%s%s", first->volume,
 		 first->snapshot[0] != '\0' ? "@" : "", first->snapshot);

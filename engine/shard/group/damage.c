@@ -13,6 +13,7 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/group/features.h"
+#include "engine/shard/group/lost_data.h"
 #include "engine/store/snapshot_catalog.h"
 
 #define COPY_FAILURES_MIN 8u
@@ -34,7 +35,7 @@ bool damage_is_known(const struct group *g)
 {
 	struct snapshot_info snapshot;
 
-	return g->follow.map_lost || damage_in_journal(g) || damaged_snapshot(g, &snapshot);
+	return group_has_lost_data(g) || damage_in_journal(g) || damaged_snapshot(g, &snapshot);
 }
 
 static uint32_t recent_failures(const struct group *g)
@@ -66,6 +67,7 @@ bool damage_is_accepted(const struct group *g)
 
 void damage_progress(struct group *g)
 {
+	loss_progress(g);
 	if (g->features->damage.reported)
 		return;
 	g->features->damage.reported =
@@ -77,28 +79,18 @@ void damage_progress(struct group *g)
 			(unsigned long long)group_local_status(g).tail.v);
 }
 
-void damage_status(const struct group *g, struct group_status *s)
+void damage_status(struct group *g, struct group_status *s)
 {
 	struct snapshot_info snapshot;
 
 	s->outlook.journal_corrupt = s->state == GROUP_BLOCKED && damage_in_journal(g);
 	s->outlook.beyond_hole = s->outlook.journal_corrupt && group_local_status(g).beyond_hole;
 	s->outlook.copy_fails = damage_stops_copy(g);
-	s->outlook.map_corrupt = g->follow.map_lost;
+	s->outlook.map_corrupt = group_has_lost_data(g);
+	s->outlook.repair_obstacle = loss_obstacle_text(g);
 	if (damaged_snapshot(g, &snapshot))
 		snprintf(s->outlook.corrupt_snapshot, sizeof(s->outlook.corrupt_snapshot), "%s",
 			 snapshot.name);
-}
-
-void repairs_rebuild(struct group *g)
-{
-	if (!g->follow.map_lost || !group_may_rebuild(g))
-		return;
-	g->follow.map_lost = false;
-	conductor_event(g->c, EVENT_PEER, g, "following", "resyncing", 0, 0,
-			"a map is corrupt; rebuilding this replica from %s",
-			conductor_site_name(g->c, g->view.primary));
-	group_rebuild(g, false);
 }
 
 /* The same without an operator: where J7 has stopped it, one decides. */

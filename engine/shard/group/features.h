@@ -109,7 +109,6 @@ uint64_t branch_retry_ms(const struct group *g,
 
 /* damage.c */
 bool group_may_rebuild(const struct group *g); /* request_resync.c RS1, RS2 */
-void repairs_rebuild(struct group *g);	       /* in each step */
 
 /* flow.c */
 /* Measure and adjust; called in each step of a primary. */

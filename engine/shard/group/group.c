@@ -176,7 +176,6 @@ void group_facts(struct group *g, struct rules_facts *f)
 	v = f->view; /* during a recovery, the authority's view can be older */
 	f->elsewhere = f->elsewhere || survey_delays_start(g);
 	older_look(g);
-	repairs_rebuild(g);
 	f->floor_epoch = g->floor.epoch;
 	f->floor_cfg = g->floor.cfg;
 	f->boot_cfg = g->claim.boot_cfg;

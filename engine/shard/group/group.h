@@ -57,7 +57,7 @@ bool damage_stops_copy(const struct group *g);
 /* Whether an operator currently allows this site to become primary with a corrupt journal. */
 bool damage_is_accepted(const struct group *g);
 /* Add the damage to an otherwise complete status. */
-void damage_status(const struct group *g, struct group_status *s);
+void damage_status(struct group *g, struct group_status *s);
 
 /* earlier.c */
 uint32_t earlier_snapshot_sites(struct conductor *c, const char *group,
@@ -102,7 +102,6 @@ void group_primary_left(struct group *g); /* it has said that it serves no longe
 void group_link_changed(struct group *g, uint32_t lost_site, bool peer_left);
 void group_switchover_begins(struct group *g);
 void group_pause_site(struct group *g, uint32_t site, bool paused);
-void group_map_lost(struct group *g);
 void group_disarm(struct group *g); /* before it is freed */
 
 /* group_repl.c: sources, followers, tails */

@@ -50,11 +50,6 @@ void group_pause_site(struct group *g, uint32_t site, bool paused)
 		site_set_remove(&g->send.paused, site);
 }
 
-void group_map_lost(struct group *g)
-{
-	g->follow.map_lost = true;
-}
-
 void group_disarm(struct group *g)
 {
 	if (timer_armed(&g->wait.timer))

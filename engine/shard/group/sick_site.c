@@ -16,6 +16,7 @@
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/group/features.h"
+#include "engine/shard/group/lost_data.h"
 #include "engine/shard/volume/activity.h"
 
 #define PATIENCE_DROPS 6U
@@ -52,7 +53,7 @@ static void count_client(void *arg, const struct volume_activity *v,
 	found->fixed_sites |= client->fixed_sites;
 }
 
-static bool clients_would_follow(struct group *g)
+bool group_clients_would_follow(struct group *g)
 {
 	struct client_census found = {0};
 
@@ -66,7 +67,7 @@ static bool could_take_over(const struct group *g, uint32_t site)
 
 	return (health_is_worse(&h->own, &h->peer) || h->own_network_is_suspect) &&
 	       !health_is_sick(&h->peer) && !h->peer.on_probation &&
-	       !site_set_has(&g->send.paused, site);
+	       !site_set_has(&g->send.paused, site) && loss_digest(g, site) == 0;
 }
 
 /* A site in maintenance may be stopped at any time.  One that is being drained is the last choice. */
@@ -104,7 +105,7 @@ static enum sickness_response respond(struct group *g, uint32_t *ret_target)
 		return sick ? SICKNESS_NO_TARGET : SICKNESS_OBSERVING;
 	if (g->c->o.keep_sick_primary)
 		return sick ? SICKNESS_DISABLED : SICKNESS_OBSERVING;
-	if (!clients_would_follow(g))
+	if (!group_clients_would_follow(g))
 		return sick ? SICKNESS_PLAIN_CLIENT : SICKNESS_OBSERVING;
 	*ret_target = target;
 	h = health_of(g, target);
@@ -192,6 +193,9 @@ static void peer_facts(const struct group *g, struct mono_ns now, struct rules_p
 	if (g->view.primary == peer)
 		f->patience_ms = max_u64(max_u64(f->patience_ms, cpu_patience_ms(g->c)),
 					 h->path.link_stall_ms);
+	if (g->view.primary == peer && vg_isr_count(&g->view) > 2 && group_has_lost_data(g))
+		f->patience_ms =
+			max_u64(f->patience_ms, patience_ms(t)); /* the third site is better */
 	f->sick = group_peer_is_sick(g, peer) && can_do_without(&g->view, peer);
 	if (f->sick && f->unacked_since.v != 0 &&
 	    now.v >= f->unacked_since.v + tolerated_ms * MS_NS)

@@ -14,6 +14,7 @@ struct sick_site {
 
 void health_tick(struct conductor *c);		     /* health.c: at each ping */
 uint64_t cpu_patience_ms(const struct conductor *c); /* 0 unless it is or was starved */
+bool group_clients_would_follow(struct group *g);    /* a switchover */
 void sick_site_progress(struct group *g);
 void sick_site_facts(const struct group *g, struct rules_facts *f);
 

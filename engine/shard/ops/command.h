@@ -107,6 +107,10 @@ struct scrub_status {
 	uint64_t done_bytes, total_bytes; /* while running; the total excludes snapshots */
 	uint64_t
 		last_success_s; /* wall clock, of the last pass over all groups; 0: none since the start */
+	uint32_t audit_percent;	   /* 0: no audit is running */
+	uint32_t repairs;	   /* groups in which a volume or snapshot has lost data */
+	uint64_t repair_bytes;	   /* received for them */
+	char repair_obstacle[320]; /* of one that cannot be repaired; "": none */
 };
 void conductor_scrub_status(const struct conductor *c, struct scrub_status *ret);
 

@@ -21,6 +21,7 @@
 #include "engine/shard/ops/kept_table.h"
 #include "engine/shard/ops/request_volume.h"
 #include "engine/shard/ops/restore_space.h"
+#include "engine/store/audit.h"
 #include "engine/store/headroom.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/protect.h"
@@ -507,6 +508,8 @@ static bool is_quiet(const struct conductor *c, struct mono_ns since)
 {
 	uint64_t now = now_ns(c);
 
+	if (store_holds_space_back(c->store))
+		return false; /* that may be enough, and a claim makes the audit hurry */
 	if (now >= c->room.freeing.v + QUIET_NS && now >= c->reclaim->removed_at.v + SETTLE_NS &&
 	    !store_is_freeing(c->store))
 		return true;

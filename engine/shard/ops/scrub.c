@@ -23,11 +23,14 @@
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
 #include "engine/base/saturate.h"
+#include "engine/shard/group/lost_data.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/request_store.h"
+#include "engine/store/audit.h"
 #include "engine/store/scrub.h"
 #include "engine/store/snapshot.h"
+#include "engine/store/unreadable.h"
 
 #define W_SCRUB 8u /* of the conductor */
 #define HOUR_NS (3600 * SEC_NS)
@@ -58,6 +61,7 @@ struct scrubs {
 	} ended;
 
 	struct mono_ns bookmarked;
+	uint64_t audit_blocks; /* corrupt ones that audits had found when the last pass began */
 };
 
 static void pass_next(struct conductor *c);
@@ -81,11 +85,23 @@ bool scrubs_are_idle(const struct conductor *c)
 
 void conductor_scrub_status(const struct conductor *c, struct scrub_status *ret)
 {
+	struct store_audit_status audit;
+
 	*ret = (struct scrub_status){.running = c->scrubs->running,
 				     .last_success_s = c->scrubs->success_s};
 	if (ret->running) {
 		ret->done_bytes = c->scrubs->sum.bytes + c->scrubs->scrub.result.bytes;
 		ret->total_bytes = c->scrubs->total_bytes;
+	}
+	store_audit_status(c->store, &audit);
+	ret->audit_percent = audit.is_running ? (uint32_t)max_u64(audit.percent, 1) : 0;
+	LIST_FOR_EACH(n, &c->groups) {
+		struct group *g = container_of(n, struct group, link);
+
+		if (!loss_needs_repair(g, ret->repair_obstacle, sizeof(ret->repair_obstacle)))
+			continue;
+		ret->repairs++;
+		ret->repair_bytes += loss_repair_bytes(g);
 	}
 }
 
@@ -215,6 +231,7 @@ static void group_begin(struct conductor *c, const struct group *g, struct scrub
 	x->scrub.jobs = &c->sched.jobs;
 	memcpy(x->group, g->name, sizeof(x->group));
 	x->scrub.group = g->uuid;
+	store_audit_pace(c->store, &c->sched.jobs, sched_check_cap(c->o.scrub_bytes_s, x->requested));
 	completion_arm(&x->scrub.done, &c->op, W_SCRUB);
 	rc = store_scrub_start(c->store, &x->scrub,
 			       sched_check_cap(c->o.scrub_bytes_s, x->requested));
@@ -241,6 +258,7 @@ static void pass_end(struct conductor *c, int rc)
 {
 	struct scrubs *x = c->scrubs;
 
+	store_audit_pace(c->store, &c->sched.jobs, sched_check_cap(c->o.scrub_bytes_s, false));
 	x->running = false;
 	x->ended.pass = x->pass;
 	x->ended.rc = rc;
@@ -255,6 +273,18 @@ static void pass_end(struct conductor *c, int rc)
 	op_wake(&c->op);
 }
 
+/* The list of unreadable blocks may not hold all that an audit has found.  A scrub repairs the rest. */
+static bool audit_has_found_blocks(struct conductor *c)
+{
+	struct store_audit_status audit;
+
+	store_audit_status(c->store, &audit);
+	if (audit.is_running || audit.corrupt_blocks < c->scrubs->audit_blocks + UNREADABLE_GROUP_RANGES_MAX)
+		return false;
+	c->scrubs->audit_blocks = audit.corrupt_blocks;
+	return true;
+}
+
 void scrubs_progress(struct conductor *c)
 {
 	struct scrubs *x = c->scrubs;
@@ -266,7 +296,8 @@ void scrubs_progress(struct conductor *c)
 			return;
 		pass_resume(c);
 		if (!x->running && !c->stopping && !c->store_failed &&
-		    now - x->last_full.v >= (x->had_full ? SCRUB_EVERY_NS : SCRUB_FIRST_NS))
+		    (now - x->last_full.v >= (x->had_full ? SCRUB_EVERY_NS : SCRUB_FIRST_NS) ||
+		     audit_has_found_blocks(c)))
 			pass_begin(c, NULL);
 		return;
 	}

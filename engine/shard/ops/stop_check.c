@@ -230,6 +230,7 @@ enum plan_stop stop_check_group(struct conductor *c, const struct stop_check *ch
 	enum plan_stop stop;
 
 	f.peer_lacks_snapshots = summary_is_incomplete(c, v, vg_peers(v, check->site).ids[0]);
+	f.peers_lack_data = summary_needs_site(c, v, check->site);
 	for (const uint16_t *a = f.available.ids; a < end; a++) {
 		f.peers_lose_stores &= *a == check->site || has_deleted_store(c, *a);
 		f.member_loses_quorum |= *a != check->site && has_answered(c, check, *a) &&

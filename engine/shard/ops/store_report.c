@@ -96,6 +96,14 @@ void store_report_add(struct store_report *total, const struct store_report *r)
 	total->grow_total_bytes += r->grow_total_bytes;
 	total->scrub.done_bytes += r->scrub.done_bytes;
 	total->scrub.total_bytes += r->scrub.total_bytes;
+	if (r->scrub.audit_percent != 0 && (total->scrub.audit_percent == 0 ||
+					    r->scrub.audit_percent < total->scrub.audit_percent))
+		total->scrub.audit_percent = r->scrub.audit_percent;
+	total->scrub.repairs += r->scrub.repairs;
+	total->scrub.repair_bytes += r->scrub.repair_bytes;
+	if (r->scrub.repair_obstacle[0] != '\0')
+		memcpy(total->scrub.repair_obstacle, r->scrub.repair_obstacle,
+		       sizeof(r->scrub.repair_obstacle));
 	total->usage.live += r->usage.live;
 	total->usage.snapshots += r->usage.snapshots;
 	total->usage.journal += r->usage.journal;

@@ -14,6 +14,7 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/ops/private.h"
+#include "engine/store/audit.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/unreadable.h"
 
@@ -209,19 +210,31 @@ static bool describe(const struct replica *r, const struct unreadable_range *ran
 	return false;
 }
 
+static void range_add(const struct replica *r, const struct unreadable_range *at,
+		      struct group_integrity *ret)
+{
+	struct unreadable_status range;
+
+	if (!describe(r, at, &range))
+		return;
+	ret->unreadable_bytes += range.bytes;
+	if (ret->range_count < ARRAY_COUNT(ret->ranges))
+		ret->ranges[ret->range_count++] = range;
+}
+
 void unreadable_fill(const struct group *g, struct group_integrity *ret)
 {
 	struct unreadable_range at = {.group = g->uuid};
 	const struct replica *r = group_replica(g);
-	struct unreadable_status range;
 
+	for (struct lost_range lost = {0}; r != NULL && replica_lost_seek(r, &lost);
+	     lost.begin = lost.end)
+		range_add(r,
+			  &(struct unreadable_range){
+				  .volume = lost.volume, .begin = lost.begin, .end = lost.end},
+			  ret);
 	for (; r != NULL && store_unreadable_seek(g->c->store, &at) &&
 	       uuid_equal(&at.group, &g->uuid);
-	     at.begin = at.end) {
-		if (!describe(r, &at, &range))
-			continue;
-		ret->unreadable_bytes += range.bytes;
-		if (ret->range_count < ARRAY_COUNT(ret->ranges))
-			ret->ranges[ret->range_count++] = range;
-	}
+	     at.begin = at.end)
+		range_add(r, &at, ret);
 }

@@ -310,6 +310,7 @@ enum plan_stop {
 	PLAN_STOP_MEMBERS_DISCONNECTED,
 	PLAN_STOP_LOSES_COPY,
 	PLAN_STOP_LEAVES_DELETED_STORE,
+	PLAN_STOP_LEAVES_LOST_DATA,
 };
 
 struct plan_stop_facts {
@@ -321,6 +322,7 @@ struct plan_stop_facts {
 	bool members_disconnected; /* two available in-sync sites have no session */
 	bool loses_store;	   /* a store of that site will be gone when its daemon ends */
 	bool peers_lose_stores;	   /* the same is true of each remaining in-sync site */
+	bool peers_lack_data;	   /* each of them has lost data that this site has */
 };
 enum plan_stop plan_stop(const struct vg_view *v, const struct plan_stop_facts *f);
 

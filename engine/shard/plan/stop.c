@@ -48,6 +48,8 @@ enum plan_stop plan_stop(const struct vg_view *v, const struct plan_stop_facts *
 		return PLAN_STOP_MEMBERS_DISCONNECTED;
 	if (f->peers_lose_stores)
 		return PLAN_STOP_LEAVES_DELETED_STORE;
+	if (f->peers_lack_data)
+		return PLAN_STOP_LEAVES_LOST_DATA;
 	if (f->peer_lacks_snapshots)
 		return PLAN_STOP_ONLY_SNAPSHOTS;
 	return v->primary == f->site ? PLAN_STOP_FAILS_OVER : PLAN_STOP_UNAFFECTED;

@@ -266,6 +266,9 @@ void plan_describe_stop(const struct plan_cluster *c, const struct vg_view *v, u
 		append(text, bytes, "its other in-sync site, %s, is unreachable", peer);
 	else if (stop == PLAN_STOP_ONLY_SNAPSHOTS)
 		append(text, bytes, "%s does not have all snapshots yet; wait for it", peer);
+	else if (stop == PLAN_STOP_LEAVES_LOST_DATA)
+		append(text, bytes, "%s has lost data that %s has; see 'twinshore status --on %s'",
+		       peer, plan_site_name(c, site), plan_site_name(c, peers.ids[0]));
 	else if (stop == PLAN_STOP_NO_MAJORITY)
 		append(text, bytes,
 		       "the quorum would have no majority; see 'twinshore quorum status'");

@@ -134,9 +134,8 @@ struct group_following {
 	enum repl_state follower_state;
 	struct mono_ns follow_next; /* back-off after a refusal */
 	bool forked;		    /* J7: stopped */
-	bool rebuild;		    /* by an operator, or map_lost: until it streams again */
+	bool rebuild;		    /* by an operator, or for lost data: until it streams again */
 	bool rebuild_asked;	    /* ... by an operator */
-	bool map_lost;		    /* repair.c RP4: to be rebuilt when it may be */
 	bool imported;		    /* the replica came from an archive and has not streamed yet */
 	bool branch_told;	    /* what this follower kept as a branch */
 	int branch_rc;		    /* why no branch can be made; 0: it can */

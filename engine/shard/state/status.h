@@ -177,6 +177,7 @@ struct group_outlook {
 	struct service_fact service_down, service_failing, service_alone, service_stopped;
 	struct service_fact service_unfit, service_maintenance, service_overdue;
 	bool branch_failed, beyond_hole, map_corrupt;
+	const char *repair_obstacle; /* of map_corrupt; NULL: none */
 	char corrupt_snapshot[NAME_BYTES_MAX + 1];
 	uint64_t stale_bytes; /* committed writes that the store lacks */
 	const char *retired;  /* static text: why a replica that was replaced is kept */

@@ -72,6 +72,15 @@ def check_archives(run, chain):
     shutil.rmtree(folder)
 
 
+def await_store_audits(run):
+    """Each scrub starts an audit, which must end although the faults have interrupted it."""
+    for site in run.cluster.sites:
+        for _ in run.attempts(f"the audit at {site}"):
+            run.last = store = run.command(site, "status")["store"]
+            if store["audit_percent"] == store["repairs"] == 0:
+                break
+
+
 def stop_and_check_stores(run):
     cluster = run.cluster
     run.check()
@@ -81,7 +90,7 @@ def stop_and_check_stores(run):
     command = [cluster.bin("twinshore"), "--json", "store", "check"]
     reports = [json.loads(cluster.sh([*command, path]))
                for site in cluster.sites for path in cluster.store_paths(site)]
-    if any(report["problems"] for report in reports):
+    if any(report["problems"] or report["corrected_counts"] for report in reports):
         raise Failed(f"store check: {reports}")
     return reports
 
@@ -110,6 +119,7 @@ def audit(run):
         group.load.stop()
     for group in run.groups.values():
         check_snapshots(run, group)
+    await_store_audits(run)
     stop_and_check_stores(run)
     for member in run.cluster.all:
         run.cluster.start(member)

@@ -173,6 +173,7 @@ static const struct group_case groups[] = {
 	{CAUSE_RPO_MISSED, ASYNC(.rpo_missed = true)},
 	{CAUSE_RPO_AT_RISK, ASYNC(.rpo_at_risk = true)},
 	{CAUSE_MAP_CORRUPT, GROUP_IN_SYNC, .o.map_corrupt = true},
+	{CAUSE_DATA_LOST, GROUP_IN_SYNC, .o.map_corrupt = true, .o.repair_obstacle = "restore it"},
 	{CAUSE_SNAPSHOT_CORRUPT, GROUP_IN_SYNC, .o.corrupt_snapshot = "s"},
 	{CAUSE_BRANCH_KEPT, GROUP_IN_SYNC, .o.branch = "b"},
 	{CAUSE_BRANCH_AT_PEER, GROUP_IN_SYNC, .o.branch_site = WEST},

@@ -57,7 +57,7 @@ static void store_json(struct json *j, const char *key, const Adm__Store *s)
 		j, &s->base,
 		"path size used state free room "
 		"journal_size journal_used volume_snapshots volume_snapshots_limit incarnation uuid "
-		"duplicated map_miss_percent");
+		"duplicated map_miss_percent audit_percent repairs repair_bytes repair_obstacle");
 	if (key == NULL) {
 		json_fields(j, &s->base, "groups problem draining");
 	}
