@@ -7,6 +7,8 @@
  * the witnesses, the asynchronous sites and the others, one at a time and only while the cluster is healthy.
  * A daemon needs a restart if its program has been replaced, so a repeated command skips those that are done.
  *
+ * No site restarts while another one audits its store or repairs it, because it may have the only good copy.
+ *
  * Before a site enters maintenance, its record notes that, and the groups of which it is the primary.  They
  * switch back afterwards, so that the upgrade moves no copy and leaves each role where it was.
  */
@@ -18,6 +20,7 @@
 
 #define HEALTH_MS (30ULL * MACHINE_MINUTE_MS)
 #define SAFE_MS (2ULL * MACHINE_MINUTE_MS)
+#define OBSTACLE_MS (30ULL * 1000) /* a peer that is about to connect is none */
 #define HINT_CONTINUE "Correct that, and repeat this command to continue."
 
 static int in_the_way(struct session *s, const char *what, const char *name, const char *cause)
@@ -55,6 +58,63 @@ static int is_healthy(struct session *s, struct machine *m)
 			return in_the_way(s, "group", member_text(g, "name"), "is not in sync");
 	}
 	return 1;
+}
+
+/* Returns 1 if no site but `except` has an audit or a repair to finish, and -1 if a repair cannot proceed. */
+static int stores_are_sound(struct session *s, struct machine *except)
+{
+	for (struct machine *m = s->machines; m != NULL; m = m->next) {
+		const json_t *status, *store;
+
+		if (m == except || !m->is_member || m->kind != MACHINE_SITE)
+			continue;
+		status = cluster_run(s, m, WORDS("status"), NULL);
+		store = json_object_get(status != NULL ? status : s->refusal, "store");
+		if (store == NULL && status == NULL)
+			return 0;
+		if (member_number(store, "audit_percent") != 0)
+			return in_the_way(s, "site", m->name,
+					  TEXT(s, "is auditing its store: %lld%%",
+					       (long long)member_number(store, "audit_percent")));
+		if (member_text(store, "repair_obstacle")[0] != '\0')
+			return FAIL_HINT(
+				&s->error, "corrupt",
+				"Then repeat this command. To go on with the loss, restart twinshored at the remaining sites yourself.",
+				"cannot continue the upgrade: at %s, %s", m->name,
+				member_text(store, "repair_obstacle"));
+		if (member_number(store, "repairs") != 0)
+			return in_the_way(
+				s, "site", m->name,
+				TEXT(s, "is repairing %lld of its groups: %lld MiB copied",
+				     (long long)member_number(store, "repairs"),
+				     (long long)member_number(store, "repair_bytes") >> 20));
+	}
+	return 1;
+}
+
+/* There is no time limit while the reported progress changes. */
+static int await_sound_stores(struct session *s, struct machine *except)
+{
+	uint64_t obstacle_since_ms = 0;
+	struct ts_error before;
+
+	while (stores_are_sound(s, except) != 1) {
+		before = s->error;
+		if (session_wait(s, HEALTH_MS, stores_are_sound, except) == 0)
+			break;
+		if (ts_error_is(&s->error, "timeout")) {
+			if (s->ctl->timeout_given ||
+			    strstr(s->error.message, before.message) != NULL)
+				return -1;
+			continue;
+		}
+		if (!ts_error_is(&before, "corrupt") || obstacle_since_ms == 0)
+			obstacle_since_ms = ctl_now_ms();
+		if (ctl_now_ms() - obstacle_since_ms >= OBSTACLE_MS)
+			return -1;
+		sleep_ns(SEC_NS);
+	}
+	return 0;
 }
 
 /* Only the daemon restarts, which is a pause even for a service that has no other machine. */
@@ -210,7 +270,9 @@ static int upgrade_server(struct session *s, struct machine *m)
 		session_step(s, m, "it runs the installed version");
 		return 0;
 	}
-	if (outdated && running && !s->dry_run && session_wait(s, HEALTH_MS, is_healthy, m) < 0)
+	if (outdated && running && !s->dry_run &&
+	    (session_wait(s, HEALTH_MS, is_healthy, m) < 0 ||
+	     (m->kind == MACHINE_SITE && await_sound_stores(s, m) < 0)))
 		return -1;
 	if ((outdated && running && m->kind == MACHINE_SITE && check_clients(s, m) < 0) ||
 	    machine_remember(s, m, WORDS("restarting", "yes")) < 0 ||
@@ -218,7 +280,9 @@ static int upgrade_server(struct session *s, struct machine *m)
 	    (outdated && restart(s, m) < 0))
 		return -1;
 	if (session_step(s, m, "wait until the cluster is healthy") &&
-	    session_wait(s, HEALTH_MS, is_healthy, m) < 0)
+	    (session_wait(s, HEALTH_MS, is_healthy, m) < 0 ||
+	     (m->kind == MACHINE_SITE &&
+	      (await_sound_stores(s, NULL) < 0 || session_wait(s, HEALTH_MS, is_healthy, m) < 0))))
 		return -1;
 	return leave_maintenance(s, m) < 0 ? -1 : machine_remember(s, m, WORDS("restarting", ""));
 }

@@ -6,7 +6,8 @@
  * pod that waits for its node is therefore given a toleration for each of the node's other taints.
  *
  * An outdated pod that cannot start is replaced at once.  With sites.rollingUpdate, the running ones are too: one
- * at a time, while all sites are ready and no node is being drained, and only if the engine finds it safe to stop.
+ * at a time, while all sites are ready and no node is being drained, after the updated ones have audited and
+ * repaired their stores, and only if the engine finds it safe to stop.
  */
 #include "tools/cmd/operator/nodes.h"
 
@@ -74,6 +75,43 @@ static bool is_outdated(const json_t *pod, const json_t *sets)
 	return false;
 }
 
+/* An outdated site may have the only good copy of what an updated one has lost. */
+static bool stores_are_sound(struct pass *p, const json_t *outdated)
+{
+	FOR_ITEMS(site, p->sites)
+	{
+		const char *name = text_at(site, "name");
+		const Adm__Response *answer;
+		const Adm__Store *store;
+
+		if (has_item(outdated, site))
+			continue;
+		answer = admin_ask(p, site, REQUEST_OF(STATUS, status), ADM__RESPONSE__BODY_STATUS);
+		store = answer != NULL ? answer->status->store : NULL;
+		if (store == NULL)
+			event_record(p, "ConfigMap", p->owner, false, "UpdateWaiting",
+				     format("the update continues when site %s answers", name));
+		else if (store->audit_percent != 0)
+			event_record(p, "ConfigMap", p->owner, false, "UpdateWaiting",
+				     format("site %s is auditing its store: %u%%", name,
+					    store->audit_percent / 10 * 10));
+		else if (is_set(store->repair_obstacle))
+			event_warn(
+				p, "UpdateBlocked",
+				format("at site %s, %s. To go on with the loss, delete the outdated "
+				       "pods one at a time",
+				       name, store->repair_obstacle));
+		else if (store->repairs != 0)
+			event_record(p, "ConfigMap", p->owner, false, "UpdateWaiting",
+				     format("site %s is repairing %u of its groups", name,
+					    store->repairs));
+		else
+			continue;
+		return false;
+	}
+	return true;
+}
+
 static int roll(struct pass *p, const json_t *outdated)
 {
 	const char *obstacle;
@@ -93,6 +131,8 @@ static int roll(struct pass *p, const json_t *outdated)
 			       text_at(site, "name")));
 		return 0;
 	}
+	if (!stores_are_sound(p, outdated))
+		return 0;
 	FOR_ITEMS(site, outdated)
 	{
 		if (budget_prepare_restart(p, site, &obstacle)) {
