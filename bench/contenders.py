@@ -64,6 +64,10 @@ class Contender:
     def settle(self):
         """Until it has nothing left to do by itself."""
 
+    def as_writer(self):
+        """A context in which fio reads as the volume's writer does."""
+        return contextlib.nullcontext()
+
     def stop(self):
         for p in reversed(self.procs):
             p.terminate()
@@ -221,6 +225,16 @@ class Sync(Twinshore):
     def uri(self):
         return self.cluster.uri("east")
 
+    @contextlib.contextmanager
+    def as_writer(self):
+        with subprocess.Popen(["qemu-io", "-f", "raw", self.uri()], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                              text=True) as writer:
+            assert writer.stdin is not None and writer.stdout is not None
+            print("write 0 4k", file=writer.stdin, flush=True)
+            writer.stdout.readline()
+            yield
+            writer.communicate()
+
     def ctl(self, *args):
         self.cluster.ctl("east", *args)
 
@@ -266,6 +280,9 @@ class AttachTls(SyncTls):
         super().start()
         self.attachment = self.cluster.cleanup.enter_context(contextlib.ExitStack())
         self.export = None
+
+    def as_writer(self):
+        return contextlib.nullcontext()
 
     def attach(self, export):
         if export != self.export:

@@ -29,6 +29,8 @@
 #define LABEL_NAME ".name"	   /* volume or snapshot: "LSN NAME", since it was renamed */
 #define LABEL_HOLDER ".holder"	   /* volume: "TOKEN ro|rw NODE MODE" */
 #define LABEL_ORIGIN ".origin"	   /* volume: "GROUP/VOLUME[@SNAPSHOT]" */
+#define LABEL_IDENTITY \
+	".identity" /* volume: the UUID that it had before its first rollback or undeletion */
 #define LABEL_HOLD ".hold"	   /* snapshot: the end of its hold, in ns since 1970 */
 #define LABEL_DEFERRED ".deferred" /* snapshot: delete it when nothing needs it */
 

@@ -22,6 +22,7 @@
 #define LEVEL_OLDEST_RELEASE "0.8.0"
 
 #define LEVEL_NEWEST_COMMANDS 2u /* reads the quorum's commands and views up to VG_FSM_VERSION */
+#define LEVEL_ONE_WRITER 2u /* records the writer of every volume, and stores --exclusive off */
 
 struct level {
 	uint32_t v; /* 0: unknown, or there is no common level */

@@ -54,8 +54,15 @@ enum nbd_option {
 	NBD_OPT_EXTENDED_HEADERS = 11,
 	NBD_OPT_TWINSHORE_SITES = 0x5453, /* private: the addresses of the sites */
 	NBD_OPT_TWINSHORE_LOCAL = 0x5454, /* private: is the site on the client's host? */
+	NBD_OPT_TWINSHORE_KNOWN = 0x5455, /* private: what an attachment expects of its volume */
 };
 
+#define NBD_KNOWN_BYTES 68u
+#define NBD_KNOWN_FORCES 1u	/* flags of NBD_OPT_TWINSHORE_KNOWN: displace the writer */
+#define NBD_KNOWN_ONLY_READS 2u /* claim nothing */
+#define NBD_POSITION_BYTES 28u
+#define NBD_POSITION_EXCLUSIVE 1u /* its flag */
+#define NBD_COOKIE_DETACH 0x5453444554414348ull /* of NBD_CMD_DISC: the attachment ends */
 #define NBD_LOCAL_WANTS_OFFER 1u /* a flag of NBD_OPT_TWINSHORE_LOCAL */
 
 /* How a client's data travels, as `attached` and `clients` show it. */
@@ -90,6 +97,7 @@ enum nbd_info {
 	NBD_INFO_TWINSHORE_GROUP = 0x5453, /* private: group UUID and epoch */
 	NBD_INFO_TWINSHORE_FREE_FUA = 0x5458, /* private: every write is durable when it is answered */
 	NBD_INFO_TWINSHORE_WAITING = 0x5459, /* private: a sentence on writes that wait for space */
+	NBD_INFO_TWINSHORE_POSITION = 0x545a, /* private: the position, then the identity */
 	NBD_INFO_TWINSHORE_RESUME = 0x5454, /* private, never sent: the session was admitted before */
 	NBD_INFO_TWINSHORE_HANDOFF = 0x5455,  /* the same: requests will come on another socket */
 	NBD_INFO_TWINSHORE_READ_ONLY = 0x5456, /* the same: refuse this connection's changes */
@@ -136,6 +144,7 @@ enum nbd_chunk {
 	NBD_CHUNK_OFFSET_HOLE = 2,	 /* u64 offset, u32 bytes */
 	NBD_CHUNK_BLOCK_STATUS = 5,	 /* u32 context, {u32 bytes, u32 flags}... */
 	NBD_CHUNK_BLOCK_STATUS_EXT = 6,	 /* u32 context, u32 count, {u64 bytes, u64 flags}... */
+	NBD_CHUNK_TWINSHORE_POSITION = 0x5453, /* private: u64 epoch, incarnation, LSN; u32 flags */
 	NBD_CHUNK_ERROR = 0x8001,	 /* u32 error, u16 bytes, text */
 	NBD_CHUNK_ERROR_OFFSET = 0x8002, /* the same, u64 offset */
 };

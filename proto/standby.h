@@ -15,6 +15,8 @@
 #define STANDBY_NEEDS "protect/standby/needs" /* "BACKUP-UUID BYTES" of a copy that did not fit */
 /* Of a volume: */
 #define STANDBY_OPTIONS "protect/standby/options" /* JSON: what a promotion has yet to set */
+#define STANDBY_SHARED \
+	"false" /* --exclusive off in that label, where 0.8.0 writes "off" for the default */
 /* Of a volume, and the second also of a recovery point: */
 #define STANDBY_SOURCE "protect/standby/source" /* the UUID of the owner's volume */
 #define STANDBY_ORIGIN "protect/standby/origin" /* the backup for which it was created */

@@ -10,21 +10,37 @@
 
 #define NOTE_MAGIC 0x4f565354u /* "TSVO" */
 
+static const uint32_t exclusive_flags[] = {[EXCLUSIVE_ON] = VOLUME_OPTIONS_FLAG_EXCLUSIVE,
+					   [EXCLUSIVE_OFF] = VOLUME_OPTIONS_FLAG_SHARED,
+					   [EXCLUSIVE_AUTO] = VOLUME_OPTIONS_FLAG_AUTO};
+
+uint32_t volume_options_flags(const struct volume_options *o)
+{
+	assert(o->exclusive <= EXCLUSIVE_AUTO);
+	return exclusive_flags[o->exclusive] | (o->reserve ? VOLUME_OPTIONS_FLAG_RESERVE : 0);
+}
+
+void volume_options_take_flags(struct volume_options *o, uint32_t flags)
+{
+	o->reserve = (flags & VOLUME_OPTIONS_FLAG_RESERVE) != 0;
+	o->exclusive = EXCLUSIVE_UNSET;
+	for (uint8_t i = EXCLUSIVE_AUTO; i > EXCLUSIVE_UNSET; i--)
+		if ((flags & exclusive_flags[i]) != 0)
+			o->exclusive = i;
+}
+
 void volume_options_put(struct cursor *c, const struct volume_options *o)
 {
 	put_u32(c, o->iops);
-	put_u32(c, (o->exclusive ? VOLUME_OPTIONS_FLAG_EXCLUSIVE : 0) |
-			   (o->reserve ? VOLUME_OPTIONS_FLAG_RESERVE : 0));
+	put_u32(c, volume_options_flags(o));
 	put_u64(c, o->bandwidth);
 }
 
 struct volume_options volume_options_get(struct cursor *c)
 {
 	struct volume_options o = {.iops = get_u32(c)};
-	uint32_t flags = get_u32(c);
 
-	o.reserve = (flags & VOLUME_OPTIONS_FLAG_RESERVE) != 0;
-	o.exclusive = (flags & VOLUME_OPTIONS_FLAG_EXCLUSIVE) != 0;
+	volume_options_take_flags(&o, get_u32(c));
 	o.bandwidth = get_u64(c);
 	return o;
 }

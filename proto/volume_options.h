@@ -11,11 +11,14 @@
 #include "engine/base/uuid.h"
 #include "proto/cursor.h"
 
-/* All 0: everything. */
+/* EXCLUSIVE_UNSET acts as EXCLUSIVE_AUTO, but an upgrade may turn it off (engine/shard/volume/writer.c). */
+enum volume_exclusive { EXCLUSIVE_UNSET, EXCLUSIVE_ON, EXCLUSIVE_OFF, EXCLUSIVE_AUTO };
+
+/* All 0: the defaults. */
 struct volume_options {
 	uint64_t bandwidth; /* bytes per second, read and written together; 0: no limit */
 	uint32_t iops;	    /* operations per second; 0: no limit */
-	bool exclusive;	    /* one client at a time */
+	uint8_t exclusive;  /* enum volume_exclusive */
 	bool reserve;	    /* thick: space for the whole volume is set aside */
 };
 
@@ -26,7 +29,7 @@ struct volume_options {
 
 static inline bool volume_options_set(const struct volume_options *o)
 {
-	return o->bandwidth != 0 || o->iops != 0 || o->exclusive || o->reserve;
+	return o->bandwidth != 0 || o->iops != 0 || o->exclusive != 0 || o->reserve;
 }
 
 static inline bool volume_options_same(const struct volume_options *a,
@@ -39,6 +42,10 @@ static inline bool volume_options_same(const struct volume_options *a,
 #define VOLUME_OPTIONS_BYTES 16u
 #define VOLUME_OPTIONS_FLAG_EXCLUSIVE 1u
 #define VOLUME_OPTIONS_FLAG_RESERVE 2u
+#define VOLUME_OPTIONS_FLAG_SHARED 4u
+#define VOLUME_OPTIONS_FLAG_AUTO 8u
+uint32_t volume_options_flags(const struct volume_options *o);
+void volume_options_take_flags(struct volume_options *o, uint32_t flags);
 void volume_options_put(struct cursor *c, const struct volume_options *o);
 struct volume_options volume_options_get(struct cursor *c); /* flags not known here are left out */
 

@@ -8,8 +8,12 @@
  */
 #include "proto/writer_label.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include "engine/base/crc.h"
 
 #define PLAIN "-"
 #define UNKNOWN "*"
@@ -59,9 +63,10 @@ bool writer_label_next(const char *label, const struct uuid *session, bool exclu
 	const char *old = label != NULL ? label : UNKNOWN;
 	char writer[UUID_TEXT_BYTES] = PLAIN;
 
-	if (!uuid_is_nil(session))
+	if (session != NULL && !uuid_is_nil(session))
 		uuid_format(session, writer);
-	if (is_current(old, writer) || (!exclusive && is_current(old, UNKNOWN)))
+	if ((session != NULL && is_current(old, writer)) ||
+	    (!exclusive && is_current(old, UNKNOWN)))
 		return false;
 	if (exclusive && !is_current(old, PLAIN) && !is_current(old, UNKNOWN))
 		snprintf(ret, LABEL_VALUE_BYTES_MAX + 1, "%s %.*s", writer, list_bytes - 1, old);
@@ -69,4 +74,36 @@ bool writer_label_next(const char *label, const struct uuid *session, bool exclu
 		snprintf(ret, LABEL_VALUE_BYTES_MAX + 1, "%s%.*s", exclusive ? writer : UNKNOWN,
 			 list_bytes, replaced_of(old));
 	return true;
+}
+
+/* "WRITER FLAGS GENERATION SINCE WHO" */
+bool writer_claim_parse(const char *text, const char *label, struct writer_claim *ret)
+{
+	size_t bytes = strcspn(label, " ");
+	char *at;
+
+	if (text == NULL || strncmp(text, label, bytes) != 0 || text[bytes] != ' ')
+		return false;
+	ret->flags = (uint32_t)strtoul(text + bytes, &at, 10);
+	ret->generation = strtoull(at, &at, 10);
+	ret->since.v = strtoull(at, &at, 10);
+	snprintf(ret->who, sizeof(ret->who), "%s", at + (*at == ' '));
+	return true;
+}
+
+void writer_claim_format(const struct writer_claim *claim, const char *label,
+			 char ret[WRITER_CLAIM_BYTES])
+{
+	snprintf(ret, WRITER_CLAIM_BYTES, "%.*s %" PRIu32 " %" PRIu64 " %" PRIu64 " %s",
+		 (int)strcspn(label, " "), label, claim->flags, claim->generation, claim->since.v,
+		 claim->who);
+}
+
+void writer_displaced_key(const char *volume, const char *who, char ret[LABEL_KEY_BYTES_MAX + 1])
+{
+	if (who == NULL)
+		snprintf(ret, LABEL_KEY_BYTES_MAX + 1, LABEL_DISPLACED "%s/", volume);
+	else
+		snprintf(ret, LABEL_KEY_BYTES_MAX + 1, LABEL_DISPLACED "%s/%016" PRIx64, volume,
+			 crc64(0, who, strlen(who)));
 }

@@ -1,12 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The label that names the writer of an exclusive volume (proto/record.md); see writer_label.c. */
+/* The labels that name the writer of a volume (proto/record.md); see writer_label.c. */
 #ifndef TS_PROTO_WRITER_LABEL_H
 #define TS_PROTO_WRITER_LABEL_H
 
+#include "engine/base/types.h"
 #include "proto/labels.h"
 
 #define LABEL_WRITER ".writer"
 #define LABEL_WRITER_EPOCH ".writer-epoch" /* "EPOCH CONTENT-GENERATION" */
+#define LABEL_CLAIM ".claim"		   /* volume: struct writer_claim */
+#define LABEL_DISPLACED \
+	".displaced/" /* group: followed by VOLUME/DIGEST; the value names a client */
+#define LABEL_ONE_WRITER \
+	".one-writer" /* group: when the default began to apply; 0: from the start */
+#define WRITER_WHO_BYTES 144u
+#define WRITER_CLAIM_BYTES (WRITER_WHO_BYTES + 96u)
 #define WRITER_REPLACED_MAX 16u
 #define WRITER_LABEL_BYTES ((WRITER_REPLACED_MAX + 1) * (size_t)UUID_TEXT_BYTES)
 
@@ -17,8 +25,29 @@
 bool writer_label_refuses(const char *label, const struct uuid *session, bool resumes);
 bool writer_label_is_known(const char *label);				/* it names one writer */
 bool writer_label_names(const char *label, const struct uuid *session); /* as the current writer */
-/* The label once `session` is admitted.  Returns false if it need not change. */
+/* The label once `session` is admitted, or for NULL once anybody may write.  Returns false if it need not change. */
 bool writer_label_next(const char *label, const struct uuid *session, bool exclusive,
 		       char ret[LABEL_VALUE_BYTES_MAX + 1]);
+
+enum {
+	CLAIM_IS_OPEN = 1,
+	CLAIM_IS_PLAIN = 2,
+	CLAIM_IS_EARLY = 4, /* the client may have written before LABEL_ONE_WRITER */
+	CLAIM_HAS_TOKEN = 8,
+};
+
+struct writer_claim {
+	uint32_t flags;
+	uint64_t generation; /* of the content */
+	struct wall_ns since;
+	char who[WRITER_WHO_BYTES]; /* for a plain client, its identity */
+};
+
+/* A claim repeats the current writer of `label`, and is invalid if that has changed. */
+bool writer_claim_parse(const char *text, const char *label, struct writer_claim *ret);
+void writer_claim_format(const struct writer_claim *claim, const char *label,
+			 char ret[WRITER_CLAIM_BYTES]);
+/* Without `who`, the prefix of all keys of that volume. */
+void writer_displaced_key(const char *volume, const char *who, char ret[LABEL_KEY_BYTES_MAX + 1]);
 
 #endif

@@ -5,7 +5,7 @@ base_sources = files(
   'buf.c',
   'checksum.c',
   'counters.c',
-  'crc.c',
+  'calendar.c', 'crc.c',
   'duplicate.c',
   'err.c',
   'heap.c',

@@ -91,6 +91,14 @@ void nbd_conn_free(struct nbd_conn **conn)
 	free(c);
 }
 
+static void conn_reset_claim(struct nbd_conn *c)
+{
+	c->client.claim = VOLUME_CLAIM_NONE;
+	c->client.was_unclaimed = false;
+	c->client.rival_since_ns = c->client.ping_mark = 0;
+	c->client.who[0] = '\0';
+}
+
 void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls)
 {
 	struct cursor out;
@@ -105,6 +113,7 @@ void nbd_conn_start(struct nbd_conn *c, struct net_conn *net, enum nbd_tls tls)
 	c->grace_ticks = 0;
 	c->was_held = c->is_sealed = c->handed_off = false;
 	c->requests = 0;
+	conn_reset_claim(c);
 	c->egress = (struct nbd_egress_flow){.op = &c->op};
 	c->client.replies_delayed_at.v = 0;
 	c->close_asked = c->peer_gone = c->net_failed = false;
@@ -149,6 +158,12 @@ void nbd_conn_heard(struct nbd_conn *c)
 {
 	if (c->attached && c->world->bdev.ops->heard != NULL)
 		c->world->bdev.ops->heard(&c->client);
+}
+
+/* A reset comes from a client that has closed its socket, as a killed process does. */
+void nbd_conn_note_failure(struct nbd_conn *c, int rc)
+{
+	c->client.was_cut |= rc == -ERR_TIMEOUT || rc == -ERR_UNREACHABLE;
 }
 
 static void conn_step(struct op *op)
@@ -281,6 +296,7 @@ static void conn_events(struct nbd_conn *c)
 	c->revoked |= c->lost;
 	if (c->state == NBD_CONN_CLOSE)
 		return;
+	c->client.was_cut |= c->close_asked && !c->peer_gone && c->state != NBD_CONN_DRAIN;
 	c->client.interrupted |= c->net_failed || (c->peer_gone && c->in_flight > 0) ||
 				 nbd_local_was_cut(c);
 	if (c->state == NBD_CONN_TRANSMIT && c->allow_tick != c->world->ticks &&
@@ -318,7 +334,7 @@ static void conn_deadlines(struct nbd_conn *c)
 	if (what == NULL)
 		return;
 	log_debug(w->env->log, "nbd", "closing a connection: %s", what);
-	c->client.interrupted = true;
+	c->client.interrupted = c->client.was_cut = true;
 	nbd_conn_break(c);
 }
 
@@ -470,6 +486,13 @@ static bool conn_list(struct nbd_conn *c, struct cursor *out)
 	return false;
 }
 
+/* With `--exclusive on`, a read-only attachment is the one client like any other. */
+static bool conn_only_reads(const struct nbd_conn *c)
+{
+	return nbd_handshake_only_reads(&c->handshake) ||
+	       ((c->handshake.known_flags & NBD_KNOWN_ONLY_READS) != 0 && !c->info.exclusive);
+}
+
 static int conn_lookup(struct nbd_conn *c, struct volume **ret_volume, char *message)
 {
 	const struct nbd_handshake *h = &c->handshake;
@@ -493,10 +516,10 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 	struct volume *v = NULL;
 	int rc;
 
-	if (c->attached)
-		return conn_admit(c, out);
 	if (c->was_held && net_peer_closed(c->net))
 		return NBD_HANDSHAKE_CLOSE; /* a client that has given up must not replace the writer */
+	if (c->attached)
+		return conn_admit(c, out);
 	if (counted && c->world->census->looks >= NBD_LOOKS_MAX)
 		return NBD_HANDSHAKE_WAIT; /* C6 */
 	rc = conn_lookup(c, &v, message);
@@ -509,7 +532,7 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 		if (c->world->bdev.ops->client_info != NULL)
 			c->world->bdev.ops->client_info(v, c->handshake.name,
 							c->handshake.name_bytes, &c->info);
-		c->info.restricted |= !c->info.read_only && nbd_handshake_only_reads(&c->handshake);
+		c->info.restricted |= !c->info.read_only && conn_only_reads(c);
 		c->info.read_only |= c->info.restricted;
 		rc = nbd_access_check(c->net, &c->info, c->world->allow, message, sizeof(message));
 		if (rc < 0 && c->info.allow_unknown)
@@ -521,7 +544,7 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 	if (rc == 0 && nbd_handshake_sends_heartbeats(&c->handshake) &&
 	    c->world->bdev.ops->heartbeat != NULL)
 		c->world->bdev.ops->heartbeat(c->world->bdev.context, c->handshake.name,
-					      c->handshake.name_bytes);
+					      c->handshake.name_bytes, &c->handshake.session.uuid);
 	if (rc == 0 && c->world->router != NULL && nbd_handshake_enters(&c->handshake)) {
 		if (cursor_left(out) != sizeof(c->out))
 			return NBD_HANDSHAKE_WAIT; /* earlier answers go first */
@@ -546,8 +569,10 @@ static enum nbd_handshake_effect conn_find(struct nbd_conn *c, struct cursor *ou
 	if (rc == -ERR_BUSY && message[0] == '\0')
 		(void)snprintf(message, sizeof(message), "the limit of %u clients has been reached",
 			       c->world->clients_max);
-	if (rc < 0)
+	if (rc < 0) {
+		conn_reset_claim(c);
 		return nbd_handshake_not_found(&c->handshake, rc, message, out);
+	}
 	return nbd_handshake_found(&c->handshake, &c->info, out);
 }
 
@@ -566,19 +591,41 @@ static int conn_hold(struct nbd_conn *c)
 	return 1;
 }
 
+static void conn_identify(struct nbd_conn *c)
+{
+	const struct nbd_handshake *h = &c->handshake;
+	bool resumes = h->session.has_content || nbd_handshake_resumes(h);
+
+	c->client.session = (struct volume_session){
+		.uuid = h->session.uuid,
+		.resumes = resumes,
+		.forces = h->session.known && !resumes && (h->known_flags & NBD_KNOWN_FORCES) != 0,
+		.announces_detach = h->has_known,
+		.known = h->known};
+	c->client.read_only = c->info.read_only;
+	memcpy(c->client.token, c->info.token, sizeof(c->client.token));
+	net_peer_name(c->net, c->client.peer, sizeof(c->client.peer));
+	c->client.certificate[0] = '\0';
+	if (c->net->ops->peer_subject != NULL)
+		c->net->ops->peer_subject(c->net, c->client.certificate,
+					  sizeof(c->client.certificate));
+}
+
 /* Attach the client.  1: it has to wait for the end of another connection, or of a reservation. */
 static int conn_enter(struct nbd_conn *c, struct volume *v, char *message)
 {
-	const struct nbd_session *s = &c->handshake.session;
 	const struct bdev_ops *ops = c->world->bdev.ops;
 	int rc = nbd_session_check(c, message, MESSAGE_BYTES);
 
-	c->client.session = (struct volume_session){
-		.uuid = s->uuid, .resumes = s->has_content || nbd_handshake_resumes(&c->handshake)};
-	if (rc == 0 && ops->writer_check != NULL && !c->info.read_only)
-		rc = ops->writer_check(v, &c->client.session, message, MESSAGE_BYTES);
+	conn_identify(c);
+	if (rc == 0 && ops->writer_check != NULL)
+		rc = ops->writer_check(v, &c->client, message, MESSAGE_BYTES);
 	if (rc == -ERR_AGAIN)
 		return conn_hold(c);
+	if (rc == -ERR_READONLY) {
+		c->info.read_only = c->info.restricted = true;
+		rc = 0;
+	}
 	if (rc == 0)
 		rc = nbd_session_enter(c, message, MESSAGE_BYTES);
 	return rc == 0 ? conn_attach(c, v) : rc;
@@ -592,11 +639,14 @@ static enum nbd_handshake_effect conn_admit(struct nbd_conn *c, struct cursor *o
 	int rc = ops->writer_admit != NULL ? ops->writer_admit(&c->client, message, sizeof(message))
 					   : 0;
 
+	c->was_held |= rc == -ERR_AGAIN;
 	if (rc == -ERR_AGAIN)
 		return NBD_HANDSHAKE_WAIT;
 	if (rc == 0)
 		return nbd_handshake_found(&c->handshake, &c->info, out);
+	c->client.was_cut = true;
 	conn_detach(c);
+	conn_reset_claim(c);
 	return nbd_handshake_not_found(&c->handshake, rc, message, out);
 }
 
@@ -714,7 +764,6 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	assert(!c->attached);
 	if (c->world->census->clients >= c->world->clients_max)
 		return -ERR_BUSY;
-	net_peer_name(c->net, c->client.peer, sizeof(c->client.peer));
 	c->client.path = nbd_local_path(c);
 	c->client.read_only = c->info.read_only;
 	c->client.is_excluded = conn_is_excluded;
@@ -727,10 +776,6 @@ static int conn_attach(struct nbd_conn *c, struct volume *v)
 	c->client.fixed_sites = c->client.follows && c->handshake.extended &&
 				!c->handshake.asked_for_sites &&
 				!nbd_handshake_hands_off(&c->handshake);
-	memcpy(c->client.token, c->info.token, sizeof(c->client.token));
-	if (c->net->ops->peer_subject != NULL)
-		c->net->ops->peer_subject(c->net, c->client.certificate,
-					  sizeof(c->client.certificate));
 	completion_arm(&c->client.revoked, &c->op, NBD_CONN_WAIT_REVOKED);
 	rc = c->world->bdev.ops->attach(v, &c->client);
 	if (rc < 0)

@@ -183,6 +183,7 @@ void nbd_conn_supersede(struct nbd_conn *c);
 
 /* For the parts. */
 void nbd_conn_heard(struct nbd_conn *c); /* a receive or send has made progress */
+void nbd_conn_note_failure(struct nbd_conn *c, int rc); /* the result of one that has made none */
 void nbd_conn_leave(struct nbd_conn *c); /* to DRAIN */
 void nbd_conn_break(struct nbd_conn *c); /* to CLOSE */
 

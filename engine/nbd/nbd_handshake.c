@@ -44,8 +44,8 @@
 #define INFOS_FREE_FUA (1u << 26)
 #define INFOS_WAITING (1u << 25)
 
-/* H4: seven infos and the ACK, each with its header. */
-_Static_assert(8 * (NBD_REP_BYTES + 2) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
+/* H4: eight infos and the ACK, each with its header. */
+_Static_assert(9 * (NBD_REP_BYTES + 2) + NBD_POSITION_BYTES + sizeof(struct uuid) + NBD_GROUP_INFO_BYTES + NBD_EXPORT_INFO_BYTES +
 			       NBD_BLOCK_INFO_BYTES + sizeof(((struct volume_info *)0)->name) +
 			       DESCRIPTION_BYTES + WAITING_TEXT_BYTES <=
 		       NBD_HANDSHAKE_OUT_BYTES,
@@ -192,6 +192,35 @@ static enum nbd_handshake_effect option_local(struct nbd_handshake *h, const uin
 	return NBD_HANDSHAKE_LOCAL;
 }
 
+/* u32 flags, group, identity, u64 content generation, position; a later version may append more */
+static enum nbd_handshake_effect option_known(struct nbd_handshake *h, const uint8_t *payload,
+					      uint32_t bytes, struct cursor *out)
+{
+	struct cursor c;
+
+	if (bytes < NBD_KNOWN_BYTES)
+		return refuse(h, NBD_REP_ERR_INVALID, "the option is too short", out);
+	cursor_init_read(&c, payload, bytes);
+	h->has_known = true;
+	h->known_flags = get_u32_be(&c);
+	get_bytes(&c, h->known.group.b, sizeof(h->known.group.b));
+	get_bytes(&c, h->known.identity.b, sizeof(h->known.identity.b));
+	h->known.content = get_u64_be(&c);
+	h->known.position.epoch = get_u64_be(&c);
+	h->known.position.incarnation = get_u64_be(&c);
+	h->known.position.lsn = get_u64_be(&c);
+	nbd_put_rep(out, h->option, NBD_REP_ACK, 0);
+	return NBD_HANDSHAKE_AGAIN;
+}
+
+void nbd_put_position(struct cursor *out, const struct volume_info *info)
+{
+	put_u64_be(out, info->position.epoch);
+	put_u64_be(out, info->position.incarnation);
+	put_u64_be(out, info->position.lsn);
+	put_u32_be(out, info->exclusive ? NBD_POSITION_EXCLUSIVE : 0);
+}
+
 enum nbd_handshake_effect nbd_handshake_local(struct nbd_handshake *h, bool same_host,
 					      const uint8_t *offer, struct cursor *out)
 {
@@ -259,6 +288,8 @@ static enum nbd_handshake_effect option_answer(struct nbd_handshake *h, const ui
 		return NBD_HANDSHAKE_SITES;
 	case NBD_OPT_TWINSHORE_LOCAL:
 		return option_local(h, payload, bytes, out);
+	case NBD_OPT_TWINSHORE_KNOWN:
+		return option_known(h, payload, bytes, out);
 	case NBD_OPT_STARTTLS:
 		return refuse(h, NBD_REP_ERR_UNSUP, NOT_AVAILABLE, out);
 	default:
@@ -603,6 +634,13 @@ static void put_infos(struct nbd_handshake *h, const struct volume_info *info, s
 		nbd_put_rep(out, h->option, NBD_REP_INFO, 2 + n);
 		put_u16_be(out, NBD_INFO_TWINSHORE_WAITING);
 		put_bytes(out, info->waiting, n);
+	}
+	if (h->has_known) {
+		nbd_put_rep(out, h->option, NBD_REP_INFO,
+			    2 + NBD_POSITION_BYTES + sizeof(info->identity.b));
+		put_u16_be(out, NBD_INFO_TWINSHORE_POSITION);
+		nbd_put_position(out, info);
+		put_bytes(out, info->identity.b, sizeof(info->identity.b));
 	}
 	if ((h->infos & INFOS_GROUP) != 0) {
 		nbd_put_rep(out, h->option, NBD_REP_INFO, NBD_GROUP_INFO_BYTES);

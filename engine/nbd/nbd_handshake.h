@@ -71,6 +71,9 @@ struct nbd_handshake {
 	bool no_zeroes;
 	bool structured;	    /* replies were asked for */
 	bool extended;		    /* headers were: replies are structured, too */
+	bool has_known; /* the client has sent NBD_OPT_TWINSHORE_KNOWN */
+	uint32_t known_flags;
+	struct volume_known known;
 	bool asked_for_sites;
 	struct {
 		uint8_t host_id[NET_HOST_ID_BYTES]; /* the client's */
@@ -133,5 +136,7 @@ void nbd_handshake_list_end(struct nbd_handshake *h, struct cursor *out);
 
 /* Transmission flags of an export. */
 uint16_t nbd_export_flags(const struct nbd_handshake *h, const struct volume_info *info);
+
+void nbd_put_position(struct cursor *out, const struct volume_info *info); /* NBD_POSITION_BYTES */
 
 #endif

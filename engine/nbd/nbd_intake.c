@@ -59,6 +59,7 @@ void nbd_intake_reap(struct nbd_conn *c)
 	if (c->recv.done.rc <= 0) {
 		c->peer_gone = true;
 		c->net_failed |= c->recv.done.rc < 0;
+		nbd_conn_note_failure(c, c->recv.done.rc);
 		return;
 	}
 	nbd_conn_heard(c);
@@ -202,6 +203,7 @@ static enum progress intake_header(struct nbd_conn *c)
 	switch (nbd_request_check(&q, &c->terms, &refusal, &payload)) {
 	case NBD_LEAVE:
 	case NBD_DROP:
+		c->client.detaches = q.type == NBD_CMD_DISC && q.cookie == NBD_COOKIE_DETACH;
 		nbd_conn_leave(c);
 		return PAUSED;
 	case NBD_SERVE:

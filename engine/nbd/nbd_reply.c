@@ -22,8 +22,9 @@
 #include "engine/base/saturate.h"
 #include "engine/nbd/nbd_chunk.h"
 
-#define TEXT_BYTES_MAX 128u
-#define HEAD_BYTES_MAX (NBD_EXT_CHUNK_BYTES + 16u + TEXT_BYTES_MAX) /* of a reply without data */
+#define TEXT_BYTES_MAX BDEV_REFUSAL_BYTES
+/* Of a reply without data. */
+#define HEAD_BYTES_MAX (2 * NBD_EXT_CHUNK_BYTES + NBD_POSITION_BYTES + 16u + TEXT_BYTES_MAX)
 #define PIECE_HEAD_BYTES_MAX (NBD_RUNS_MAX * (NBD_EXT_CHUNK_BYTES + 12u))
 #define PIECE_IOVS_MAX (NBD_RUNS_MAX + (NBD_RUNS_MAX + 1) / 2)
 
@@ -65,6 +66,7 @@ void nbd_reply_reap(struct nbd_conn *c)
 	if (!c->send_busy || (c->op.waits & NBD_CONN_WAIT_SEND) != 0)
 		return;
 	c->net_failed |= c->send.done.rc < 0;
+	nbd_conn_note_failure(c, c->send.done.rc);
 	if (!c->net_failed)
 		nbd_conn_heard(c);
 	if (c->unsent_bytes > 0 && !c->net_failed) {
@@ -193,6 +195,20 @@ static void batch_reply(struct nbd_conn *c, struct batch *b, struct nbd_req *r)
 	}
 }
 
+/* A helper reads past the end of its volume every few seconds, and learns the position from the refusal. */
+static void put_position(struct nbd_conn *c, struct batch *b, const struct nbd_req *r)
+{
+	struct volume_info info;
+
+	if (!c->handshake.has_known || c->handshake.session.slot != 0 ||
+	    r->request.type != NBD_CMD_READ || r->request.offset < c->terms.bytes)
+		return;
+	c->world->bdev.ops->info(c->client.volume, &info);
+	nbd_put_chunk(&b->heads, c->terms.extended, &r->request, 0, NBD_CHUNK_TWINSHORE_POSITION,
+		      NBD_POSITION_BYTES);
+	nbd_put_position(&b->heads, &info);
+}
+
 static void batch_error(struct nbd_conn *c, struct batch *b, const struct nbd_req *r)
 {
 	uint32_t text = (uint32_t)strnlen(r->text, TEXT_BYTES_MAX);
@@ -202,6 +218,7 @@ static void batch_error(struct nbd_conn *c, struct batch *b, const struct nbd_re
 	if (!c->terms.structured) {
 		put_simple(b, r->error, r->request.cookie);
 	} else {
+		put_position(c, b, r);
 		nbd_put_chunk(&b->heads, c->terms.extended, &r->request, NBD_CHUNK_FLAG_DONE,
 			      at ? NBD_CHUNK_ERROR_OFFSET : NBD_CHUNK_ERROR,
 			      6 + text + (at ? 8 : 0));

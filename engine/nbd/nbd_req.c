@@ -264,7 +264,7 @@ void nbd_req_settle(struct nbd_conn *c, struct nbd_req *r)
 	if (r->rc < 0) {
 		give_pieces(c, r);
 		r->error = nbd_error_of(r->rc);
-		r->text = err_text(r->rc);
+		r->text = r->rc == -ERR_PERMISSION ? c->client.refusal : err_text(r->rc);
 		if (r->error == 0) {
 			nbd_req_give(c, r);
 			return;

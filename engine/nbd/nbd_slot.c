@@ -30,7 +30,7 @@ static int check_content(const struct nbd_conn *c, char *message, uint32_t bytes
 		return 0;
 	snprintf(message, bytes,
 		 "a rollback or failover discarded acknowledged writes of %.80s (content "
-		 "generation %llu, now %llu); stop using the device and attach it again",
+		 "generation %llu, now %llu); " BDEV_REATTACH,
 		 c->info.name, (unsigned long long)s->content,
 		 (unsigned long long)c->info.content_generation);
 	return -ERR_STALE;
@@ -77,11 +77,13 @@ static int check_exclusive(struct nbd_conn *c, char *message, uint32_t bytes)
 
 		if (!is_other_client(c, o))
 			continue;
+		if (c->client.session.forces && c->info.token[0] == '\0')
+			continue; /* its claim ends the other */
 		rc = 1;
 		if (o->state == NBD_CONN_DRAIN || o->state == NBD_CONN_CLOSE)
 			continue;
 		snprintf(message, bytes,
-			 "%.80s already has a client and allows only one at a time ('twinshore "
+			 BDEV_IN_USE "%.80s already has a client and allows only one at a time ('twinshore "
 			 "volume set --exclusive'); detach %s first",
 			 c->info.name, o->client.peer);
 		return -ERR_IN_USE;

@@ -21,8 +21,21 @@
 struct volume; /* a back end's handle of one export */
 
 #define BDEV_TOKEN_BYTES 16u
-/* How long an exclusive volume waits for its writer: less than the default timeout of `attach`. */
+#define BDEV_REFUSAL_BYTES 256u
+/* How long a volume waits for its writer: less than the default timeout of `attach`. */
 #define BDEV_RESERVATION_NS (9 * SEC_NS)
+
+/* A committed point in the history of a group.  Epoch 0: none. */
+struct volume_position {
+	uint64_t epoch, incarnation, lsn;
+};
+
+/* What a client has learned about its volume, and expects to find again.  Zero: unknown. */
+struct volume_known {
+	struct uuid group, identity;
+	uint64_t content; /* generation */
+	struct volume_position position;
+};
 
 struct volume_info {
 	char name[3 * NAME_BYTES_MAX + 3]; /* "GROUP/VOLUME" or "GROUP/VOLUME@SNAPSHOT" */
@@ -36,6 +49,8 @@ struct volume_info {
 	bool allow_unknown; /* the list is not confirmed: `allow` names local administrators */
 	char allow[ALLOW_BYTES_MAX + 1]; /* who may open it: base/allow.h; "": everybody */
 	struct uuid group;
+	struct uuid identity; /* like `uuid`, but a rollback of the volume keeps it */
+	struct volume_position position;
 	uint64_t epoch;			  /* of the group; 0: unknown */
 	uint64_t content_generation;	  /* J14; 0: of a snapshot */
 	char token[BDEV_TOKEN_BYTES + 1]; /* of the holder that the client is; "": none */
@@ -53,8 +68,18 @@ enum volume_io_kind {
 
 /* Who a client is across its connections. */
 struct volume_session {
-	struct uuid uuid; /* nil: a plain client, which is a new one with each connection */
-	bool resumes;	  /* the client says that it has been admitted before */
+	struct uuid uuid;      /* nil: a plain client */
+	bool resumes;	       /* the client says that it has been admitted before */
+	bool forces;	       /* it displaces the writer at once */
+	bool announces_detach; /* no other end of a connection ends its claim */
+	struct volume_known known;
+};
+
+enum volume_claim {
+	VOLUME_CLAIM_FREE, /* it needs none to write */
+	VOLUME_CLAIM_NONE,
+	VOLUME_CLAIM_HELD,
+	VOLUME_CLAIM_LOST,
 };
 
 /*
@@ -78,6 +103,10 @@ struct volume_client {
 	struct volume_session session;	   /* set before attach */
 	struct mono_ns replies_delayed_at; /* kept by the server: they waited for the network */
 	bool interrupted; /* set by the server: the connection broke, or ended with requests in flight */
+	bool was_cut;  /* set by the server: it has ended the connection, or that has timed out */
+	bool detaches; /* set by the server: the client has announced its detach */
+	char refusal
+		[BDEV_REFUSAL_BYTES]; /* kept by the back end: why changes get -ERR_PERMISSION */
 	bool awaits_server; /* kept by the server: it does not read for lack of its own buffers */
 	uint32_t waiting_count; /* kept by the back end: its writes that wait for space */
 	/* Set before attach; may be NULL.  Whether the allow list would now deny what the client has. */
@@ -90,6 +119,15 @@ struct volume_client {
 	uint64_t heard_ns;
 	uint32_t in_flight;
 	bool forsaken, closing, awaits_admission;
+	/* From here to `who`, the server zeroes them for each handshake. */
+	enum volume_claim claim;
+	bool was_unclaimed;
+	uint64_t rival_since_ns, ping_mark;
+	char who[144];
+	bool is_claiming;
+	uint8_t verdict;
+	uint32_t claim_waiters;
+	uint64_t pass;
 	struct {
 		uint64_t count, bytes;
 	} done[VOLUME_STATUS + 1];
@@ -108,7 +146,7 @@ struct volume_client {
  * by volume.  TRIM and ZERO: at most one block less than 64 GiB, no buf.  FLUSH: no range.
  *
  * Takes a reference on buf until done (READ fills it).  The struct is borrowed until done.
- * done.rc: 0; -ERR_RANGE, -ERR_IO, -ERR_CORRUPT, -ERR_FULL, -ERR_READONLY: answer the client so;
+ * done.rc: 0; -ERR_RANGE, -ERR_IO, -ERR_CORRUPT, -ERR_FULL, -ERR_READONLY, -ERR_PERMISSION: answer the client so;
  * -ERR_CLOSED: never answer, close the connection (role change; QUORUM J13).
  * Writes on overlapping blocks take effect in order of submission; an ack means durable in the
  * journal of every member of the ack set, so FLUSH waits for nothing; in a group that acknowledges `received` FLUSH and FUA
@@ -178,6 +216,10 @@ static inline struct volume_extent *volume_look_extents(struct volume_look *q, u
 
 /* Starts the message of a refusal that is final: the client has lost its right to the volume. */
 #define BDEV_FENCED "fenced: "
+#define BDEV_IN_USE "in use: " /* the same for a volume that has another writer */
+#define BDEV_OTHER_VOLUME "the name now belongs to another volume"
+/* A client that kept running would go on with its old cache. */
+#define BDEV_REATTACH "stop its users, then detach it and attach it again"
 
 struct endpoint_list;
 
@@ -188,7 +230,8 @@ struct bdev_ops {
 	/* May be NULL.  `find` has just given -ERR_NOT_PRIMARY to a session that was admitted before. */
 	void (*redirected)(void *context, const char *name, uint32_t name_bytes);
 	/* May be NULL.  `find` has just accepted `name` for a client that shows that it is alive. */
-	void (*heartbeat)(void *context, const char *name, uint32_t name_bytes);
+	void (*heartbeat)(void *context, const char *name, uint32_t name_bytes,
+			  const struct uuid *session);
 	void (*info)(const struct volume *v, struct volume_info *ret);
 	/* May be NULL.  Adjusts `info` to the client for which `find` has just accepted `name`. */
 	void (*client_info)(const struct volume *v, const char *name, uint32_t name_bytes,
@@ -198,11 +241,11 @@ struct bdev_ops {
 	bool (*list_snapshots)(void *context, const char *name, uint32_t *cursor,
 			       struct volume_info *ret);
 	/*
-	 * May be NULL.  Refuses a writer that another one has replaced, with a sentence.  -ERR_AGAIN:
-	 * the volume is reserved for another client, so ask again shortly.
+	 * May be NULL.  Refuses a client that is about to attach, with a sentence.  -ERR_AGAIN: ask
+	 * again shortly.  -ERR_READONLY: admit it only for reading.
 	 */
-	int (*writer_check)(const struct volume *v, const struct volume_session *session,
-			    char *message, uint32_t message_bytes);
+	int (*writer_check)(struct volume *v, struct volume_client *client, char *message,
+			    uint32_t message_bytes);
 	int (*attach)(struct volume *v, struct volume_client *client);
 	/*
 	 * May be NULL.  Must return 0 before an attached client submits anything.  After -ERR_AGAIN,

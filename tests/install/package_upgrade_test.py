@@ -141,7 +141,8 @@ class Upgrade(machine_test.Scenes):
         m = self.m
         m.run("systemctl stop writer", on="db1")
         m.desk("twinshore service stop pg/app", "twinshore group set pg --bandwidth off",
-               until("twinshore switchover pg --to south --timeout 2m"), attach("bulk"), attach("db"), attach("app"),
+               until("twinshore switchover pg --to south --timeout 2m"),
+               *(f"{attach(volume)} --read-only" for volume in ("bulk", "db", "app")),
                f"qemu-img compare -f raw -F raw bulk {uri('bulk')}")
         count = 0
         for name, (volume, _) in WRITERS.items():

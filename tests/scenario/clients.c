@@ -138,7 +138,7 @@ static void create_volume(struct sim *s, bool exclusive)
 	snprintf(q->name, sizeof(q->name), "x");
 	*volume_args(q) = (struct volume_args){.bytes = 1u << 20,
 					       .block_bytes = 4096,
-					       .options = {.exclusive = exclusive},
+					       .options = {.exclusive = exclusive ? EXCLUSIVE_ON : EXCLUSIVE_OFF},
 					       .given = VOLUME_OPTION_BIT(EXCLUSIVE)};
 	(void)sim_request(s, q, "creating the volume");
 	free(q);

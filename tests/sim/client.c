@@ -22,6 +22,9 @@
 #define NBD_REQUEST 0x25609513u
 #define NBD_SIMPLE 0x67446698u
 #define OPT_LOCAL 0x5454u
+#define OPT_KNOWN 0x5455u
+#define KNOWN_BYTES 68u
+#define ERROR_EPERM 1u
 #define INFO_RESUME 0x5454u
 #define HANDSHAKE_TIMEOUT (2 * SEC_NS)
 #define TICK_NS (4 * MS_NS)
@@ -306,7 +309,7 @@ static void client_answered(struct client *c, struct slot *s, uint32_t error)
 	uint64_t now = c->world->now;
 
 	if (error != 0) {
-		c->stats.errors++;
+		*(error == ERROR_EPERM ? &c->stats.denied : &c->stats.errors) += 1;
 		c->stats.last_error = (int)error;
 		if (s->cmd == CMD_READ)
 			oracle_read_drop(c->oracle, s->id);
@@ -362,7 +365,13 @@ static bool client_reply(struct client *c)
 	} else {
 		client_answered(c, s, error);
 	}
-	return true;
+	if (error != ERROR_EPERM || c->opts.keeps_address || c->opts.names_session)
+		return true;
+	snprintf(c->node->name, sizeof(c->node->name), "%.12s~%u", c->opts.name,
+		 (unsigned)c->stats.denied);
+	/* It returns to the same site. */
+	c->address = (c->address + c->opts.address_count - 1) % c->opts.address_count;
+	return false;
 }
 
 static void client_recv_submit(struct client *c)
@@ -486,6 +495,13 @@ static void client_send_go(struct client *c)
 		put_u32_be(&cur, sizeof(id_and_flags));
 		put_bytes(&cur, id_and_flags, sizeof(id_and_flags));
 	}
+	if (c->opts.forces && c->stats.connects == 0) {
+		put_u64_be(&cur, NBD_IHAVEOPT);
+		put_u32_be(&cur, OPT_KNOWN);
+		put_u32_be(&cur, KNOWN_BYTES);
+		put_u32_be(&cur, 1);
+		put_zeroes(&cur, KNOWN_BYTES - 4);
+	}
 	put_u64_be(&cur, NBD_IHAVEOPT);
 	put_u32_be(&cur, 7);
 	put_u32_be(&cur, 4 + name + 2 + 2 + 2U * c->was_admitted);
@@ -520,7 +536,7 @@ static void client_go_reply_header(struct client *c)
 		c->rx_want = bytes;
 		return;
 	}
-	if (option == OPT_LOCAL)
+	if (option == OPT_LOCAL || option == OPT_KNOWN)
 		return;
 	if (c->reply_type == 1) { /* ACK */
 		c->was_admitted = c->host != 0;

@@ -33,10 +33,13 @@ struct client_opts {
 	struct client *content_of; /* reads only, what that client writes; NULL: its own */
 	uint64_t hot_bytes;	   /* three of four requests are in [0, hot_bytes); 0: none */
 	bool names_session;	   /* as attach does */
+	bool forces;		   /* its session displaces the writer, as with attach --force */
+	bool keeps_address; /* otherwise a displaced plain client returns from a new one, as a new client */
 };
 
 struct client_stats {
 	uint64_t connects, refused, lost, timeouts, acked, reads, errors, bytes_written, bytes_read;
+	uint64_t denied;	 /* changes that got EPERM, which are not among the errors */
 	uint64_t last_ack_at;	 /* world time of the last good answer */
 	uint64_t last_write_ack; /* of a write */
 	uint64_t gap_max;	 /* longest time between two answers to writes */

@@ -249,6 +249,8 @@ Adm__Volume *status_volume(struct arena *a, const char *name, const struct volum
 	m->block_size = v->block_bytes;
 	m->clients = v->clients;
 	m->waiting_for_space = arena_text(a, v->waiting);
+	m->writer = arena_text(a, v->writer);
+	m->displaced = arena_text(a, v->displaced);
 	return !a->failed && options_to_message(t, options_differing(t, &v->options, NULL),
 						&v->options, &m->base, arena_provide, a)
 		       ? m

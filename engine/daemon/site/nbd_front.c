@@ -18,6 +18,7 @@ struct query {
 	uint32_t message_bytes;
 	struct volume_info *info;
 	struct nbd_conn *conn;
+	const struct uuid *session;
 	int rc;
 };
 
@@ -119,13 +120,15 @@ static void heartbeat_here(struct shard_view *v, void *arg)
 	const struct query *q = arg;
 
 	if (v->conductor != NULL)
-		volume_bdev(v->conductor).ops->heartbeat(v->conductor, q->name, q->name_bytes);
+		volume_bdev(v->conductor)
+			.ops->heartbeat(v->conductor, q->name, q->name_bytes, q->session);
 }
 
-static void heartbeat(void *context, const char *name, uint32_t name_bytes)
+static void heartbeat(void *context, const char *name, uint32_t name_bytes,
+		      const struct uuid *session)
 {
 	struct shard_set *set = context;
-	struct query q = {.name = name, .name_bytes = name_bytes};
+	struct query q = {.name = name, .name_bytes = name_bytes, .session = session};
 
 	(void)shard_call(set->nbd.found_at, heartbeat_here, &q);
 }

@@ -480,7 +480,8 @@ static void group_track_suspension(struct group *g)
 {
 	uint64_t now = clock_now(g->c->env->clock).v;
 	bool waiting = !list_empty(&g->io.flights) || !list_empty(&g->io.queued.entries) ||
-		       !list_empty(&g->io.parked) || !list_empty(&g->io.unstable);
+		       !list_empty(&g->io.parked) || !list_empty(&g->io.unstable) ||
+		       !list_empty(&g->io.writers.changes);
 	/* A record on its way to a disk or a peer that does not answer; one that waits for room in
 	 * a full journal only slows its writers down. */
 	struct list_link *n = list_first(&g->io.flights);
@@ -548,6 +549,7 @@ static void group_arm(struct group *g)
 	if (g->open_phase == OPEN_COMMIT || g->open_phase == OPEN_RECORD || g->eff.ask_tail ||
 	    handover_is_running(g) || (g->eff.follow && !group_follows_quietly(g)) || g->eff.set_floor ||
 	    !list_empty(&g->io.flights) || !list_empty(&g->io.queued.entries) || g->io.waiting_count != 0 ||
+	    !list_empty(&g->io.writers.changes) || g->io.writers.clients_wait ||
 	    g->suspension.suspended_since.v != 0)
 		next = next < soon ? next : soon;
 	if (next > now + SEC_NS)

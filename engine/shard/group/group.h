@@ -3,6 +3,7 @@
 #ifndef TS_GROUP_GROUP_H
 #define TS_GROUP_GROUP_H
 
+#include "engine/base/calendar.h"
 #include "engine/quorum/rules/copy_rank.h"
 #include "engine/quorum/rules/promotion.h"
 #include "engine/shard/state/sickness.h"
@@ -24,7 +25,6 @@ struct snapshot_name_spec {
 	struct wall_ns wall;
 	struct lsn lsn; /* not 0: in the place of the time */
 };
-#define WALL_TEXT_BYTES 40
 
 #define PROPOSED_STORES_MAX 256u
 
@@ -236,8 +236,6 @@ struct group_sickness group_sickness(const struct group *g);
 /* snapshot_name.c */
 void request_snapshot_name(struct group *g, const struct snapshot_name_spec *spec,
 			   char ret[NAME_BYTES_MAX + 1]);
-/* RFC 3339 in UTC with milliseconds, rounded up: going back to what was printed is not too early. */
-void wall_format_up(struct wall_ns wall, char ret[WALL_TEXT_BYTES]);
 
 /* tombstone_sync.c */
 void tombstone_sync_receive(struct conductor *c, const struct link_msg *m);

@@ -4,7 +4,7 @@
  * Purpose.     Leases: a primary's pings, their answers, what a strict read needs of them, doubts about the clock.
  * Invariants.  R2  A lease is granted only by rules_ping.
  *              PG1 The mark of a ping (link_msg.sent) is greater than that of every ping before it.
- *              PG2 With --strict-reads a read is answered when a ping sent after it came was granted: marks are compared,
+ *              PG2 A read that needs a confirmation is answered when a ping sent after it came was granted: marks are compared,
  *                  no times, for the clock may have stood still meanwhile.  A site alone in the in-sync set needs none.
  *              PG3 One ping at a time is sent for the reads of a group; what comes meanwhile goes with the next.
  *              PG4 A lease that was granted before a doubt is void.

@@ -91,8 +91,10 @@ int catalog_volumes(const struct group_catalog *catalog, struct volume_status *r
 						    .block_bytes = v->block_bytes,
 						    .clients = clients[v->slot],
 						    .options = v->options};
-		if (open[v->slot] != NULL)
+		if (open[v->slot] != NULL) {
 			space_wait_describe(open[v->slot], ret[count].waiting);
+			writer_describe(open[v->slot], &ret[count]);
+		}
 		memcpy(ret[count++].name, v->name, sizeof(v->name));
 	}
 	free(list);

@@ -40,8 +40,10 @@ static int request_volume_set(struct conductor_request *r)
 		return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", group, name);
 	want = v->options;
 	options_copy(&volume_option_table, volume_args(r)->given, &want, &volume_args(r)->options);
-	if (options_differing(&volume_option_table, &want, &v->options) == 0)
-		return 0;
+	if (want.exclusive != v->options.exclusive)
+		rc = volume_check_exclusive(r, g, v, &want);
+	if (rc < 0 || options_differing(&volume_option_table, &want, &v->options) == 0)
+		return rc;
 	if (want.reserve && !v->options.reserve)
 		rc = room_check_volume(r, g);
 	return rc < 0 ? rc : options_append(r, g, v, &want);

@@ -179,6 +179,9 @@ int provision_prepare(struct conductor_request *r, struct group *g)
 		return clone_fail(r, -ERR_INVALID, "the block size differs from the origin's");
 	s->origin = (struct volume_origin){source->uuid, s->snapshot, origin.uuid};
 	s->origin_used_bytes = origin.used_bytes;
+	if (volume_args(r)->options.exclusive == EXCLUSIVE_UNSET &&
+	    origin.options.exclusive == EXCLUSIVE_OFF)
+		volume_args(r)->options.exclusive = EXCLUSIVE_OFF;
 	return check_origin(r, g, source);
 }
 
@@ -207,6 +210,14 @@ static void draft_family(struct record_draft *d, struct store *store,
 	if ((size_t)(d->cursor.end - d->cursor.at) >=
 	    LABEL_OVERHEAD_BYTES + sizeof(LABEL_FAMILY) + UUID_TEXT_BYTES)
 		draft_label(d, LABEL_FAMILY, UUID_TEXT(&family));
+}
+
+/* A volume that returns under its name, after a rollback or a deletion, is the same to an attachment at boot. */
+static void draft_identity(struct record_draft *d, const struct group *g, const struct uuid *origin)
+{
+	const char *identity = replica_label(group_replica(g), origin, LABEL_IDENTITY);
+
+	draft_label(d, LABEL_IDENTITY, identity != NULL ? identity : UUID_TEXT(origin));
 }
 
 int provision_volume(struct conductor_request *r, struct group *g, struct record_volume *rec)
@@ -253,6 +264,10 @@ int provision_volume(struct conductor_request *r, struct group *g, struct record
 		restore_source_format(&volume_args(r)->restored, restored);
 		draft_label(&d, LABEL_RESTORED, restored);
 	}
+	if (r->kind == REQUEST_VOLUME_UNDELETE ||
+	    (uuid_equal(&s->origin.group, &g->uuid) &&
+	     strcmp(volume_args(r)->origin.volume, r->name) == 0))
+		draft_identity(&d, g, &s->origin.volume);
 	rc = draft_terms(r, g, &d);
 	if (rc == 0 && !uuid_is_nil(&s->origin.snapshot))
 		draft_family(&d, r->c->store, &s->origin);

@@ -26,7 +26,7 @@ struct volume_args {
 	struct origin_spec origin;
 	struct uuid source; /* create: the volume that a standby's volume mirrors, or nil */
 	char holder[HOLDER_TEXT_BYTES_MAX +
-		    1];	 /* delete: a hold by this node does not prevent it */
+		    1];	 /* delete: a hold by this node does not prevent it; readmit: the client */
 	bool is_restore; /* create */
 	struct restore_source restored;
 	struct volume_capture captured;
@@ -36,6 +36,14 @@ struct volume_args {
 };
 REQUEST_ARGUMENTS(volume_args);
 extern const struct request_kind REQUEST_VOLUME_CREATE[], REQUEST_VOLUME_RESIZE[],
-	REQUEST_VOLUME_SET[], REQUEST_VOLUME_DELETE[], REQUEST_VOLUME_UNDELETE[];
+	REQUEST_VOLUME_SET[], REQUEST_VOLUME_DELETE[], REQUEST_VOLUME_UNDELETE[],
+	REQUEST_VOLUME_READMIT[];
+
+struct group;
+struct volume;
+
+/* Whether --exclusive can become what `want` says, which it may adjust.  `v` is NULL for a new volume. */
+MUST_CHECK int volume_check_exclusive(struct conductor_request *r, struct group *g,
+				      const struct volume *v, struct volume_options *want);
 
 #endif

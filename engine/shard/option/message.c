@@ -29,6 +29,20 @@ static struct option_field locate(const ProtobufCMessage *m, const char *name, c
 	return (struct option_field){f->offset, f->type == PROTOBUF_C_TYPE_UINT64 ? 8 : 4};
 }
 
+/* The field of an OPTION_AUTO is a bool, which means "off" only together with its set_field. */
+static bool put_auto(const struct option_row *o, const void *values, ProtobufCMessage *m)
+{
+	struct option_field set = locate(m, o->set_field, NULL),
+			    at = locate(m, o->field->wire, NULL);
+	uint64_t value = option_get(o->field, values);
+
+	if (value != EXCLUSIVE_ON && (value != EXCLUSIVE_OFF || set.bytes == 0))
+		return false;
+	option_set(&set, m, true);
+	option_set(&at, m, value == EXCLUSIVE_ON);
+	return true;
+}
+
 bool options_to_message(const struct option_table *t, uint64_t mask, const void *values,
 			ProtobufCMessage *m, option_allocator *allocate, void *context)
 {
@@ -41,10 +55,13 @@ bool options_to_message(const struct option_table *t, uint64_t mask, const void 
 		struct option_field at = locate(m, o->set_field, NULL);
 		Adm__Option *item;
 
-		if ((o->flags & OPTION_STORED_APART) != 0)
+		if ((o->flags & OPTION_STORED_APART) != 0 ||
+		    (o->type == OPTION_AUTO && put_auto(o, values, m)))
 			continue;
+		if (o->type == OPTION_AUTO)
+			at.bytes = 0;
 		option_set(&at, m, true);
-		for (uint32_t k = OPTION_FIELDS_MAX; k-- > 0;) {
+		for (uint32_t k = OPTION_FIELDS_MAX; o->type != OPTION_AUTO && k-- > 0;) {
 			at = locate(m, o->field[k].wire, k == 0 ? o->status_field : NULL);
 			if (!option_is_text(o))
 				option_set(&at, m, option_get(&o->field[k], values));
@@ -93,6 +110,8 @@ static int read_fields(const struct option_row *o, const ProtobufCMessage *m, vo
 		n = option_get(&at, m);
 		if (o->type == OPTION_BOOL || o->type == OPTION_CHOICE)
 			n = n != 0;
+		if (o->type == OPTION_AUTO && k == 0)
+			n = n != 0 ? EXCLUSIVE_ON : given ? EXCLUSIVE_OFF : EXCLUSIVE_UNSET;
 		if ((o->flags & OPTION_LENIENT) != 0 && o->max != 0 && n > o->max)
 			n = o->max;
 		option_set(&o->field[k], values, n);

@@ -227,6 +227,15 @@ int option_parse(const struct option_row *o, const char *text, void *values,
 	}
 	if (o->type == OPTION_CHOICE)
 		return parse_choice(o, text, values, remark);
+	if (o->type == OPTION_AUTO && bool_parse(text, &on) < 0 && strcasecmp(text, "auto") != 0)
+		return OPTION_REMARK(-ERR_INVALID, "expected auto, on or off");
+	if (o->type == OPTION_AUTO) {
+		option_set(o->field, values,
+			   strcasecmp(text, "auto") == 0 ? EXCLUSIVE_AUTO
+			   : on				 ? EXCLUSIVE_ON
+							 : EXCLUSIVE_OFF);
+		return 0;
+	}
 	if (strstr(o->syntax, "|default") != NULL && strcmp(text, "default") == 0)
 		return 0;
 	if (o->type == OPTION_BOOL && bool_parse(text, &on) < 0)
@@ -276,6 +285,11 @@ void option_format(const struct option_row *o, const void *values, char ret[OPTI
 
 	if (option_is_text(o)) {
 		snprintf(ret, OPTION_TEXT_BYTES, "%s", (const char *)values + o->field->offset);
+	} else if (o->type == OPTION_AUTO) {
+		snprintf(ret, OPTION_TEXT_BYTES, "%s",
+			 n == EXCLUSIVE_ON    ? "on"
+			 : n == EXCLUSIVE_OFF ? "off"
+					      : "auto");
 	} else if (o->type == OPTION_CHOICE) {
 		for (; n > ((o->flags & OPTION_COUNTS_FROM_ONE) != 0) && strchr(word, '|') != NULL;
 		     n--)

@@ -29,6 +29,7 @@ enum option_type {
 	OPTION_IOPS,
 	OPTION_BOOL, /* the types before it are numbers */
 	OPTION_CHOICE,
+	OPTION_AUTO, /* a BOOL that can also be "auto", stored as enum volume_exclusive */
 	OPTION_NAME,
 	OPTION_CLIENTS,
 };

@@ -236,13 +236,15 @@ struct group_fence_history {
 	bool due;	 /* the label of a volume is outdated */
 };
 
-/* The writers of exclusive volumes (volume/writer.c). */
+/* The writers of volumes (volume/writer.c). */
 struct group_writers {
 	bool clients_wait;	     /* for their admission */
 	bool due;		     /* a label may be outdated */
-	struct lsn checked_catalog;  /* catalog.volumes_last when the labels were last checked */
+	bool has_rule;		     /* LABEL_ONE_WRITER has been seen in this epoch */
+	bool was_empty;		     /* no volume of the group has been served without that rule */
 	uint64_t previous_epoch;     /* in the group's history; 0: none */
-	struct mono_ns suspended_at; /* when the group was last seen suspended */
+	struct list changes;	     /* that wait for a claim, struct volume_io.link */
+	uint64_t passes;	     /* over that list */
 };
 
 /* Client operations and the records that carry them (engine/shard/volume). */

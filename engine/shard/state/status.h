@@ -312,6 +312,8 @@ struct volume_status {
 	uint32_t clients;
 	struct volume_options options;
 	char waiting[WAITING_TEXT_BYTES]; /* why its writes wait for space, or "" */
+	char writer[144],
+		displaced[256]; /* the client that has the claim; plain ones that have lost it */
 };
 enum io_op {
 	IO_OP_READ,

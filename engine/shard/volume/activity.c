@@ -50,20 +50,6 @@ static bool has_lost_helper(const struct volume_client *c)
 	return true;
 }
 
-/* Of the writers that were connected when a volume became exclusive, only one could return. */
-static bool has_rival(const struct volume_client *c)
-{
-	if (!c->volume->options.exclusive || c->read_only)
-		return false;
-	LIST_FOR_EACH(n, &c->volume->clients) {
-		const struct volume_client *other = container_of(n, struct volume_client, link);
-
-		if (!other->read_only && !uuid_equal(&other->session.uuid, &c->session.uuid))
-			return true;
-	}
-	return false;
-}
-
 static void visit_volume(struct volume *v, activity_visitor *visit, void *arg)
 {
 	const struct hist *reads = &v->hist[IO_OP_READ][IO_STAGE_TOTAL],
@@ -96,7 +82,7 @@ static void visit_volume(struct volume *v, activity_visitor *visit, void *arg)
 		      &(struct client_activity){c->id, c->peer, c->certificate, c->since,
 						c->read_only, c->follows, c->fixed_sites, excluded,
 						totals, c->path, c->host, c->session.resumes,
-						excluded || has_lost_helper(c) || has_rival(c)});
+						excluded || has_lost_helper(c)});
 	}
 }
 

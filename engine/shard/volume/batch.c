@@ -165,6 +165,11 @@ void batch_gather(struct group *g, const struct write_turn *turn, struct flight 
 		if ((turn->sparse_only && !io_state(io)->sparse) ||
 		    (split && g->io.split != NULL && io != g->io.split))
 			continue;
+		if (io->client->claim == VOLUME_CLAIM_LOST && io != g->io.split) { /* R26 */
+			batch_unqueue(g, io);
+			volume_io_ended(io, -ERR_PERMISSION);
+			continue;
+		}
 		if (!has_room(ret, turn, io))
 			return;
 		if (io != g->io.split && fence_history_delays_write(io->client))

@@ -23,7 +23,8 @@ static void redirected(void *context, const char *name, uint32_t name_bytes)
 		g->io.redirected_at = clock_now(g->c->env->clock);
 }
 
-static void heartbeat(void *context, const char *name, uint32_t name_bytes)
+static void heartbeat(void *context, const char *name, uint32_t name_bytes,
+		      const struct uuid *session)
 {
 	struct volume_info info = {0};
 	struct volume *v;
@@ -31,6 +32,7 @@ static void heartbeat(void *context, const char *name, uint32_t name_bytes)
 
 	if (volume_find(context, name, name_bytes, &v, message, sizeof(message)) < 0)
 		return;
+	writer_heard(v, session);
 	volume_client_info(v, name, name_bytes, &info);
 	if (info.token[0] != '\0')
 		silence_granted(v, info.token);

@@ -148,11 +148,21 @@ static void revoke_clients(struct volume *v, bool fenced)
 	throttle_wake(&v->throttle);
 }
 
+void fence_client(struct volume_client *client)
+{
+	struct volume *v = client->volume;
+
+	completion_fire(&client->revoked, -ERR_PERMISSION);
+	drop_revoked(v->g);
+	space_wait_drop(v);
+	throttle_wake(&v->throttle);
+}
+
 void fence_volume(struct volume *v)
 {
 	v->fencing = true;
 	v->fenced_token[0] = '\0';
-	v->writer.reserved = false;
+	v->writer.is_fenced = true;
 	revoke_clients(v, true);
 }
 
@@ -160,7 +170,7 @@ void fence_holder(struct volume *v, const char *token)
 {
 	v->fencing = true;
 	snprintf(v->fenced_token, sizeof(v->fenced_token), "%s", token);
-	v->writer.reserved = false;
+	v->writer.is_fenced = true;
 	if (!SEEDED_BUG(v->g->c->o.mutant, RULES_MUTANT_KEEP_REVOKED))
 		revoke_clients(v, true);
 }

@@ -215,11 +215,10 @@ static int refuse(const struct volume *v, const char *event, char *message, uint
 			 v->name);
 		return -ERR_SUSPENDED;
 	}
-	snprintf(
-		message, message_bytes,
-		BDEV_FENCED
-		"another client has %s %s/%s since this one was fenced; detach it and attach it again",
-		event, v->g->name, v->name);
+	snprintf(message, message_bytes,
+		 BDEV_FENCED
+		 "another client has %s %s/%s since this one was fenced; " BDEV_REATTACH,
+		 event, v->g->name, v->name);
 	return -ERR_PERMISSION;
 }
 

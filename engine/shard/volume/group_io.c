@@ -535,6 +535,8 @@ static void group_io_end_waiting(struct group *g)
 	write_turn_leave(g);
 	while ((n = list_pop_front(&g->io.parked)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
+	while ((n = list_pop_front(&g->io.writers.changes)) != NULL)
+		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
 	while ((n = list_pop_front(&g->io.unstable)) != NULL)
 		volume_io_ended(container_of(n, struct volume_io, link), -ERR_CLOSED);
 }
@@ -623,6 +625,7 @@ void group_refresh_volumes(struct group *g)
 				break;
 			v->g = g;
 			v->slot = list[i].slot;
+			v->writer.is_new = true;
 			list_init(&v->clients);
 			list_init(&v->waiters.ios);
 			gate_init(&v->gate);
@@ -638,6 +641,7 @@ void group_refresh_volumes(struct group *g)
 		v->options = list[i].options;
 		if (!SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_UNLIMITED))
 			throttle_limit(&v->throttle, &v->options);
+		writer_refresh(v);
 	}
 	free(list);
 	group_reap_volumes(g);

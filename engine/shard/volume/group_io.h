@@ -31,8 +31,13 @@ struct volume_demand {
 
 /* writer.c; all of it applies to the current epoch */
 struct volume_writer {
-	bool reserved; /* for the recorded writer, which has no connection */
-	struct mono_ns reserved_at;
+	uint64_t heard_ns; /* as in silence.c, apart from its connections */
+	uint32_t holders;
+	bool is_leaving; /* the claim ends with its last connection */
+	bool has_left;	 /* it has ended, which may not be recorded yet */
+	bool is_fenced;	 /* a rival need not wait for it */
+	bool is_passing; /* the record in flight names another writer */
+	bool is_new;	 /* the volume was created after the rule had started */
 };
 
 /* fence_history.c.  The serials are those of this epoch, and 0 before its first write. */
@@ -180,5 +185,14 @@ void volume_revoke_all(struct group *g);
 
 /* writer.c */
 void writer_progress(struct group *g); /* update the labels, and wake clients that wait for them */
+void writer_refresh(struct volume *v); /* its options or labels may have changed */
+/* Whether several writers are connected.  Unless `counts_all`, holders and idle plain clients are none. */
+bool writer_has_rivals(const struct volume *v, bool counts_all);
+void writer_heard(struct volume *v, const struct uuid *session);
+
+/* writer_record.c */
+void writer_describe(const struct volume *v, struct volume_status *ret);
+/* A site of the group that may not know `--exclusive auto`, or 0. */
+uint32_t writer_older_site(const struct group *g);
 
 #endif

@@ -17,6 +17,7 @@ void group_io_open(struct group *g)
 	list_init(&g->io.flights);
 	list_init(&g->io.flights_free);
 	list_init(&g->io.parked);
+	list_init(&g->io.writers.changes);
 	list_init(&g->io.unstable);
 	list_init(&g->catalog.volumes);
 	list_init(&g->catalog.exports);

@@ -8,6 +8,7 @@
 #include "proto/label_terms.h"
 
 enum io_phase {
+	IO_CLAIM,    /* wait: its client is the writer (writer.c) */
 	IO_GATE,     /* wait: earlier overlapping operations, and a turn */
 	IO_EDGE,     /* a partial first or last block: needs a buf */
 	IO_MERGE,    /* wait: old content of that block */
@@ -121,6 +122,8 @@ void slow_peer_note(struct group *g, const struct sync_peer *p, enum io_stage st
 /* May a client open the volume?  `suffix` is "" or "+TOKEN".  0, or an error with a message. */
 MUST_CHECK int fence_admit(const struct volume *v, const char *suffix, uint32_t suffix_bytes,
 			   char *message, uint32_t message_bytes);
+/* Close its connection at once, and drop its writes that have no LSN. */
+void fence_client(struct volume_client *client);
 /* Fill in who may open an export of the group. */
 void currency_access(const struct group *g, struct volume_info *ret);
 
@@ -132,6 +135,12 @@ bool group_flush_waits(struct group *g, struct volume_io *io);
 void peer_space_report(struct conductor *c);
 /* How much the site can take beyond what is on its way there. */
 uint64_t peer_space_credit(const struct peer_space *p);
+
+/* position.c */
+void position_describe(const struct volume *v, struct volume_info *ret);
+/* Whether this is the volume that the client knows.  -ERR_AGAIN: this site cannot tell yet. */
+MUST_CHECK int position_check(struct volume *v, struct volume_client *client, char *message,
+			      uint32_t message_bytes);
 
 /* room.c */
 /* Can the operation go into the next record?  `behind`: an earlier one is waiting for space. */

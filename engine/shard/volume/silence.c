@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The silence of holders.
+ * The silence of holders, and likewise of writers (writer.c).
  *
  * The primary remembers, in memory, when it last heard a client with each token.  A caller that finds a
  * holder silent may revoke it and start its work elsewhere.  No data depends on that, because the token
@@ -107,11 +107,10 @@ void silence_granted(struct volume *v, const char *token)
 
 void silence_heard(struct volume_client *client)
 {
-	if (client->token[0] != '\0')
-		client->heard_ns = silence_clock_ns(client->volume->g->c);
+	client->heard_ns = silence_clock_ns(client->volume->g->c);
 }
 
-static uint64_t heard_ns(const struct volume_client *client)
+uint64_t silence_heard_ns(const struct volume_client *client)
 {
 	uint32_t pending = client->in_flight - (client->heartbeats ? client->waiting_count : 0);
 
@@ -123,7 +122,7 @@ static uint64_t heard_ns(const struct volume_client *client)
 void silence_detach(struct volume_client *client)
 {
 	if (client->token[0] != '\0' && client->volume->export == NULL)
-		remember(client->volume, client->token, heard_ns(client));
+		remember(client->volume, client->token, silence_heard_ns(client));
 }
 
 void silence_free(struct volume *v)
@@ -132,13 +131,17 @@ void silence_free(struct volume *v)
 	v->silence = NULL;
 }
 
-uint64_t silence_ns(const struct volume *v, const char *token)
+uint64_t silence_since_ns(const struct group *g, uint64_t heard_ns)
 {
-	const struct group *g = v->g;
-	uint64_t last_ns = g->io.silence.since_ns;
-
 	if (!silence_is_known(g) || g->io.silence.epoch != g->open_epoch)
 		return 0;
+	return sub_or_zero(silence_clock_ns(g->c), max_u64(heard_ns, g->io.silence.since_ns));
+}
+
+uint64_t silence_ns(const struct volume *v, const char *token)
+{
+	uint64_t last_ns = 0;
+
 	for (uint32_t i = 0; v->silence != NULL && i < HOLDERS_MAX; i++)
 		if (strcmp(v->silence->tokens[i].token, token) == 0)
 			last_ns = max_u64(last_ns, v->silence->tokens[i].heard_ns);
@@ -146,7 +149,7 @@ uint64_t silence_ns(const struct volume *v, const char *token)
 		const struct volume_client *client = container_of(link, struct volume_client, link);
 
 		if (strcmp(client->token, token) == 0)
-			last_ns = max_u64(last_ns, heard_ns(client));
+			last_ns = max_u64(last_ns, silence_heard_ns(client));
 	}
-	return sub_or_zero(silence_clock_ns(g->c), last_ns);
+	return silence_since_ns(v->g, last_ns);
 }

@@ -9,7 +9,8 @@
  *              V4 An operation given up with an LSN may still happen: nobody is let in before it is
  *                 decided, so it is never merged with, nor read around, by a later one.
  *              V5 It begins when all earlier ones that overlap have ended and its turn has come (throttle.h).
- * States.      IO_GATE -> IO_EDGE -> IO_MERGE -> IO_EDGE -> IO_QUEUED -> IO_END   (writes)
+ * States.      IO_CLAIM -> IO_GATE, IO_END                                   (writer.c)
+ *              IO_GATE -> IO_EDGE -> IO_MERGE -> IO_EDGE -> IO_QUEUED -> IO_END   (writes)
  *              IO_GATE, IO_QUEUED -> IO_SPACE -> IO_GATE                      (space_wait.c)
  *              IO_GATE -> IO_READING -> IO_LEASE -> IO_END                        (reads)
  *              IO_SNAPSHOT -> IO_READING -> IO_END           (reads of a snapshot: export.c)
@@ -232,7 +233,8 @@ void volume_info(const struct volume *v, struct volume_info *ret)
 	ret->bytes = v->bytes;
 	ret->block_bytes = v->block_bytes;
 	ret->read_only = v->export != NULL;
-	ret->exclusive = v->options.exclusive;
+	ret->exclusive = v->options.exclusive == EXCLUSIVE_ON;
+	position_describe(v, ret);
 	ret->fua_is_free = v->g->view.config.ack == VG_ACK_JOURNALED;
 	currency_access(v->g, ret);
 	space_wait_describe(v, ret->waiting);
@@ -273,7 +275,11 @@ int volume_attach(struct volume *v, struct volume_client *client)
 	client->volume = v;
 	client->epoch = v->g->open_epoch;
 	client->in_flight = client->waiting_count = 0;
-	client->closing = false;
+	client->closing = client->was_cut = client->detaches = client->is_claiming = false;
+	client->claim = VOLUME_CLAIM_FREE; /* until writer_admit */
+	client->claim_waiters = 0;
+	client->ping_mark = v->g->c->pings.ping_mark;
+	client->refusal[0] = '\0';
 	client->forsaken = client->interrupted = client->awaits_admission = false;
 	client->attached_bytes = v->bytes;
 	memset(client->done, 0, sizeof(client->done));
@@ -399,7 +405,12 @@ void volume_submit(struct volume_client *client, struct volume_io *io)
 		if (s->begin >= s->end)
 			s->phase = IO_END;
 	}
-	op_wake(&io->op);
+	if (s->phase == IO_GATE && io->kind != VOLUME_READ &&
+	    (client->claim == VOLUME_CLAIM_NONE || client->claim == VOLUME_CLAIM_LOST ||
+	     client->claim_waiters != 0))
+		writer_await_claim(io);
+	else
+		op_wake(&io->op);
 }
 
 bool volume_io_is_open(const struct volume_io *io)
@@ -473,6 +484,8 @@ static bool io_run(struct volume_io *io)
 		return true;
 	}
 	switch (s->phase) {
+	case IO_CLAIM:
+		return false; /* wait: a verdict */
 	case IO_GATE:
 		return io_gate(io);
 	case IO_EDGE:
@@ -722,11 +735,13 @@ uint64_t ping_confirmed_mark(const struct group *g)
 	return mark;
 }
 
-/* PG2 */
+/* PG2.  A client that alone can have written needs a confirmation only once for its connection. */
 bool ping_confirms(const struct group *g, struct volume_io *io)
 {
-	if (g->view.config.strict_reads == 0 ||
-	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_STRICT_BY_LEASE))
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_STRICT_BY_LEASE) ||
+	    SEEDED_BUG(g->c->o.mutant, WRITER_MUTANT_UNCONFIRMED_READS))
 		return true;
+	if (g->view.config.strict_reads == 0 && writer_reads_alone(io->client))
+		return ping_confirmed_mark(g) > io->client->ping_mark;
 	return ping_confirmed_mark(g) > io_state(io)->ping_mark;
 }

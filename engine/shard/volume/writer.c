@@ -1,99 +1,466 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The writer of an exclusive volume.
+ * The one writer of a volume (rule R26).
  *
- * The NBD server admits one client at a time, but a client that is cut off keeps its unanswered writes
- * and sends them again when it reconnects.  If another client was admitted meanwhile, they would
- * overwrite newer data.  So each change of the writer is recorded in a label of the volume
- * (proto/writer_label.h), and the new writer's handshake is answered only when that record is committed.
- * Every later primary therefore knows it, and refuses the replaced sessions for good.  A client that was
- * admitted before the volume became exclusive is recorded as soon as that happens.
+ * Two machines that write one filesystem destroy it, and a client that was cut off sends its unanswered writes
+ * again when it returns.  So a client changes a volume only while it has the claim.  An attachment claims in its
+ * handshake, and a plain client with its first change.  Either waits until the record is committed, so every
+ * later primary knows the writer.  From then on a request costs one test of `client->claim`.
  *
- * A promotion ends every connection, and a waiting client could then replace a healthy writer merely by
- * reconnecting faster.  The volume is therefore reserved for its writer for BDEV_RESERVATION_NS.  The same
- * applies when the writer loses its connection in a way that suggests that it will return.
+ * A rival is refused as soon as the writer is heard, and displaces it once it has been silent for
+ * BDEV_RESERVATION_NS (silence.c).  A promotion starts that time again, so a rival cannot win by reconnecting
+ * faster.  The writer's connections lose the claim when the rival's record is appended, and batch_gather tests
+ * that, so none of its writes follows the record in the journal.
  *
- * A primary before 0.6.0 admitted clients without recording them.  Each primary therefore stamps the label
- * with its epoch, and a label whose stamp has missed an epoch may not name the latest writer.  It still
- * refuses the sessions that it lists as replaced, but no others.
+ * Volumes that are older than the rule may have several writers on purpose.  Their first claim is "early" if it
+ * can be one of those, and a second such writer turns the rule off for that volume.
  */
 #include "engine/shard/volume/writer.h"
 
-#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "engine/base/calendar.h"
 #include "engine/base/err.h"
+#include "engine/base/log.h"
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/volume/fence_history.h"
 #include "engine/shard/volume/io.h"
-#include "engine/store/labels.h"
+#include "engine/shard/volume/silence.h"
+#include "proto/holders.h"
 #include "proto/nbd.h"
-#include "proto/record_extension.h"
-#include "proto/writer_label.h"
 
-#define STAMP_BYTES 48U
-/* The labels of one volume, at most. */
-#define CHANGE_BYTES \
-	(2 * (LABEL_OVERHEAD_BYTES + sizeof(LABEL_WRITER_EPOCH)) + WRITER_LABEL_BYTES + STAMP_BYTES)
+#define CLOSING_NS (100 * MS_NS) /* the end of the writer's connection may still be on its way */
+#define EARLY_NS (60 * SEC_NS)
 
-_Static_assert(CHANGE_BYTES <= RECORD_LABEL_BYTES_MAX, "a record holds the labels of one volume");
+enum verdict {
+	VERDICT_FREE,	   /* the volume is shared */
+	VERDICT_OWNS,	   /* the committed claim is this client's */
+	VERDICT_CLAIM,	   /* it may claim */
+	VERDICT_SHARE,	   /* it is the second early writer */
+	VERDICT_WAIT,	   /* for a record, or for the writer to be heard or stay silent */
+	VERDICT_IN_USE,	   /* the writer is alive */
+	VERDICT_DISPLACED, /* it never writes again */
+	VERDICT_STALE,	   /* its content is gone, which its helper finds out by itself */
+};
 
-static const char *label_of(const struct volume *v, const char *key)
+static bool is_plain(const struct volume_client *client)
 {
-	const struct replica *r = v->export == NULL ? group_replica(v->g) : NULL;
-
-	return r != NULL ? replica_label(r, &v->uuid, key) : NULL;
+	return uuid_is_nil(&client->session.uuid);
 }
 
-/* Whether every primary since the label was written has maintained it.  Version 0.6.0 writes no stamp. */
-static bool is_maintained(const struct volume *v)
+static bool is_direct(const struct volume_client *client)
 {
-	const char *stamp = label_of(v, LABEL_WRITER_EPOCH);
-	uint64_t epoch;
-
-	if (stamp == NULL)
-		return true;
-	epoch = strtoull(stamp, NULL, 10);
-	return epoch == v->g->open_epoch || epoch == v->g->io.writers.previous_epoch;
+	return client->path != NULL && strcmp(client->path, NBD_PATH_DIRECT) == 0;
 }
 
-/* --- the reservation --- */
-
-static void reserve(struct volume *v)
+static bool is_open(const struct writer_record *record)
 {
-	v->writer.reserved = true;
-	v->writer.reserved_at = clock_now(v->g->c->env->clock);
+	return (record->claim.flags & CLAIM_IS_OPEN) != 0;
 }
 
-/* After a forced failover, the writer's attachment has failed and cannot return. */
-static bool content_is_unchanged(const struct volume *v)
+/* The address without its port, and the certificate; or the user and the site. */
+static void identify(const struct volume *v, struct volume_client *client)
 {
-	const char *stamp = label_of(v, LABEL_WRITER_EPOCH);
-	const char *generation = stamp != NULL ? strchr(stamp, ' ') : NULL;
+	const char *uid = strstr(client->peer, ",uid="), *port = strrchr(client->peer, ':');
+	int bytes = port != NULL ? (int)(port - client->peer) : (int)strlen(client->peer);
+	bool has_name = client->certificate[0] != '\0';
+	struct conductor *c = v->g->c;
 
-	return generation == NULL || strtoull(generation, NULL, 10) ==
-					     group_content_generation(v->g, group_replica(v->g));
+	if (uid != NULL)
+		snprintf(client->who, sizeof(client->who), "uid %s at %s", uid + strlen(",uid="),
+			 conductor_site_name(c, c->o.site));
+	else
+		snprintf(client->who, sizeof(client->who), "%.*s%s%s%s", bytes, client->peer,
+			 has_name ? " (" : "", client->certificate, has_name ? ")" : "");
 }
 
-void writer_start(struct group *g)
+static bool is_recorded(const struct volume_client *client, const struct writer_record *record)
 {
-	struct epoch_entry epochs[2];
-	uint32_t count = replica_epochs(group_replica(g), epochs, ARRAY_COUNT(epochs));
+	return writer_label_names(record->label, &client->session.uuid) &&
+	       (!is_plain(client) || strcmp(client->who, record->claim.who) == 0);
+}
 
-	g->io.writers = (struct group_writers){
-		.due = true, .previous_epoch = count == 2 ? epochs[0].epoch.number : 0};
-	LIST_FOR_EACH(n, &g->catalog.volumes) {
-		struct volume *v = container_of(n, struct volume, link);
+static bool is_same_writer(const struct volume_client *a, const struct volume_client *b)
+{
+	return uuid_equal(&a->session.uuid, &b->session.uuid) &&
+	       (!is_plain(a) || strcmp(a->who, b->who) == 0);
+}
 
-		v->writer = (struct volume_writer){0};
-		if (count == 2 && writer_label_is_known(label_of(v, LABEL_WRITER)) &&
-		    content_is_unchanged(v))
-			reserve(v);
+static bool may_write(const struct volume_client *client)
+{
+	return !client->read_only && client->claim != VOLUME_CLAIM_LOST;
+}
+
+static bool has_changed(const struct volume_client *client)
+{
+	return client->done[VOLUME_WRITE].count + client->done[VOLUME_TRIM].count +
+		       client->done[VOLUME_ZERO].count !=
+	       0;
+}
+
+bool writer_has_rivals(const struct volume *v, bool counts_all)
+{
+	const struct volume_client *first = NULL;
+
+	LIST_FOR_EACH(n, &v->clients) {
+		const struct volume_client *c = container_of(n, struct volume_client, link);
+
+		if (!may_write(c) || c->closing || c->forsaken ||
+		    (!counts_all && (c->token[0] != '\0' || (is_plain(c) && !has_changed(c)))))
+			continue;
+		if (first != NULL && !is_same_writer(first, c))
+			return true;
+		first = c;
+	}
+	return false;
+}
+
+/* --- decisions --- */
+
+/* A direct device that has outlived its helper sends nothing when it is idle, like a plain client. */
+static uint64_t last_heard_ns(const struct volume *v, const struct writer_record *record,
+			      bool *ret_is_connected)
+{
+	uint64_t heard_ns = v->writer.heard_ns;
+	bool has_helper = false, has_device = false;
+
+	*ret_is_connected = false;
+	LIST_FOR_EACH(n, &v->clients) {
+		const struct volume_client *c = container_of(n, struct volume_client, link);
+
+		if (!may_write(c) || !is_recorded(c, record))
+			continue;
+		heard_ns = max_u64(heard_ns, silence_heard_ns(c));
+		if (c->closing || c->forsaken || !completion_armed(&c->revoked))
+			continue;
+		*ret_is_connected = true;
+		*(is_direct(c) ? &has_device : &has_helper) = true;
+	}
+	return has_device && !has_helper ? silence_clock_ns(v->g->c) : heard_ns;
+}
+
+static enum verdict contest(const struct volume *v, struct volume_client *rival,
+			    const struct writer_record *record)
+{
+	const struct group *g = v->g;
+	bool is_connected;
+	uint64_t now_ns = silence_clock_ns(g->c),
+		 heard_ns = last_heard_ns(v, record, &is_connected);
+
+	if (rival->rival_since_ns == 0)
+		rival->rival_since_ns = now_ns;
+	if (SEEDED_BUG(g->c->o.mutant, WRITER_MUTANT_TWO_WRITERS) ||
+	    (!is_connected && SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_NO_RESERVATION)))
+		return VERDICT_CLAIM;
+	if (is_connected && heard_ns >= rival->rival_since_ns + CLOSING_NS)
+		return VERDICT_IN_USE;
+	return silence_since_ns(g, heard_ns) >= BDEV_RESERVATION_NS ? VERDICT_CLAIM : VERDICT_WAIT;
+}
+
+/* Whether the client may have been one of several writers before the rule started. */
+static bool is_early(const struct volume *v, const struct volume_client *client)
+{
+	uint64_t start_ns;
+
+	if (v->options.exclusive != EXCLUSIVE_UNSET || v->writer.is_new ||
+	    !writer_rule_start(v->g, &start_ns) || start_ns == 0)
+		return false;
+	return is_plain(client) ? clock_wall(v->g->c->env->clock).v < start_ns + EARLY_NS
+				: client->session.resumes || client->was_unclaimed;
+}
+
+static bool is_displaced(const struct volume *v, const struct volume_client *client,
+			 const struct writer_record *record)
+{
+	if (is_plain(client))
+		return client->claim == VOLUME_CLAIM_LOST ||
+		       (client->token[0] == '\0' && writer_is_displaced(v, client->who)) ||
+		       (is_recorded(client, record) && writer_was_rewound(v, record));
+	return writer_label_refuses(record->label, &client->session.uuid, false) &&
+	       !SEEDED_BUG(v->g->c->o.mutant, RULES_MUTANT_KEEP_REPLACED);
+}
+
+/* Holders are fenced by their tokens, so only `on` counts them. */
+static bool needs_claim(const struct volume *v, const struct volume_client *client)
+{
+	return writer_is_single(v) &&
+	       (client->token[0] == '\0' || v->options.exclusive == EXCLUSIVE_ON);
+}
+
+static enum verdict judge(const struct volume *v, struct volume_client *client,
+			  const struct writer_record *record)
+{
+	const struct volume_session *s = &client->session;
+	const uint64_t generation = group_content_generation(v->g, group_replica(v->g));
+	const bool is_stale = record->claim.generation != generation;
+	const uint32_t kind = CLAIM_IS_EARLY | (is_plain(client) ? CLAIM_IS_PLAIN : 0);
+
+	if (s->known.content != 0 && s->known.content != generation)
+		return VERDICT_STALE;
+	if (v->writer_changing)
+		return VERDICT_WAIT;
+	if (is_displaced(v, client, record))
+		return VERDICT_DISPLACED;
+	if (!needs_claim(v, client))
+		return client->token[0] == '\0' && writer_rule_is_due(v->g) ? VERDICT_WAIT
+									    : VERDICT_FREE;
+	if (!record->is_known)
+		return VERDICT_CLAIM;
+	if (is_recorded(client, record) && is_stale)
+		return s->resumes && !is_plain(client) ? VERDICT_STALE : VERDICT_CLAIM;
+	if (is_recorded(client, record))
+		return is_open(record) && writer_is_maintained(v) ? VERDICT_OWNS : VERDICT_CLAIM;
+	if (is_early(v, client) && !is_stale &&
+	    (record->claim.flags & (CLAIM_IS_EARLY | CLAIM_IS_PLAIN)) == kind)
+		return VERDICT_SHARE;
+	if (!is_plain(client) && (s->resumes || client->was_unclaimed) && !writer_is_maintained(v))
+		return VERDICT_CLAIM; /* it may be the writer */
+	if (!is_plain(client) && (s->resumes || client->was_unclaimed) &&
+	    !SEEDED_BUG(v->g->c->o.mutant, RULES_MUTANT_KEEP_REPLACED))
+		return VERDICT_DISPLACED;
+	if (!is_open(record) || is_stale || v->writer.has_left || v->writer.is_fenced ||
+	    (s->forces && client->token[0] == '\0'))
+		return VERDICT_CLAIM;
+	return contest(v, client, record);
+}
+
+/* --- refusals --- */
+
+static void describe_displaced(const struct volume *v, const struct volume_client *client,
+			       char *message, uint32_t bytes)
+{
+	if (is_plain(client))
+		snprintf(message, bytes,
+			 "this client was displaced as the writer; restart it without its cached "
+			 "data, after 'twinshore volume readmit %s/%s'",
+			 v->g->name, v->name);
+	else
+		snprintf(message, bytes,
+			 BDEV_FENCED "another client has opened %s/%s for writing; " BDEV_REATTACH,
+			 v->g->name, v->name);
+}
+
+static int refuse(const struct volume *v, struct volume_client *client, enum verdict verdict,
+		  char *message, uint32_t bytes)
+{
+	struct writer_record record;
+	char since[WALL_TEXT_BYTES];
+
+	client->rival_since_ns = 0;
+	if (!group_is_current(v->g)) { /* a newer primary may have admitted this client */
+		snprintf(message, bytes, "cannot check the writer of %s/%s at this site: try again",
+			 v->g->name, v->name);
+		return -ERR_SUSPENDED;
+	}
+	if (verdict != VERDICT_IN_USE) {
+		describe_displaced(v, client, message, bytes);
+		return -ERR_PERMISSION;
+	}
+	writer_record_get(v, &record);
+	wall_format_up(record.claim.since, since);
+	memcpy(since + strlen("YYYY-MM-DDThh:mm:ss"), "Z", 2);
+	snprintf(message, bytes,
+		 BDEV_IN_USE "%s has been its writer since %s; stop or detach that client, or take "
+			     "over with 'twinshore attach --force'. A cluster filesystem needs "
+			     "'volume set --exclusive off'",
+		 record.claim.who, record.claim.since.v != 0 ? since : "before the upgrade");
+	return -ERR_IN_USE;
+}
+
+/* --- changes of the writer --- */
+
+/* Clients such as QEMU show only the error number, so the site's log has the reason too. */
+static void log_refusal(const struct volume *v, const struct volume_client *client)
+{
+	log_warn(v->g->c->env->log, "volume", "refusing the writes of %s to %s/%s: %s", client->who,
+		 v->g->name, v->name, client->refusal);
+}
+
+static void lose(const struct volume *v, struct volume_client *client)
+{
+	client->claim = VOLUME_CLAIM_LOST;
+	describe_displaced(v, client, client->refusal, sizeof(client->refusal));
+	if (is_plain(client))
+		log_refusal(v, client);
+}
+
+/* A plain client may go on reading, unless the volume has one client at a time. */
+static void displace(struct volume *v, struct volume_client *client)
+{
+	lose(v, client);
+	if (completion_armed(&client->revoked) &&
+	    (!is_plain(client) || v->options.exclusive == EXCLUSIVE_ON))
+		fence_client(client);
+}
+
+static void claim(struct volume *v, struct volume_client *client, const struct writer_record *old)
+{
+	struct group *g = v->g;
+	struct writer_claim next = {.flags = CLAIM_IS_OPEN |
+					     (is_plain(client) ? CLAIM_IS_PLAIN : 0) |
+					     (client->token[0] != '\0' ? CLAIM_HAS_TOKEN : 0),
+				    .generation = group_content_generation(g, group_replica(g)),
+				    .since = clock_wall(g->c->env->clock)};
+	bool is_same = is_recorded(client, old);
+	bool displaces = is_open(old) && !v->writer.has_left && !is_same;
+
+	if (is_early(v, client) &&
+	    (!old->is_known || (is_same && (old->claim.flags & CLAIM_IS_EARLY) != 0)))
+		next.flags |= CLAIM_IS_EARLY;
+	snprintf(next.who, sizeof(next.who), "%s", client->who);
+	if (writer_record_claim(v, &client->session.uuid, &next,
+				displaces &&
+					(old->claim.flags & (CLAIM_IS_PLAIN | CLAIM_HAS_TOKEN)) ==
+						CLAIM_IS_PLAIN) < 0)
+		return;
+	v->writer.has_left = v->writer.is_leaving = v->writer.is_fenced = false;
+	v->writer.heard_ns = silence_clock_ns(g->c);
+	v->writer.is_passing = !is_same;
+	client->is_claiming = true;
+	if (!displaces)
+		return;
+	conductor_event(g->c, EVENT_POLICY, g, "writer", "displaced", 0, 0,
+			"%s has displaced %s as the writer of %s/%s", client->who, old->claim.who,
+			g->name, v->name);
+	LIST_FOR_EACH(n, &v->clients) {
+		struct volume_client *other = container_of(n, struct volume_client, link);
+
+		if (!other->read_only && is_recorded(other, old) &&
+		    !SEEDED_BUG(g->c->o.mutant, WRITER_MUTANT_KEEP_CONNECTED))
+			displace(v, other);
 	}
 }
+
+static void share(struct volume *v, const struct volume_client *client,
+		  const struct writer_record *record)
+{
+	if (writer_record_shared(v) == 0)
+		conductor_event(v->g->c, EVENT_POLICY, v->g, "exclusive", "off", 0, 0,
+				"set --exclusive off for %s/%s, because %s and %s both write to it "
+				"after the upgrade",
+				v->g->name, v->name, record->claim.who, client->who);
+}
+
+static void grant(struct volume *v, struct volume_client *client, enum verdict verdict)
+{
+	client->claim = verdict == VERDICT_OWNS ? VOLUME_CLAIM_HELD : VOLUME_CLAIM_FREE;
+	client->was_unclaimed = verdict == VERDICT_FREE;
+	client->rival_since_ns = 0;
+	if (verdict == VERDICT_OWNS)
+		v->writer.has_left = v->writer.is_fenced = false;
+}
+
+/* Takes the next step towards a claim for an attached client.  Never returns CLAIM or SHARE. */
+static enum verdict pursue(struct volume_client *client)
+{
+	struct volume *v = client->volume;
+	struct writer_record record;
+	enum verdict verdict;
+
+	writer_record_get(v, &record);
+	verdict = judge(v, client, &record);
+	if (verdict == VERDICT_FREE || verdict == VERDICT_OWNS)
+		grant(v, client, verdict);
+	if (verdict != VERDICT_CLAIM && verdict != VERDICT_SHARE)
+		return verdict;
+	if (client->closing && is_open(&record) && !v->writer.has_left &&
+	    !is_recorded(client, &record))
+		return VERDICT_IN_USE; /* a client that has given up must not displace the writer */
+	if (!group_is_rolling_back(v->g) && verdict == VERDICT_CLAIM)
+		claim(v, client, &record);
+	else if (!group_is_rolling_back(v->g))
+		share(v, client, &record);
+	return VERDICT_WAIT;
+}
+
+/* A plain client that has not asked for the claim has it if another of its connections has. */
+static void observe(struct volume_client *client)
+{
+	struct volume *v = client->volume;
+	struct writer_record record;
+	enum verdict verdict;
+
+	writer_record_get(v, &record);
+	client->claim = VOLUME_CLAIM_NONE;
+	if (!is_recorded(client, &record) && needs_claim(v, client) &&
+	    !is_displaced(v, client, &record))
+		return;
+	verdict = judge(v, client, &record);
+	if (verdict == VERDICT_DISPLACED && is_plain(client))
+		lose(v, client);
+	else if (verdict == VERDICT_OWNS || verdict == VERDICT_FREE)
+		grant(v, client, verdict);
+}
+
+/* --- handshakes --- */
+
+static bool claims_at_open(const struct volume *v, const struct volume_client *client)
+{
+	return !is_plain(client) || v->options.exclusive == EXCLUSIVE_ON;
+}
+
+int writer_check(struct volume *v, struct volume_client *client, char *message,
+		 uint32_t message_bytes)
+{
+	struct writer_record record;
+	enum verdict verdict;
+	int rc;
+
+	if (v->export != NULL)
+		return 0;
+	identify(v, client);
+	rc = position_check(v, client, message, message_bytes);
+	if (rc < 0 || client->read_only || !claims_at_open(v, client))
+		return rc;
+	writer_record_get(v, &record);
+	verdict = judge(v, client, &record);
+	if (verdict == VERDICT_WAIT && client->rival_since_ns != 0)
+		return -ERR_AGAIN; /* unattached, because with `on` it would keep the writer out */
+	return verdict == VERDICT_IN_USE || (verdict == VERDICT_DISPLACED && !is_plain(client))
+		       ? refuse(v, client, verdict, message, message_bytes)
+		       : 0;
+}
+
+static int admit(struct volume_client *client, char *message, uint32_t message_bytes)
+{
+	struct volume *v = client->volume;
+	enum verdict verdict;
+
+	if (!claims_at_open(v, client)) {
+		observe(client);
+		return 0;
+	}
+	verdict = pursue(client);
+	if (verdict == VERDICT_OWNS)
+		v->writer.is_leaving = false;
+	if (verdict == VERDICT_STALE || verdict == VERDICT_DISPLACED)
+		lose(v, client);
+	if (verdict == VERDICT_IN_USE || (verdict == VERDICT_DISPLACED && !is_plain(client)))
+		return refuse(v, client, verdict, message, message_bytes);
+	return verdict == VERDICT_WAIT ? -ERR_AGAIN : 0;
+}
+
+int writer_admit(struct volume_client *client, char *message, uint32_t message_bytes)
+{
+	struct volume *v = client->volume;
+	int rc;
+
+	client->claim = VOLUME_CLAIM_NONE;
+	if (v->export != NULL || client->read_only)
+		return 0;
+	rc = fence_history_admit(client, message, message_bytes);
+	if (rc == 0)
+		rc = admit(client, message, message_bytes);
+	if (rc == 0)
+		fence_history_admitted(client);
+	client->awaits_admission = rc == -ERR_AGAIN;
+	v->g->io.writers.clients_wait |= client->awaits_admission;
+	return rc;
+}
+
+/* --- the end of a claim --- */
 
 static bool has_done_io(const struct volume_client *client)
 {
@@ -103,231 +470,183 @@ static bool has_done_io(const struct volume_client *client)
 	return false;
 }
 
-static bool has_writer(const struct volume *v)
+/*
+ * A helper of 0.8.0 does not announce its detach.  It also closes a connection to learn a new size, or unused
+ * while it looks for the primary.  Only the helper knows, so the end of a direct connection says nothing.
+ */
+static bool has_ended_claim(const struct volume_client *client)
 {
-	LIST_FOR_EACH(n, &v->clients)
-		if (!container_of(n, struct volume_client, link)->read_only)
-			return true;
-	return false;
+	if (client->detaches)
+		return true;
+	if (!completion_armed(&client->revoked) || client->was_cut)
+		return false;
+	return is_plain(client) ||
+	       (!client->session.announces_detach && !client->interrupted && !is_direct(client) &&
+		client->attached_bytes == client->volume->bytes && has_done_io(client));
 }
 
-/* Only the helper knows whether the attachment has ended, and a direct client may leave after it. */
-static bool has_outlived_helper(const struct volume_client *client)
-{
-	return client->path != NULL && strcmp(client->path, NBD_PATH_DIRECT) == 0 &&
-	       !has_writer(client->volume);
-}
-
-/* While it looks for the primary, `attach` may open a connection and close it unused.  That is no detach. */
 void writer_detach(const struct volume_client *client)
 {
 	struct volume *v = client->volume;
-	bool revoked = !completion_armed(&client->revoked);
+	struct writer_record record;
 
-	if (!v->options.exclusive || v->export != NULL || client->read_only)
+	if (v->export != NULL || !may_write(client) || client->who[0] == '\0' || v->gone ||
+	    client->epoch != v->g->open_epoch)
 		return;
-	v->g->io.writers.due |= !list_empty(&v->clients); /* one of several may be left */
-	if (uuid_is_nil(&client->session.uuid) || client->epoch != v->g->open_epoch ||
-	    !writer_label_names(label_of(v, LABEL_WRITER), &client->session.uuid))
+	writer_record_get(v, &record);
+	if (!client->is_claiming && !is_recorded(client, &record))
 		return;
-	if (revoked ? client->revoked.rc == -ERR_CLOSED && !group_is_rolling_back(v->g)
-		    : client->interrupted || client->attached_bytes != v->bytes)
-		reserve(v); /* `attach` reconnects to learn a new size */
-	else if (has_done_io(client) && !has_outlived_helper(client))
-		v->writer.reserved = false;
-}
-
-/* The time for which the group is suspended does not count, because the writer may be refused then. */
-static bool must_wait(const struct volume *v, const struct volume_session *session)
-{
-	const struct group *g = v->g;
-	uint64_t since_ns = max_u64(v->writer.reserved_at.v, g->io.writers.suspended_at.v);
-
-	return v->writer.reserved && v->options.exclusive && !has_writer(v) &&
-	       clock_now(g->c->env->clock).v < since_ns + BDEV_RESERVATION_NS &&
-	       !writer_label_names(label_of(v, LABEL_WRITER), &session->uuid) &&
-	       !session->resumes && /* the label has not refused it, so it may be the writer */
-	       !SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_NO_RESERVATION);
-}
-
-/* --- admission --- */
-
-int writer_check(const struct volume *v, const struct volume_session *session, char *message,
-		 uint32_t message_bytes)
-{
-	const char *label = label_of(v, LABEL_WRITER);
-
-	if (label == NULL)
-		return 0;
-	if (!writer_label_refuses(label, &session->uuid,
-				  session->resumes && v->options.exclusive && is_maintained(v)) ||
-	    SEEDED_BUG(v->g->c->o.mutant, RULES_MUTANT_KEEP_REPLACED))
-		return must_wait(v, session) ? -ERR_AGAIN : 0;
-	if (!group_is_current(v->g)) { /* a newer primary may have admitted this session */
-		snprintf(message, message_bytes,
-			 "cannot check the writer of %s/%s at this site: try again", v->g->name,
-			 v->name);
-		return -ERR_SUSPENDED;
-	}
-	snprintf(
-		message, message_bytes,
-		BDEV_FENCED
-		"another client has opened the exclusive volume %s/%s; detach it and attach it again",
-		v->g->name, v->name);
-	return -ERR_PERMISSION;
-}
-
-/* As for any change of labels, we decide only while no other control record is in flight. */
-bool writer_may_record(const struct group *g)
-{
-	return g->catalog.volumes_at.v == UINT64_MAX && g->eff.admit && group_is_current(g);
-}
-
-static void format_stamp(const struct group *g, char ret[STAMP_BYTES])
-{
-	snprintf(ret, STAMP_BYTES, "%" PRIu64 " %" PRIu64, g->open_epoch,
-		 group_content_generation(g, group_replica(g)));
-}
-
-/* Without a value, only the stamp is renewed. */
-static void put_labels(struct cursor *out, const struct volume *v, const char *value)
-{
-	char stamp[STAMP_BYTES];
-
-	format_stamp(v->g, stamp);
-	if (value != NULL)
-		label_put(out, LABEL_SET,
-			  &(struct label){OBJECT_VOLUME, v->uuid, LABEL_WRITER, value});
-	label_put(out, LABEL_SET,
-		  &(struct label){OBJECT_VOLUME, v->uuid, LABEL_WRITER_EPOCH, stamp});
-	assert(cursor_ok(out));
-}
-
-int writer_append_labels(struct group *g, const uint8_t *labels, const struct cursor *out)
-{
-	uint8_t body[RECORD_BODY_BYTES_MAX];
-	struct record_extension extension = {.labels = labels,
-					     .label_bytes = (uint32_t)(out->at - labels)};
-	struct lsn end;
-	int rc = group_append_control(g, RECORD_LABEL, body,
-				      record_extension_append(&extension, body, 0), &end);
-
-	if (rc == 0)
-		op_wake(&g->op);
-	return rc;
-}
-
-static int record_admission(struct volume *v, const struct volume_session *session)
-{
-	char value[LABEL_VALUE_BYTES_MAX + 1];
-	const char *old = label_of(v, LABEL_WRITER);
-	uint8_t labels[RECORD_LABEL_BYTES_MAX];
-	struct cursor out;
-	bool changes;
-	int rc;
-
-	changes = writer_label_next(old, &session->uuid, v->options.exclusive, value);
-	if (!changes && (!writer_label_is_known(old) || is_maintained(v)))
-		return 0;
-	if (!writer_may_record(v->g))
-		return -ERR_AGAIN;
-	cursor_init(&out, labels, sizeof(labels));
-	put_labels(&out, v, changes ? value : NULL);
-	rc = writer_append_labels(v->g, labels, &out);
-	v->writer_changing = rc == 0;
-	return rc < 0 ? rc : -ERR_AGAIN;
-}
-
-static int admit_exclusive(struct volume_client *client, char *message, uint32_t message_bytes)
-{
-	struct volume *v = client->volume;
-	int rc;
-
-	if (uuid_is_nil(&client->session.uuid) ||
-	    !writer_label_names(label_of(v, LABEL_WRITER), &client->session.uuid))
-		v->writer.reserved = false;
-	if (v->writer_changing)
-		return -ERR_AGAIN;
-	rc = writer_check(v, &client->session, message, message_bytes);
-	return rc == 0 ? record_admission(v, &client->session) : rc;
-}
-
-int writer_admit(struct volume_client *client, char *message, uint32_t message_bytes)
-{
-	struct volume *v = client->volume;
-	int rc;
-
-	if (v->export != NULL || client->read_only)
-		return 0;
-	rc = fence_history_admit(client, message, message_bytes);
-	if (rc == 0)
-		rc = admit_exclusive(client, message, message_bytes);
-	if (rc == 0)
-		fence_history_admitted(client);
-	client->awaits_admission = rc == -ERR_AGAIN;
-	v->g->io.writers.clients_wait |= client->awaits_admission;
-	return rc;
-}
-
-/* --- labels that no admission waits for --- */
-
-/* The session of the only admitted writer, or NULL.  A client in its handshake records itself. */
-static const struct uuid *sole_writer(const struct volume *v)
-{
-	const struct uuid *found = NULL;
-
+	if (!client->is_claiming && v->writer_changing && v->writer.is_passing)
+		return; /* the record in flight is a rival's */
+	v->writer.heard_ns = max_u64(v->writer.heard_ns, silence_heard_ns(client));
+	v->writer.is_fenced |=
+		!completion_armed(&client->revoked) && client->revoked.rc == -ERR_PERMISSION;
+	v->writer.is_leaving =
+		has_ended_claim(client) || (v->writer.is_leaving && !is_plain(client));
 	LIST_FOR_EACH(n, &v->clients) {
-		const struct volume_client *client = container_of(n, struct volume_client, link);
+		const struct volume_client *other = container_of(n, struct volume_client, link);
 
-		if (client->read_only || !completion_armed(&client->revoked))
+		if (may_write(other) && is_same_writer(client, other))
+			return;
+	}
+	if (v->writer.is_leaving && !SEEDED_BUG(v->g->c->o.mutant, WRITER_MUTANT_NO_RELEASE))
+		v->writer.has_left = v->g->io.writers.due = true;
+}
+
+void writer_heard(struct volume *v, const struct uuid *session)
+{
+	struct writer_record record;
+
+	writer_record_get(v, &record);
+	if (!uuid_is_nil(session) && writer_label_names(record.label, session))
+		v->writer.heard_ns = silence_clock_ns(v->g->c);
+}
+
+/* --- requests --- */
+
+void writer_await_claim(struct volume_io *io)
+{
+	struct group *g = io->client->volume->g;
+
+	io_state(io)->phase = IO_CLAIM;
+	io->client->claim_waiters++;
+	list_push_back(&g->io.writers.changes, &io->link);
+	op_wake(&g->op);
+}
+
+static void refuse_change(struct volume_io *io, enum verdict verdict)
+{
+	struct volume_client *client = io->client;
+	struct volume *v = client->volume;
+	bool is_first = client->refusal[0] == '\0';
+
+	(void)refuse(v, client, verdict, client->refusal, sizeof(client->refusal));
+	if (is_first)
+		log_refusal(v, client);
+	volume_io_ended(io, -ERR_PERMISSION);
+}
+
+/* In the order of their arrival, and with one verdict for each client, so that no change overtakes another. */
+static void resume_changes(struct group *g)
+{
+	uint64_t pass = ++g->io.writers.passes;
+
+	LIST_FOR_EACH_SAFE(n, &g->io.writers.changes) {
+		struct volume_io *io = container_of(n, struct volume_io, link);
+		struct volume_client *client = io->client;
+		bool is_open_io = volume_io_is_open(io);
+
+		if (is_open_io && client->pass != pass) {
+			client->pass = pass;
+			client->verdict = (uint8_t)pursue(client);
+		}
+		if (is_open_io && client->verdict != VERDICT_FREE &&
+		    client->verdict != VERDICT_OWNS &&
+		    (client->verdict == VERDICT_WAIT || !group_is_current(g)))
 			continue;
-		if (client->awaits_admission ||
-		    (found != NULL && !uuid_equal(found, &client->session.uuid)))
-			return NULL;
-		found = &client->session.uuid;
+		list_remove(n);
+		client->claim_waiters--;
+		if (!is_open_io) {
+			volume_io_ended(io, -ERR_CLOSED);
+		} else if (client->verdict == VERDICT_FREE || client->verdict == VERDICT_OWNS) {
+			io_state(io)->phase = IO_GATE;
+			op_wake(&io->op);
+		} else {
+			refuse_change(io, (enum verdict)client->verdict);
+		}
 	}
-	return found;
 }
 
-/* Adds what the labels of the volume lack.  Returns true if that changes its writer. */
-static bool put_update(struct cursor *out, const struct volume *v, const char *stamp)
+/* Until the rule starts there are no claims, and whoever may be the writer reads as in 0.8.0. */
+bool writer_reads_alone(const struct volume_client *client)
 {
-	const struct uuid *writer = v->options.exclusive ? sole_writer(v) : NULL;
-	const char *label = label_of(v, LABEL_WRITER), *old_stamp = label_of(v, LABEL_WRITER_EPOCH);
-	char value[LABEL_VALUE_BYTES_MAX + 1];
+	const struct volume *v = client->volume;
 
-	if (writer != NULL && writer_label_next(label, writer, true, value)) {
-		put_labels(out, v, value);
-		return true;
-	} else if (writer_label_is_known(label) && is_maintained(v) &&
-		   (old_stamp == NULL || strcmp(old_stamp, stamp) != 0)) {
-		put_labels(out, v, NULL);
-	}
-	return false;
+	if (client->token[0] != '\0')
+		return v->writer.holders <= 1;
+	return client->claim == VOLUME_CLAIM_HELD ||
+	       (client->claim == VOLUME_CLAIM_FREE && v->options.exclusive != EXCLUSIVE_OFF);
 }
 
-/* One record holds as many volumes as fit.  Its commit changes the catalog, which brings us back. */
-static void update_labels(struct group *g)
-{
-	uint8_t labels[RECORD_LABEL_BYTES_MAX];
-	struct volume *changed = NULL;
-	char stamp[STAMP_BYTES];
-	struct cursor out;
+/* --- steps of the group --- */
 
-	format_stamp(g, stamp);
-	cursor_init(&out, labels, sizeof(labels));
+void writer_refresh(struct volume *v)
+{
+	v->writer.holders = holders_count(replica_labels(group_replica(v->g)), &v->uuid);
+	v->writer.is_passing = false;
+	v->g->io.writers.due = true;
+	LIST_FOR_EACH(n, &v->clients) {
+		struct volume_client *client = container_of(n, struct volume_client, link);
+
+		client->is_claiming = false;
+		if (client->claim == VOLUME_CLAIM_HELD &&
+		    SEEDED_BUG(v->g->c->o.mutant, WRITER_MUTANT_KEEP_CONNECTED))
+			continue;
+		if (may_write(client) && client->who[0] != '\0' && !client->awaits_admission &&
+		    completion_armed(&client->revoked))
+			observe(client);
+	}
+}
+
+void writer_start(struct group *g)
+{
+	struct epoch_entry epochs[2];
+	uint32_t count = replica_epochs(group_replica(g), epochs, ARRAY_COUNT(epochs));
+	struct group_writers *w = &g->io.writers;
+
+	w->due = true;
+	w->previous_epoch = count == 2 ? epochs[0].epoch.number : 0;
+	w->has_rule = false;
+	w->was_empty = g->catalog.volume_count == 0;
 	LIST_FOR_EACH(n, &g->catalog.volumes) {
 		struct volume *v = container_of(n, struct volume, link);
 
-		if (changed != NULL || cursor_left(&out) < CHANGE_BYTES)
-			break;
-		if (!v->gone && put_update(&out, v, stamp))
-			changed = v;
+		v->writer = (struct volume_writer){.holders = v->writer.holders};
 	}
-	g->io.writers.checked_catalog = g->catalog.volumes_last;
-	g->io.writers.due = out.at != labels && writer_append_labels(g, labels, &out) < 0;
-	if (changed != NULL && !g->io.writers.due)
-		changed->writer_changing = true;
+}
+
+/* Clients that were admitted while the volume was shared, and that claim when they open it. */
+static bool claim_for_connected(struct group *g)
+{
+	bool is_settled = true;
+
+	LIST_FOR_EACH(n, &g->catalog.volumes) {
+		struct volume *v = container_of(n, struct volume, link);
+
+		LIST_FOR_EACH(m, &v->clients) {
+			struct volume_client *c = container_of(m, struct volume_client, link);
+			enum verdict verdict;
+
+			if (c->claim != VOLUME_CLAIM_NONE || c->read_only || c->awaits_admission ||
+			    !claims_at_open(v, c) || !completion_armed(&c->revoked) || v->gone)
+				continue;
+			verdict = pursue(c);
+			is_settled = is_settled && verdict != VERDICT_WAIT;
+			if (verdict == VERDICT_DISPLACED)
+				displace(v, c);
+		}
+	}
+	return is_settled;
 }
 
 static void wake_clients(struct group *g)
@@ -343,6 +662,18 @@ static void wake_clients(struct group *g)
 	}
 }
 
+/* A site that has not been seen yet has had no clients of this group. */
+static bool has_older_peer(const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		const struct peer_site *s = conductor_peer(g->c, g->view.site[i].id);
+
+		if (s != NULL && s->seen && !level_at_least(s->level, LEVEL_ONE_WRITER))
+			return true;
+	}
+	return false;
+}
+
 void writer_progress(struct group *g)
 {
 	struct group_writers *w = &g->io.writers;
@@ -351,9 +682,15 @@ void writer_progress(struct group *g)
 		wake_clients(g);
 	if (g->open_phase != OPEN_DONE)
 		return;
-	if (g->suspension.suspended_since.v != 0)
-		w->suspended_at = clock_now(g->c->env->clock);
-	if ((w->due || w->checked_catalog.v != g->catalog.volumes_last.v) && writer_may_record(g) &&
-	    !group_is_shut(g))
-		update_labels(g);
+	if (!w->has_rule) {
+		uint64_t start_ns;
+
+		w->has_rule = writer_rule_start(g, &start_ns);
+		w->due |= writer_rule_is_due(g);
+		if (has_older_peer(g))
+			w->was_empty = false;
+	}
+	if (w->due && writer_may_record(g) && !group_is_shut(g))
+		w->due = !writer_record_updates(g) || !claim_for_connected(g);
+	resume_changes(g);
 }

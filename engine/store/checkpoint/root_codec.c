@@ -146,8 +146,7 @@ void root_volume_encode(const struct volume_root *v, uint32_t group, struct disk
 	d->reserved_blocks = v->usage.reserved_blocks;
 	d->owned_blocks = v->usage.owned_blocks;
 	d->iops = v->volume.options.iops;
-	d->options = v->volume.options.exclusive ? VOLUME_OPTIONS_FLAG_EXCLUSIVE : 0;
-	d->options |= v->volume.options.reserve ? VOLUME_OPTIONS_FLAG_RESERVE : 0;
+	d->options = volume_options_flags(&v->volume.options);
 	d->bandwidth = v->volume.options.bandwidth;
 }
 
@@ -175,11 +174,8 @@ int root_volume_decode(const struct disk_volume *d, uint64_t disk_bytes, struct 
 	ret->stamp_floor = d->stamp_floor;
 	ret->usage = (struct map_usage){d->reserved_blocks, d->owned_blocks,
 					(d->flags & DISK_VOLUME_MERGED) != 0};
-	ret->volume.options = (struct volume_options){
-		.iops = d->iops,
-		.reserve = (d->options & VOLUME_OPTIONS_FLAG_RESERVE) != 0,
-		.exclusive = (d->options & VOLUME_OPTIONS_FLAG_EXCLUSIVE) != 0,
-		.bandwidth = d->bandwidth};
+	ret->volume.options = (struct volume_options){.iops = d->iops, .bandwidth = d->bandwidth};
+	volume_options_take_flags(&ret->volume.options, d->options);
 	return 0;
 }
 

@@ -336,7 +336,8 @@ static void volume_show(struct inspecting *i, struct replica *r, const struct re
 	if (volume_options_set(&v->options)) {
 		field_u64(i, "iops", v->options.iops);
 		field_u64(i, "bandwidth", v->options.bandwidth);
-		field_u64(i, "exclusive", v->options.exclusive);
+		field_u64(i, "exclusive", v->options.exclusive == EXCLUSIVE_ON);
+		field_u64(i, "shared", v->options.exclusive == EXCLUSIVE_OFF);
 	}
 	if (map)
 		field_root(i, &root);

@@ -675,6 +675,14 @@ static int apply_restore(struct replica *r, const struct journal_uncommitted *u)
 	return restore_begin(r, u, &b, target);
 }
 
+/* A clone gets no limits or reservation, but a cluster filesystem needs its writers there too. */
+static void volumes_inherit_sharing(struct replica *r, const struct snapshot *base)
+{
+	for (uint32_t i = 0; i < base->volume_count; i++)
+		if (snapshot_member(base, i)->options.exclusive == EXCLUSIVE_OFF)
+			r->volumes[snapshot_member(base, i)->slot].v.options.exclusive = EXCLUSIVE_OFF;
+}
+
 static int apply_clone(struct replica *r, const struct journal_uncommitted *u)
 {
 	struct record_clone b;
@@ -697,8 +705,10 @@ static int apply_clone(struct replica *r, const struct journal_uncommitted *u)
 		free(m);
 		return -ERR_NOMEM;
 	}
-	if (!is_applied(r, u))
+	if (!is_applied(r, u)) {
 		volumes_revert(r, base, u->view.end);
+		volumes_inherit_sharing(r, base);
+	}
 	replica_note_checksum(r, source->checksum);
 	clone_base_set(r, &b);
 	r->snaps.base_entry.changed = true;

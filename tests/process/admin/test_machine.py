@@ -91,6 +91,7 @@ class Bed:
             --store-size 64MiB; sh cluster/install.sh {'admin' if '--cluster ' in options + ' ' else ''} client""")
         self.on(EAST, """twinshore wait --for sites-up --timeout 1m && twinshore group create pg --sync west &&
             twinshore volume create pg/db --size 8MiB && twinshore wait pg --for in-sync --timeout 1m""")
+        self.on(EAST, "twinshore volume set pg/db --exclusive off")  # each new client proves its access by attaching it
         if "--cluster-allow" in options:
             self.run("twinshore allow add client")
         self.run("twinshore attach pg/db --socket /run/db.sock &> attach.log")

@@ -218,7 +218,7 @@ def test_clients_get_a_network_of_their_own():
         shell(f"""
             grep '192.168.0.1.*192.168.0.2.*{SOUTH}' /etc/twinshore/client.yaml
             nbdinfo --size nbds://10.0.0.1/pg/db?tls-certificates=cluster/client && exit 1
-            twinshore attach pg/db --socket /run/db.sock
+            twinshore attach pg/db --socket /run/db.sock --read-only
             ssh {CLIENT} 'ip address delete {CLIENT}/8 dev eth0 && twinshore attach pg/db --socket /run/db.sock'
             twinshore switchover pg --to west
             ssh {CLIENT} "{READ}"

@@ -9,6 +9,7 @@ from pool import AttachedWriter, Pool
 def test_status_and_a_move_warn_about_a_helper_with_fixed_sites():
     with Pool() as c:
         primary, peer = c.add("pg", "--copies", "2")
+        c.ctl(primary, "volume", "set", "pg/db", "--exclusive", "off")
         AttachedWriter(c, "pg")
         assert "attach helper" not in c.group(primary)["reason"]
         helper = subprocess.Popen([c.bin("twinshore"), "attach", "pg/db", "--foreground", "--no-follow",

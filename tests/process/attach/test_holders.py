@@ -202,6 +202,7 @@ def test_two_helpers_share_a_machine():
         expect("the other remains", list(listed("state")) == ["two"] and io("two", "write 0 4k"), answer)
         run("detach", "pg/db")
         c.ctl("east", "holder", "release", "pg/db")
+        c.ctl("east", "volume", "set", "pg/db", "--exclusive", "off")
         for name in exports:
             exports[name] = "pg/db"
             attach(name)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A fenced attachment never resends over another client's writes, and resumes if there were none.
 
+The volumes are shared, because the rule of one writer would refuse these clients by itself.
 Attachments with TLS come from 127.0.0.1, which is fenced.  The other clients use the sites' Unix sockets.
 """
 import contextlib
@@ -25,6 +26,7 @@ ADDRESS = "127.0.0.1"
 def pair(cluster):
     c = cluster(timers=PATIENT)
     c.create("8MiB")
+    c.ctl("east", "volume", "set", "pg/db", "--exclusive", "off")
     return c
 
 
@@ -198,4 +200,5 @@ def test_a_fence_from_before_the_upgrade_holds_and_a_primary_of_the_previous_rel
             c.upgrade("west")
             c.in_sync()
         expect_fenced(c, a)
+        c.ctl(c.primary(), "volume", "set", "pg/db", "--exclusive", "off")
         expect_a_new_attachment_to_work(c, a)

@@ -111,7 +111,7 @@ def test_the_only_client_survives_failovers_restarts_and_refused_rivals(cluster)
         write(client, NEW)
     with contextlib.closing(Helper(c, "only")) as only:
         write(only.start().client, NEW)
-        assert "only one at a time" in refusal(c, "east", "pg/db")
+        assert "has been its writer since" in refusal(c, "east", "pg/db")
         with cut_off(c, only):
             pass
         only.client.reply()

@@ -90,6 +90,7 @@ class Life:
         with contextlib.closing(Client(self.c.path(site, "nbd"), export)) as client:
             client.send(WRITE, first, RUN_BLOCKS, [tag] * RUN_BLOCKS)
             client.reply()
+        self.c.await_release(site, export)
 
     def serves(self, site):
         """This site alone serves the right data, and takes a write; None: no site serves."""

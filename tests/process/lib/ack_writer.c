@@ -17,6 +17,7 @@
  * --rate N: at most so many writes per second.
  * SIGTERM: it ends when a write that was issued later is acknowledged.
  *
+ * With several URIs it names a session, as attach does, so that it is the same writer at every site.
  * A connection that is silent is kept while the other sites are asked: what it answers meanwhile counts.
  * Only when another site serves is it closed, and its writes are given up, before anything is written there.
  */
@@ -134,14 +135,25 @@ static bool is_alive(struct nbd_handle *h)
 	return nbd_aio_is_dead(h) == 0 && nbd_aio_is_closed(h) == 0;
 }
 
+static bool names_session;
+
 static struct nbd_handle *begin_connect(const char *uri)
 {
 	struct nbd_handle *h = nbd_create();
+	char named[1024];
 
 	if (h == NULL)
 		return NULL;
 	nbd_set_uri_allow_local_file(h, true);
 	nbd_set_request_block_size(h, false); /* sectors, whatever the volume's blocks are */
+	if (names_session) {
+		int bytes = (int)strcspn(uri, "?");
+
+		snprintf(named, sizeof(named),
+			 "%.*s%%3Fsession=00000000-0000-4000-8000-%012x%%26gen=%llu%s", bytes, uri,
+			 (unsigned)getpid(), (unsigned long long)now_ns(), uri + bytes);
+		uri = named;
+	}
 	if (nbd_aio_connect_uri(h, uri) == 0)
 		return h;
 	nbd_close(h);
@@ -566,6 +578,7 @@ int main(int argc, char **argv)
 		return run_verify(a.record, a.until, argv[optind]);
 	w.uris = argv + optind;
 	w.uri_count = argc - optind;
+	names_session = w.uri_count > 1;
 	w.record = fopen(a.record, "ab");
 	if (w.record != NULL && a.mark != NULL)
 		w.mark_fd = open(a.mark, O_RDONLY | O_CLOEXEC);

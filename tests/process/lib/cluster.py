@@ -625,6 +625,15 @@ class Cluster:
         rc, doc = self.run(site, *args)
         expect(f"{' '.join(args)} is refused: {cause}", rc != 0 and cause in doc["error"]["message"], doc)
 
+    def await_release(self, site, export="pg/db"):
+        """After a plain client has closed. A failure before the end of its claim is recorded would displace it."""
+        group, _, name = export.partition("/")
+        for attempt in range(200):
+            volumes = [v for v in (self.group(site, group) or {}).get("volumes", []) if v["name"] == name]
+            if not volumes or not volumes[0].get("writer") or (volumes[0]["clients"] and attempt > 2):
+                return
+            time.sleep(0.02)
+
     def io_error(self, site, commands, volume):
         """None if all qemu-io commands succeed, and otherwise its output."""
         args = ["qemu-io", "-f", "raw"] + (["-r"] if "@" in volume else [])
@@ -632,6 +641,8 @@ class Cluster:
         p = subprocess.run(args + [self.uri(site, volume)], capture_output=True, text=True,
                            timeout=stretch(120), check=False)
         output = p.stdout + p.stderr
+        if p.returncode == 0 and not all(command.startswith("read") for command in commands):
+            self.await_release(site, volume)
         return None if p.returncode == 0 and "failed" not in output else output
 
     def try_io(self, site, *commands, volume="pg/db"):

@@ -102,4 +102,6 @@ def attached(c, export="pg/db", options=()):
                 raise Failed(f"attach failed: {c.log('client')}")
             yield helper, f"nbd+unix:///?socket={socket}"
         finally:
+            subprocess.run([c.bin("twinshore"), "detach", export, "--force", "--state", c.path("client", "state")],
+                           capture_output=True, check=False)  # so that the next writer need not wait
             helper.terminate()

@@ -123,6 +123,7 @@ class Protected(Sites):
     def write(self, site, data, offset=0, volume="pg/db"):
         with self.volume(site, volume) as v:
             v.pwrite(data, offset)
+        self.await_release(site, volume)
 
     def content(self, site, group="pg"):
         """The size and a hash of each volume.  Of a large one, only the ends and 256 GiB boundary are read."""

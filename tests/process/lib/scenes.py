@@ -53,6 +53,7 @@ class Checks:
 
     def fill(self, site, image, volume="pg/db"):
         self.c.sh(["nbdcopy", "--flush", image, self.c.uri(site, volume)], timeout=120)
+        self.c.await_release(site, volume)
 
     def read(self, site, volume="pg/db"):
         """A new file with what is in the volume."""

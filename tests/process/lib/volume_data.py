@@ -67,6 +67,7 @@ def _connect(c, site, volume):
 def write_blocks(c, site, block, data, volume="pg/db"):
     with _connect(c, site, volume) as handle:
         handle.pwrite(data, block * BLOCK)
+    c.await_release(site, volume)
 
 
 def read_blocks(c, site, block, count=1, volume="pg/db"):

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """A pipelining NBD client whose blocks are tags: a block repeats one 64-bit number, and zeroes are tag 0."""
 import errno
+import itertools
 import os
 import select
 import socket
 import struct
+import uuid
 
 from cluster import Failed
 from volume_data import crc32c
@@ -124,6 +126,21 @@ class Client:
     def read_all(self):
         starts = range(0, self.blocks, REQUEST_BLOCKS_MAX)
         return [tag for first in starts for tag in self.read(first, min(REQUEST_BLOCKS_MAX, self.blocks - first))]
+
+
+class Session:
+    """One writer at every site, as an attachment is. A plain client would be another one at each."""
+
+    def __init__(self):
+        self.uuid, self.generations = uuid.uuid4(), itertools.count(1)
+
+    def connect(self, path, export):
+        try:
+            return Client(path, f"{export}?session={self.uuid}&gen={next(self.generations)}")
+        except Disconnected as e:
+            if "fenced: another client" in str(e):
+                self.uuid = uuid.uuid4()
+            raise
 
 
 def read_export(path, export):

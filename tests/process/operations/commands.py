@@ -127,7 +127,8 @@ def volume_resize(run, group):
 
 @operation(1)
 def volume_set(run, group):
-    name, option = pick(run, group.image), run.rng.choice((("--iops", "1000000"), ("--exclusive", "on")))
+    name = pick(run, group.image)
+    option = run.rng.choice((("--iops", "1000000"), *(("--exclusive", mode) for mode in ("on", "off", "auto"))))
     if name:
         run.command(group, "volume", "set", f"{group.name}/{name}", *option, refusals={"version", "unsupported"})
 

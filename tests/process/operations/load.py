@@ -4,6 +4,7 @@
 The load sends batches of requests that do not overlap. After every reconnection it reads all volumes back, so a lost
 write is noticed before it is overwritten, and requests without an answer are settled by what the read shows.
 """
+import collections
 import contextlib
 import errno
 import itertools
@@ -12,7 +13,7 @@ import time
 
 from cluster import Failed, wait_for
 
-from .client import FUA, NO_HOLE, PATIENCE_S, TRIM, WRITE, WRITE_ZEROES, Client, Disconnected, WaitsForSpace
+from .client import FUA, NO_HOLE, PATIENCE_S, TRIM, WRITE, WRITE_ZEROES, Disconnected, Session, WaitsForSpace
 from .model import copy_of, expect_equal
 
 TAGS = itertools.count(1)
@@ -27,7 +28,7 @@ class Load:
         self.lock = threading.Lock()
         self.thread, self.stopping = None, False
         self.unanswered, self.batch, self.history = {}, {}, None
-        self.refusals = {}
+        self.refusals, self.sessions = {}, collections.defaultdict(Session)
 
     def start(self):
         self.stopping = False
@@ -66,8 +67,8 @@ class Load:
             try:
                 with contextlib.ExitStack() as stack:
                     path = self.run.cluster.path(member, "nbd")
-                    clients = {v: stack.enter_context(contextlib.closing(Client(path, f"{self.group.name}/{v}")))
-                               for v in self.group.image}
+                    clients = {v: stack.enter_context(contextlib.closing(
+                        self.sessions[v].connect(path, f"{self.group.name}/{v}"))) for v in self.group.image}
                     self._verify(member, clients)
                     while not self.stopping:
                         self._write(clients)

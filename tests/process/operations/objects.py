@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Operations for labels, holders, deny lists, holds, cloned volumes, the rollback of one volume, and undelete."""
+import contextlib
+import errno
 import os
 
 from cluster import Failed
 
-from .client import Client, Disconnected, read_export
+from .client import TRIM, Client, Disconnected, Session, read_export
 from .commands import VOLUME_NAMES, grow, move_primary, operation, pick, settled_snapshot
 from .model import expect_equal
 
@@ -60,6 +62,28 @@ def change_holders(run, group):
             run.last = str(e)
     run.command(group, "holder", "release", volume)
     expect_refused(run, f"{volume}?session=00000000-0000-4000-8000-00000000000f", resumes=True)  # it missed the hold
+
+
+@operation(2)
+def contend_for_volume(run, group):
+    """An attachment is refused beside a plain writer, whose only change is to trim a block of zeroes."""
+    name = pick(run, group.image)
+    if not name:
+        return
+    volume = f"{group.name}/{name}"
+    with group.load.paused():
+        run.command(group, "volume", "set", volume, "--exclusive", "auto")
+        run.command(group, "volume", "readmit", volume)
+        if 0 not in group.image[name]:
+            return
+        path = run.cluster.path(run.primary(group), "nbd")
+        with contextlib.suppress(Disconnected), contextlib.closing(Client(path, volume)) as writer:
+            writer.send(TRIM, group.image[name].index(0), 1)
+            if not writer.reply(tolerated=errno.EPERM)[1]:
+                return
+            with contextlib.closing(Session().connect(path, volume)):
+                writer.flush()
+                raise Failed(f"{volume} has admitted a second writer")
 
 
 @operation(1)

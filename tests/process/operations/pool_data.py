@@ -39,6 +39,13 @@ class PoolData:
     def uri(self, site, export):
         return f"nbd+unix:///{export}?socket={self.fleet.root / site / 'nbd.sock'}"
 
+    def await_release(self, site, export):
+        """As Cluster.await_release.  The site may have lost the group meanwhile."""
+        def is_claimed():
+            groups = self.fleet.run(*self.fleet.admin(site), "status")[1].get("groups", [])
+            return any(v["writer"] for g in groups for v in g["volumes"] if f"{g['name']}/{v['name']}" == export)
+        wait_for(f"the claim on {export} has ended", PATIENCE_S, lambda: not is_claimed())
+
     def sites_of(self, group):
         return sync_sites(self.fleet.placement()[group])
 

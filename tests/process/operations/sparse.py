@@ -5,12 +5,13 @@ import errno
 
 from cluster import Failed
 
-from .client import BLOCK, WRITE, Client, Disconnected, WaitsForSpace
+from .client import BLOCK, WRITE, Disconnected, Session, WaitsForSpace
 from .commands import group_delete, move_primary, pick, replicas
 from .model import Group
 
 TIB_BLOCKS = (1 << 40) // BLOCK
 PLACES = 8
+SESSION = Session()
 
 
 def connected(run, group, volume, action):
@@ -18,7 +19,7 @@ def connected(run, group, volume, action):
     for _ in run.attempts(f"{group.name}/{volume}"):
         try:
             path = run.cluster.path(run.primary(group), "nbd")
-            with contextlib.closing(Client(path, f"{group.name}/{volume}")) as client:
+            with contextlib.closing(SESSION.connect(path, f"{group.name}/{volume}")) as client:
                 return action(client)
         except Disconnected as e:
             run.last = str(e)

@@ -52,22 +52,18 @@ def separate_hosts(cluster, **more):
 
 
 def test_the_role_does_not_leave_a_client_behind(cluster):
-    """West's own list refuses the client of pg.  The others could not return to any site."""
+    """West's own list refuses the client of pg.  The other could not return to any site."""
     c, options = separate_hosts(cluster, member_config={"west": {"nbd.allow": ["db2"]}})
     with inside(c.ns("west")), contextlib.ExitStack() as stack:
-        for group, clients in ("excluded", 1), ("shared", 2):
-            c.ctl("east", "group", "create", group, "--sync", "west", "--allow", "db1")
-            c.ctl("east", "volume", "create", f"{group}/v", "--size", "1MiB")
-            c.wait("east", "in-sync", group)
-            for i in range(clients):
-                state = "--state", c.path(f"{group}{i}", "state")
-                c.sh([c.bin("twinshore"), "attach", f"{group}/v", "--socket", c.path(f"{group}{i}", "socket"),
-                      *options, *state])
-                stack.callback(c.sh, [c.bin("twinshore"), "detach", f"{group}/v", *state])
+        c.ctl("east", "group", "create", "excluded", "--sync", "west", "--allow", "db1")
+        c.ctl("east", "volume", "create", "excluded/v", "--size", "1MiB")
+        c.wait("east", "in-sync", "excluded")
+        state = "--state", c.path("excluded", "state")
+        c.sh([c.bin("twinshore"), "attach", "excluded/v", "--socket", c.path("excluded", "socket"), *options, *state])
+        stack.callback(c.sh, [c.bin("twinshore"), "detach", "excluded/v", *state])
         c.ctl("east", "group", "set", "excluded", "--allow", "db2")
-        c.ctl("east", "volume", "set", "shared/v", "--exclusive", "on")
         client = stack.enter_context(contextlib.closing(Attachment(c, *options))).start().client
-        for group in "excluded", "shared", "pg":
+        for group in "excluded", "pg":
             c.ctl("east", "group", "set", group, "--locality", "client")
         wait_for("east takes the role back", 120, lambda: "has not followed it to west" in c.log("east"))
         client.send(WRITE, 0, 1, [1])

@@ -45,6 +45,7 @@ class Store(Sites):
         out = p.stdout + p.stderr
         expect(f"fio on {volume} {'meets ENOSPC' if fails else 'succeeds'}",
                "No space left" in out if fails else p.returncode == 0, out[:400])
+        self.await_release(site, volume)
 
     def scatter(self, site, size, percent, **more):
         self.fio(site, size, "--rw=randwrite", "--bs=4k", "--iodepth=32", f"--io_size={size * percent // 100}", **more)

@@ -276,7 +276,8 @@ START_TEST(clones_and_reused_slots_match_the_model)
 		fake_run_for(m->b->f, 5 * SEC_NS);
 		r = conductor_replica(m->b->c, request(m, REQUEST_LABEL)->group);
 		ck_assert_uint_eq(replica_snapshots(r, NULL, 0), 0);
-		ck_assert_uint_eq(replica_labels(r)->count, 1); /* LABEL_EXTENDED */
+		ck_assert_uint_eq(replica_labels(r)->count,
+				  2); /* LABEL_EXTENDED, LABEL_ONE_WRITER */
 	}
 	model_close(m);
 }
@@ -479,6 +480,7 @@ START_TEST(no_write_follows_the_change_of_holder)
 
 	NAME(label_args(&r)->holder.node, "next");
 	vb_make(b, 1u << 20);
+	fake_run_for(b->f, SEC_NS); /* for the record of LABEL_ONE_WRITER */
 	ck_assert_int_eq(vb_attach(b, "g/v", &old), 0);
 	for (uint64_t i = 0; i < ARRAY_COUNT(writes); i++) {
 		vb_submit(b, &old, &writes[i], VOLUME_WRITE, i * BLOCK_BYTES, BLOCK_BYTES, 0, data);
@@ -595,7 +597,7 @@ START_TEST(limits_are_refused_and_the_largest_label_set_is_durable)
 	ck_assert_uint_eq(count, (2u << 20) / (LABEL_OVERHEAD_BYTES + 4 + LABEL_VALUE_BYTES_MAX));
 	fake_run_for(m->b->f, 5 * SEC_NS);
 	fail_power(m);
-	ck_assert_uint_eq(replica_labels(conductor_replica(m->b->c, "g0"))->count, count + 1);
+	ck_assert_uint_eq(replica_labels(conductor_replica(m->b->c, "g0"))->count, count + 2);
 	model_close(m);
 }
 END_TEST

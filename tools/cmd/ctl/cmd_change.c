@@ -295,6 +295,17 @@ int cmd_group_delete_copy(struct ctl *ctl, int argc, char **argv)
 		"group", name);
 }
 
+/* Without a value, --exclusive means "on".  No value looks like an option or a volume. */
+static void complete_exclusive(int argc, char **argv)
+{
+	static char on[] = "--exclusive=on";
+
+	for (int i = 0; i < argc; i++)
+		if (strcmp(argv[i], "--exclusive") == 0 &&
+		    (i + 1 == argc || argv[i + 1][0] == '-' || strchr(argv[i + 1], '/') != NULL))
+			argv[i] = on;
+}
+
 int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 {
 	struct label_args labels = {0};
@@ -312,6 +323,7 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 	uint64_t block_bytes = 4096;
 	int rc;
 
+	complete_exclusive(argc, argv);
 	ctl->settings = &s;
 	if ((rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name)) != 0 ||
 	    (rc = ctl_split(ctl, name, group, volume)) != 0)
@@ -428,6 +440,20 @@ int cmd_volume_set(struct ctl *ctl, int argc, char **argv)
 			       : m.set_reserve	? ADM__REQUEST__COMMAND_VOLUME_RESERVE
 						: ADM__REQUEST__COMMAND_VOLUME_SET;
 	return client_change(ctl, &request, "volume", name);
+}
+
+int cmd_volume_readmit(struct ctl *ctl, int argc, char **argv)
+{
+	char group[NAME_BYTES_MAX + 1], volume[NAME_BYTES_MAX + 1];
+	const char *args[2] = {NULL, NULL};
+	int rc = ctl_parse(ctl, argc, argv, NULL, 1, 2, args);
+
+	if (rc != 0 || (rc = ctl_split(ctl, args[0], group, volume)) != 0)
+		return rc;
+	return client_change(ctl,
+			     REQUEST_OF(VOLUME_READMIT, volume_readmit, .group = group, .name = volume,
+					.client = (char *)(args[1] != NULL ? args[1] : "")),
+			     "volume", args[0]);
 }
 
 int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)

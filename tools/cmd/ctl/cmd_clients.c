@@ -370,3 +370,26 @@ int cmd_top(struct ctl *ctl, int argc, char **argv)
 	sample_free(&w.now);
 	return rc;
 }
+
+void clients_note_displaced(const struct ctl *ctl, const char *group, const char *volume)
+{
+	Adm__ObjectList query = ADM__OBJECT_LIST__INIT;
+	struct objects all = {0};
+	struct ctl quiet = *ctl;
+
+	quiet.quiet = true;
+	query.kind = ADM__OBJECT_KIND__VOLUME;
+	query.group = (char *)group;
+	if (objects_list(&quiet, &query, &all) != 0)
+		return;
+	for (size_t i = 0; i < all.count; i++) {
+		const Adm__Volume *v = all.list[i]->volume;
+
+		if (v != NULL && v->displaced[0] != '\0' &&
+		    (volume[0] == '\0' || strcmp(volume, v->name) == 0))
+			ctl_note("%s is displaced as the writer of %s/%s; stop it, and then run "
+				 "'twinshore volume readmit %s/%s'",
+				 v->displaced, all.list[i]->group, v->name, all.list[i]->group,
+				 v->name);
+	}
+}

@@ -9,6 +9,7 @@
 #include "tools/cmd/ctl/all_groups.h"
 #include "tools/lib/cli/client.h"
 #include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/objects.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/cmd/ctl/job.h"
 
@@ -101,7 +102,10 @@ int cmd_failover(struct ctl *ctl, int argc, char **argv)
 		ctl->on = ctl->cluster_given ? to : NULL;
 		ctl->cluster = false;
 	}
-	return all ? failover_all(ctl, request) : client_change(ctl, request, "group", name);
+	rc = all ? failover_all(ctl, request) : client_change(ctl, request, "group", name);
+	if (rc == 0)
+		clients_note_displaced(ctl, m.group, "");
+	return rc;
 }
 
 int cmd_demote(struct ctl *ctl, int argc, char **argv)

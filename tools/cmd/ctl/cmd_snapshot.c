@@ -154,9 +154,11 @@ int cmd_rollback(struct ctl *ctl, int argc, char **argv)
 		return volume_rollback(ctl, text, force);
 	if (rc != 0 || (rc = ctl_split_snapshot(ctl, text, group, name)) != 0)
 		return rc;
-	return make(ctl,
-		    REQUEST_OF(ROLLBACK, rollback, .group = group, .name = name, .force = force),
-		    group);
+	rc = make(ctl, REQUEST_OF(ROLLBACK, rollback, .group = group, .name = name, .force = force),
+		  group);
+	if (rc == 0)
+		clients_note_displaced(ctl, group, "");
+	return rc;
 }
 
 /* --- list --- */

@@ -19,6 +19,9 @@ int object_name_parse(const struct ctl *ctl, const char *text, struct object_nam
 void clients_describe_volume(const struct ctl *ctl, const struct object_name *volume, char *ret,
 			     size_t bytes);
 
+/* cmd_clients.c: names the plain clients that cannot write any more.  `volume` "": of all volumes. */
+void clients_note_displaced(const struct ctl *ctl, const char *group, const char *volume);
+
 /* These lists start zeroed and point into the command line. */
 struct label_args {
 	Adm__Label items[CTL_VALUES_MAX], *list[CTL_VALUES_MAX];

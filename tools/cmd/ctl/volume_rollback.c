@@ -129,6 +129,9 @@ static int clone_from(struct rollback *r, const struct ctl *ctl, char *snapshot,
 {
 	Adm__VolumeCreate m = ADM__VOLUME_CREATE__INIT;
 	Adm__Origin origin = ADM__ORIGIN__INIT;
+	Adm__Option mode = {PROTOBUF_C_MESSAGE_INIT(&adm__option__descriptor), (char *)"exclusive",
+			    (char *)"auto"};
+	Adm__Option *modes = &mode;
 
 	origin.group = m.group = r->name.group;
 	origin.volume = m.name = r->name.volume;
@@ -139,6 +142,18 @@ static int clone_from(struct rollback *r, const struct ctl *ctl, char *snapshot,
 		m.iops = r->old->volume->iops;
 		m.bandwidth_bytes_s = r->old->volume->bandwidth_bytes_s;
 		m.exclusive = r->old->volume->exclusive;
+		m.options = r->old->volume->options;
+		m.n_options = r->old->volume->n_options;
+	}
+	/* The clone would inherit `off` from the snapshot.  A site of 0.8.0 knows neither that nor `auto`. */
+	if (r->old != NULL && !m.exclusive && m.n_options == 0) {
+		Adm__VolumeCreate with_mode = m;
+
+		with_mode.options = &modes;
+		with_mode.n_options = 1;
+		if (objects_change(&r->quiet, REQUEST(VOLUME_ENSURE, volume_ensure, &with_mode),
+				   &r->answers) == 0)
+			return 0;
 	}
 	return objects_change(ctl, REQUEST(VOLUME_ENSURE, volume_ensure, &m), &r->answers);
 }
@@ -219,7 +234,9 @@ int volume_rollback(const struct ctl *ctl, const char *text, bool force)
 	rc = check(&r, force);
 	if (rc == 0)
 		rc = replace(&r, force);
-	if (rc == 0)
+	if (rc == 0) {
 		print_result(&r);
+		clients_note_displaced(ctl, r.name.group, r.name.volume);
+	}
 	return rc;
 }

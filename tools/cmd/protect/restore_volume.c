@@ -108,11 +108,15 @@ static int create_volume(struct destination *d, const struct backup_volume *volu
 			 struct ts_error *error)
 {
 	Adm__Label *labels = LABEL_OF(SOURCE_LABEL, d->source);
+	Adm__Option shared = {PROTOBUF_C_MESSAGE_INIT(&adm__option__descriptor),
+			      (char *)"exclusive", (char *)"off"};
+	Adm__Option *options = &shared;
 
 	return ADMIN_CALL(d->client, error, VOLUME_ENSURE, volume_ensure, .group = d->group,
 			  .name = d->name, .bytes = volume->bytes,
 			  .block_bytes = volume->block_bytes, .labels = &labels, .n_labels = 1,
-			  .restores = d->restores);
+			  .restores = d->restores, .options = &options,
+			  .n_options = volume->is_shared);
 }
 
 static int take_token(void *arg, const Adm__Response *response, struct ts_error *error)

@@ -15,6 +15,7 @@
 
 #include "engine/base/placeholder.h"
 #include "engine/base/size.h"
+#include "proto/standby.h"
 #include "tools/lib/backup/chain_read.h"
 #include "tools/lib/backup/layer.h"
 
@@ -42,6 +43,16 @@ struct backup_reader {
 	uint8_t slice[SLICE_BLOCKS * BLOCK_BYTES];
 };
 
+static bool is_shared(const struct point_content *content, const struct uuid *volume)
+{
+	const char *text = label_set_get(&content->labels, volume, STANDBY_OPTIONS);
+	json_t *options = text != NULL ? json_loads(text, 0, NULL) : NULL;
+	bool shared = strcmp(member_text(options, "exclusive"), STANDBY_SHARED) == 0;
+
+	json_decref(options);
+	return shared;
+}
+
 /* `labels` may be NULL, and receives those of the group. */
 static int load_contents(const struct catalog *c, struct point *p, struct backup_contents *ret,
 			 json_t *labels, struct ts_error *error)
@@ -60,6 +71,7 @@ static int load_contents(const struct catalog *c, struct point *p, struct backup
 		COPY(to->name, from->name);
 		to->data_bytes = from->used_bytes;
 		to->unfinished = content_has_unfinished_volume(content, &from->uuid);
+		to->is_shared = is_shared(content, &from->uuid);
 		ret->volume_count++;
 	}
 	for (uint32_t i = 0; labels != NULL && i < content->labels.count; i++) {

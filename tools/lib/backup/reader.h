@@ -11,6 +11,7 @@ struct backup_volume {
 	uint64_t bytes;
 	uint32_t block_bytes;
 	uint64_t data_bytes;
+	bool is_shared;	 /* it had --exclusive off */
 	bool unfinished; /* it was still being restored when the snapshot was taken */
 };
 

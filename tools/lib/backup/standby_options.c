@@ -17,6 +17,8 @@ static json_t *texts_of(const struct volume_options *options)
 
 	for (uint32_t i = 0; i < volume_option_table.count; i++) {
 		option_format(&volume_option_table.rows[i], options, text);
+		if (i == VOLUME_OPTION_EXCLUSIVE && options->exclusive == EXCLUSIVE_OFF)
+			FORMAT(text, STANDBY_SHARED);
 		json_object_set_new(texts, volume_option_table.rows[i].name, json_string(text));
 	}
 	return texts;
@@ -87,7 +89,7 @@ static int set_options(const struct standby *s, const char *name, const json_t *
 		struct volume_options options = {0};
 		struct ts_error failure;
 
-		if (text[0] != '\0' &&
+		if (text[0] != '\0' && (i != VOLUME_OPTION_EXCLUSIVE || strcmp(text, "off") != 0) &&
 		    strcmp(text, member_text(json_object_get(volume, "options"), row->name)) != 0 &&
 		    option_parse(row, text, &options, &(struct option_remark){0}) == 0 &&
 		    site_volume_set(s->client, s->group, name, OPTION_BIT(i), &options, &failure) <

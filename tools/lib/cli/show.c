@@ -82,8 +82,8 @@ static void options_json(struct json *j, const struct option_table *t, const voi
 		option_format(o, values, text);
 		if (o->type == OPTION_CLIENTS)
 			allow_json(j, o->field->json, text);
-		else if (o->type == OPTION_BOOL)
-			json_bool(j, o->field->json, option_get(o->field, values) != 0);
+		else if (o->type == OPTION_BOOL || o->type == OPTION_AUTO)
+			json_bool(j, o->field->json, strcmp(text, "on") == 0);
 		else if (o->type > OPTION_BOOL)
 			json_text(j, o->field->json, text);
 		else
@@ -95,13 +95,16 @@ static void options_json(struct json *j, const struct option_table *t, const voi
 static void volume_json(struct json *j, const char *group, const Adm__Volume *v)
 {
 	struct volume_options options = {0};
+	char mode[OPTION_TEXT_BYTES];
 
 	json_object(j, NULL);
 	if (group != NULL)
 		json_text(j, "group", group);
-	json_fields(j, &v->base, "name size used clients block_size uuid waiting_for_space");
+	json_fields(j, &v->base, "name size used clients block_size uuid waiting_for_space writer displaced");
 	options_from_status(&volume_option_table, &v->base, &options);
 	options_json(j, &volume_option_table, &options);
+	option_format(&volume_option_table.rows[VOLUME_OPTION_EXCLUSIVE], &options, mode);
+	json_text(j, "exclusive_mode", mode);
 	json_close_object(j);
 }
 

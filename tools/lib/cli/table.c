@@ -9,6 +9,7 @@
 
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
+#include "engine/shard/option/message.h"
 #include "tools/lib/client/twinshore.h"
 #include "tools/lib/cli/store_move_show.h"
 #include "tools/lib/cli/columns.h"
@@ -332,11 +333,13 @@ void show_status(FILE *out, const struct snapshot *s)
 static void volume_limits(FILE *out, const Adm__Volume *v)
 {
 	int n = v->iops != 0 ? fprintf(out, "%u/s", v->iops) : 0;
+	struct volume_options options = {0};
 
+	options_from_status(&volume_option_table, &v->base, &options);
 	if (v->bandwidth_bytes_s != 0)
 		n += fprintf(out, "%s%s/s", n > 0 ? ", " : "", SIZE_EXACT(v->bandwidth_bytes_s));
-	if (v->exclusive)
-		n += fprintf(out, "%sexclusive", n > 0 ? ", " : "");
+	if (v->exclusive || options.exclusive == EXCLUSIVE_OFF)
+		n += fprintf(out, "%s%s", n > 0 ? ", " : "", v->exclusive ? "exclusive" : "shared");
 	if (v->reserve)
 		n += fprintf(out, "%sthick", n > 0 ? ", " : "");
 	fputs(n > 0 ? "\n" : "-\n", out);
@@ -345,6 +348,7 @@ static void volume_limits(FILE *out, const Adm__Volume *v)
 void show_volumes(FILE *out, const struct snapshot *s)
 {
 	struct columns table;
+	FILE *plain = out;
 
 	out = columns_begin(&table, out);
 	fputs("VOLUME\tSIZE\tUSED\tBLOCK\tCLIENTS\tLIMITS\n", out);
@@ -359,6 +363,12 @@ void show_volumes(FILE *out, const struct snapshot *s)
 		}
 	}
 	columns_end(&table);
+	for (size_t i = 0; i < s->group_count; i++)
+		for (size_t k = 0; k < s->groups[i]->n_volumes; k++)
+			if (s->groups[i]->volumes[k]->displaced[0] != '\0')
+				fprintf(plain, "displaced from %s/%s: %s\n", s->groups[i]->name,
+					 s->groups[i]->volumes[k]->name,
+					 s->groups[i]->volumes[k]->displaced);
 }
 
 static void snapshot_row(FILE *out, const Adm__Snapshot *s)

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Commands about the one writer of a volume (engine/shard/volume/writer.c): the conditions for a change of
+ * --exclusive, and `volume readmit`, which removes the labels of displaced plain clients.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/base/err.h"
+#include "engine/shard/ops/clients.h"
+#include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/request_object.h"
+#include "engine/shard/ops/request_volume.h"
+#include "proto/writer_label.h"
+
+/* A site of 0.8.0 would store neither `off` nor `auto`, and its default is the same as `auto` there. */
+int volume_check_exclusive(struct conductor_request *r, struct group *g, const struct volume *v,
+			   struct volume_options *want)
+{
+	uint32_t older = writer_older_site(g);
+	char who[CLIENTS_TEXT_BYTES];
+
+	if (older != 0 && want->exclusive == EXCLUSIVE_OFF) {
+		r->hint =
+			"Upgrade or start it. Until then, '--exclusive auto' admits several writers.";
+		return request_fail(r, -ERR_VERSION,
+				    "cannot set --exclusive off: site %s may run an older version",
+				    conductor_site_name(g->c, older));
+	}
+	if (older != 0 && want->exclusive == EXCLUSIVE_AUTO)
+		want->exclusive = EXCLUSIVE_UNSET;
+	if (v == NULL || want->exclusive == EXCLUSIVE_OFF || want->exclusive == EXCLUSIVE_UNSET ||
+	    !writer_has_rivals(v, want->exclusive == EXCLUSIVE_ON))
+		return 0;
+	(void)clients_describe(g, (struct client_filter){.live = true, .volume = &v->uuid}, who);
+	r->hint = "Stop or detach all writers but one.";
+	return request_fail(r, -ERR_IN_USE, "cannot set --exclusive: %s/%s has several writers: %s",
+			    g->name, v->name, who);
+}
+
+/* One record removes as many labels as fit. */
+static int request_readmit(struct conductor_request *r)
+{
+	struct group *g = request_group(r);
+	char prefix[LABEL_KEY_BYTES_MAX + 1];
+	const char *client = volume_args(r)->holder;
+	const struct label_set *labels;
+	struct label_range range;
+	struct record_draft d;
+	uint32_t count = 0;
+	bool has_written = request_state(r)->phase == REQ_WRITTEN;
+	int rc = has_written ? request_committed(r, g, "twinshore volume list")
+			     : request_group_refusal(r, g, r->group);
+
+	if (rc < 0)
+		return rc;
+	if (g->catalog.volumes_at.v != UINT64_MAX || !group_is_current(g))
+		return -ERR_AGAIN; /* Q1 */
+	if (volume_named(g, r->name, (uint32_t)strlen(r->name)) == NULL)
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", g->name,
+				    r->name);
+	labels = replica_labels(group_replica(g));
+	writer_displaced_key(r->name, NULL, prefix);
+	range = label_set_range(labels, NULL, prefix);
+	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
+	for (uint32_t i = range.begin; i < range.end; i++) {
+		if (cursor_left(&d.cursor) < 2 * (LABEL_OVERHEAD_BYTES + LABEL_KEY_BYTES_MAX) ||
+		    (client[0] != '\0' && strcmp(client, labels->items[i]->value) != 0))
+			continue;
+		label_put(&d.cursor, LABEL_REMOVE,
+			  &(struct label){.key = labels->items[i]->key, .value = ""});
+		count++;
+	}
+	if (count != 0)
+		return draft_finish(r, g, &d, REQ_WRITTEN);
+	if (client[0] == '\0' || has_written)
+		return 0;
+	r->hint = "Run 'twinshore volume list' to see the displaced clients.";
+	return request_fail(r, -ERR_NOT_FOUND, "'%.140s' is not displaced from %s/%s", client,
+			    g->name, r->name);
+}
+
+REQUEST_KIND(REQUEST_VOLUME_READMIT, "volume_args", request_readmit, .writes_record = true);
+
+bool command_volume_readmit(struct conductor_request *r, const Adm__VolumeReadmit *m)
+{
+	struct volume_args *a = volume_args(request_of_kind(r, REQUEST_VOLUME_READMIT));
+
+	snprintf(a->holder, sizeof(a->holder), "%s", m->client);
+	return request_take_name(r, "volume", m->name, r->name);
+}
