@@ -13,7 +13,7 @@ SAMPLE = {"unscheduled", "no-grants", "snapshot-in-split",
           "ack-alone", "unconfirmed-drop", "commit-alone", "open-before-commit", "no-grace", "no-tail", "no-branch",
           "memory-alone", "force-early", "no-floor", "fold-beyond-commit", "shared-in-place", "route-sticks",
           "no-peer-wait", "move-named", "release-early", "removal-unchecked", "lead-alone", "switch-behind",
-          "register-empty", "steal-ungated", "growth-ungated", "trim-uncharged"}
+          "register-empty", "steal-ungated", "growth-ungated", "trim-uncharged", "keep-displaced"}
 # Each range is long enough for the simulator to require that every kind of fault has occurred.
 RANGES = ["sim_store 13..72", "sim_sites 21..120", "sim_sites 121..260", "sim_operations 13..42", "sim_stores 7..36",
           "sim_pool 13..32", "sim_copies 3..22", "sim_roster 21..120", "sim_recovery 4..43"]

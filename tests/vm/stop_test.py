@@ -257,10 +257,11 @@ def stop_of_the_attachment_unit(v):
 
 def flush_that_hangs(v):
     """The helper is frozen, so the attachment still looks served.  Then the sites are gone."""
-    v.run("twinshore attach $V; kill -STOP $(pgrep -f \"^twinshore attach $V\")")
+    v.run("twinshore attach $V; kill -STOP $(pgrep -f \"^[^ ]*twinshore attach $V\")")
     v.run("(twinshore detach $V --timeout 2s || echo $? > /run/status) 2>&1 | timeout 60 cat > /run/said & "
           "timeout 60 tail --pid $! -f /dev/null || true; cp /run/said /run/early",
-          "kill -CONT $(pgrep -f \"^twinshore attach $V\")", "grep 'cannot flush' /run/early; grep -x 5 /run/status",
+          "kill -CONT $(pgrep -f \"^[^ ]*twinshore attach $V\")",
+          "grep 'cannot flush' /run/early; grep -x 5 /run/status",
           "mount $D $M; echo kept > $M/file; sync $M/file $M; echo lost > $M/cached")
     for name in SERVERS:
         v.lab.stop(name)
@@ -274,12 +275,15 @@ def shutdown(v):
     """Nothing stops these containers before the runner and the helper."""
     attached = Volume(v.lab, "attached")
     attached.run("twinshore attach $V --at-boot; mount -o _netdev $D $M")
+    by_hand = Volume(v.lab, "by-hand")
+    by_hand.run("env -u INVOCATION_ID twinshore attach $V; mount $D $M; echo kept > $M/file")
     v.serve()
     for volume in v, attached:
         volume.start_user(f"echo 0 > /sys/fs/cgroup/init.scope/cgroup.procs; {BIND}; {IDLE}", "unshare --mount")
     v.lab.reboot()
     v.expect_files("dir/file", clean=True)
     attached.expect_files("dir/file", clean=False)
+    by_hand.expect_files("file", clean=True)
 
 
 SCENES = (bind_mount, container, nested_mounts_with_users, lazy_unmount, mapping, loop_device, forced_stop,

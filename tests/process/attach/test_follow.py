@@ -60,7 +60,7 @@ class Attachment:
     def close(self):
         if self.client:
             self.client.close()
-        self.command("detach", "pg/db")
+        self.command("detach", "pg/db", "--force")
 
 
 def nbd(c, site):

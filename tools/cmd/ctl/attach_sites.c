@@ -9,11 +9,10 @@
  */
 #include "tools/cmd/ctl/attach_sites.h"
 
+#include "tools/cmd/ctl/boot_unit.h"
 #include "tools/lib/cli/client.h"
 #include "tools/lib/common/site_cache.h"
 #include "tools/lib/common/util.h"
-
-#define UNIT_CACHE "/var/lib/twinshore-attach" /* as in twinshore-attach@.service */
 
 void attach_sites_init(struct attach_sites *s, const struct ctl *ctl)
 {
@@ -90,7 +89,7 @@ void attach_sites_recall(struct attach_sites *s, const struct ctl *ctl, bool sit
 		site_cache_load(s->configs[i].path, s->addresses, s->configs[i].has_sites, &cache);
 		add_sites(a, cache.sites, cache.count);
 	}
-	add_attachments(UNIT_CACHE, a);
+	add_attachments(BOOT_UNIT_CACHE, a);
 }
 
 /* A helper knows only some of the sites, so it removes none. */

@@ -5,10 +5,13 @@
  * The command first attaches the volume itself, so that a mistake is reported to the user instead of
  * being retried in the background.  The unit then resumes that attachment.  Its file has the command's
  * options, except those that the unit finds in the machine's client configuration.
+ *
+ * The unit goes by name, so it keeps the identity of its volume, and refuses another one that gets the name.
  */
 #include "tools/cmd/ctl/boot_unit.h"
 
 #include <glob.h>
+#include <limits.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
@@ -180,4 +183,44 @@ int boot_unit_start(const struct ctl *ctl, const struct boot_unit *u)
 		return 0;
 	(void)systemctl(u, "stop", &ignored);
 	return give_up(ctl, u, "start", &error);
+}
+
+static void identity_path(const char *volume, char ret[PATH_MAX])
+{
+	int group_bytes = (int)strcspn(volume, "/");
+
+	format_into(ret, PATH_MAX, BOOT_UNIT_CACHE "/%.*s:%s.identity", group_bytes, volume,
+		    volume + group_bytes + 1);
+}
+
+/* The file has one line, "GROUP-UUID IDENTITY". */
+void boot_unit_recall(const char *volume, struct uuid *ret_group, struct uuid *ret_identity)
+{
+	char path[PATH_MAX], text[2 * UUID_TEXT_BYTES];
+
+	identity_path(volume, path);
+	if (file_read(path, text, sizeof(text)) == (int)sizeof(text)) {
+		text[UUID_TEXT_BYTES - 1] = text[sizeof(text) - 1] = '\0';
+		if (uuid_parse(text, ret_group) == 0 &&
+		    uuid_parse(text + UUID_TEXT_BYTES, ret_identity) == 0)
+			return;
+	}
+	*ret_group = *ret_identity = (struct uuid){{0}};
+}
+
+/* A snapshot is read-only, and its name may well be reused. */
+void boot_unit_remember(const struct attachment *a)
+{
+	const struct talk_export *x = &a->export;
+	char path[PATH_MAX], text[2 * UUID_TEXT_BYTES + 1];
+	struct ts_error error;
+
+	if (strchr(a->volume, '@') != NULL)
+		return;
+	identity_path(a->volume, path);
+	FORMAT(text, "%s %s\n", UUID_TEXT(&x->group),
+	       UUID_TEXT(uuid_is_nil(&x->identity) ? &x->uuid : &x->identity));
+	if (directory_create(BOOT_UNIT_CACHE, &error) < 0 ||
+	    file_publish(path, text, strlen(text), false, &error) < 0)
+		ctl_note("cannot record the identity of %s: %s", a->volume, error.message);
 }

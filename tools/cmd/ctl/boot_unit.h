@@ -6,6 +6,7 @@
 #include "tools/lib/attach/attachment.h"
 #include "tools/lib/cli/ctl.h"
 
+#define BOOT_UNIT_CACHE "/var/lib/twinshore-attach" /* as in twinshore-attach@.service */
 #define BOOT_UNIT_NAME_BYTES (TALK_VOLUME_BYTES + 40U)
 
 struct boot_unit {
@@ -28,5 +29,9 @@ int boot_unit_enable(const struct ctl *ctl, const struct boot_unit *u);
 bool boot_unit_is_active(const struct boot_unit *u);
 /* After a failure, the unit is stopped and removed. */
 int boot_unit_start(const struct ctl *ctl, const struct boot_unit *u);
+
+/* The volume that the unit has attached first, or nil UUIDs. */
+void boot_unit_recall(const char *volume, struct uuid *ret_group, struct uuid *ret_identity);
+void boot_unit_remember(const struct attachment *a);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tools/cmd/ctl/cmd_attach.c
- * Purpose.     attach and detach: volumes that this machine uses, wherever they are served.
+ * Purpose.     attach: volumes that this machine uses, wherever they are served.
  * Ownership.   `attach` starts the helper (tools/lib/attach) as a process of its own, and returns when clients can connect;
  *              with --foreground it is the helper.
  */
@@ -38,7 +38,8 @@
 #include "tools/cmd/ctl/commands.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
-#include "tools/cmd/ctl/detach_device.h"
+#include "tools/cmd/ctl/cmd_detach.h"
+#include "tools/cmd/ctl/helper_unit.h"
 #include "tools/cmd/ctl/nbd_module.h"
 #include "tools/cmd/ctl/objects.h"
 
@@ -56,6 +57,7 @@ struct start {
 	uint64_t read_ahead_bytes;
 	int told;     /* where the helper says how it went, or -1: here */
 	char link[DEVICE_LINK_BYTES]; /* to the device, or "" */
+	bool is_boot_unit;
 	pid_t worker; /* in the foreground: connects the device; 0: none */
 };
 
@@ -384,13 +386,6 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 	return 0;
 }
 
-static bool is_same_file(const char *a, const char *b)
-{
-	struct stat x, y;
-
-	return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
-}
-
 static int check_site_cache(const struct ctl *ctl, const char *cache, const char *folder)
 {
 	int rc = file_make_folder(cache);
@@ -464,8 +459,11 @@ static int explain(const struct ctl *ctl, const struct attachment *a, int rc)
 	int exit_code = rc == -ERR_NOT_FOUND ? CTL_NOT_FOUND
 			: rc == -ERR_TIMEOUT ? CTL_TIMEOUT
 					     : CTL_FAILED;
+	const char *hint = rc == -ERR_EXISTS && strcmp(a->reason, BDEV_OTHER_VOLUME) == 0
+				   ? "To accept that volume, repeat 'twinshore attach --at-boot'."
+				   : "";
 
-	return ctl_fail(ctl, exit_code, err_admin_code(rc), "", "cannot attach %s: %s", a->volume,
+	return ctl_fail(ctl, exit_code, err_admin_code(rc), hint, "cannot attach %s: %s", a->volume,
 			a->reason[0] != '\0' ? a->reason : err_text(rc));
 }
 
@@ -593,6 +591,8 @@ static void attached(void *arg)
 {
 	struct start *s = arg;
 
+	if (s->is_boot_unit && uuid_is_nil(&s->opts.pinned_identity))
+		boot_unit_remember(&s->a);
 	if (s->told < 0) {
 		finish_foreground(s);
 		return;
@@ -691,20 +691,6 @@ static int helper_foreground(struct start *s)
 	return exit_code;
 }
 
-/* End the helper; false: it did not in time. */
-static bool end_helper(const char *folder, struct attachment *a, uint32_t timeout_ms)
-{
-	const struct timespec pause = {0, 10000000};
-
-	attachment_stop(folder, a);
-	for (uint32_t ms = 0; a->running && ms < timeout_ms; ms += 10) {
-		(void)nanosleep(&pause, NULL);
-		if (attachment_load(folder, a->key, a) < 0)
-			break;
-	}
-	return !a->running;
-}
-
 /* The device keeps its requests while it has no helper, so this also works while it is mounted. */
 static int hand_over(struct start *s, const struct boot_unit *unit)
 {
@@ -713,6 +699,8 @@ static int hand_over(struct start *s, const struct boot_unit *unit)
 
 	if (s->a.device[0] != '\0' && s->link[0] == '\0')
 		ctl_note("udev has made no link in /dev/twinshore; check that it runs and has 60-twinshore.rules");
+	if (rc == 0 && attachment_load(s->opts.folder, s->a.key, &now) == 0)
+		boot_unit_remember(&now);
 	if (rc != 0 || boot_unit_is_active(unit))
 		return rc;
 	if (attachment_load(s->opts.folder, s->a.key, &now) == 0)
@@ -734,7 +722,8 @@ static int attach_in_background(struct start *s, const struct boot_unit *unit)
 	    (running.socket[0] == '\0' || strcmp(running.socket, s->a.socket) == 0) &&
 	    strcmp(running.device, s->a.device) == 0) {
 		if (running.state == REMOTE_FAILED)
-			return ctl_fail(s->ctl, CTL_FAILED, "stale", "Detach it, then attach it again.",
+			return ctl_fail(s->ctl, CTL_FAILED, "stale",
+					"Stop its users, then detach it and attach it again.",
 					"the attachment of %s has failed: %s", running.volume,
 					running.reason);
 		rc = set_socket_access(s); /* it runs */
@@ -743,7 +732,25 @@ static int attach_in_background(struct start *s, const struct boot_unit *unit)
 		return explain(s->ctl, &s->a, rc);
 	configure_queue(s, false);
 	await_link(s);
+	learn_device(s->opts.folder, &s->a);
+	helper_unit_guard(attached_place(&s->a), s->opts.folder);
 	return unit != NULL && (rc = hand_over(s, unit)) != 0 ? rc : say_attached(s);
+}
+
+static int attach_in_foreground(struct start *s)
+{
+	s->is_boot_unit = s->opts.site_cache != NULL && strcmp(s->opts.site_cache, BOOT_UNIT_CACHE) == 0;
+	if (s->is_boot_unit)
+		boot_unit_recall(s->a.volume, &s->opts.pinned_group, &s->opts.pinned_identity);
+	return helper_foreground(s);
+}
+
+static void prepare_device(const struct attachment *a, bool foreground, bool at_boot)
+{
+	if (!foreground && !at_boot)
+		helper_unit_enter(a->volume);
+	if (at_boot || a->site_count > 0)
+		nbd_module_load();
 }
 
 int cmd_attach(struct ctl *ctl, int argc, char **argv)
@@ -751,8 +758,8 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	const char *volume, *site = NULL, *socket = NULL, *device = NULL, *certs = NULL;
 	const char *folder = ATTACHMENT_FOLDER, *token = NULL, *cache = NULL;
 	bool foreground = false, direct = false, read_only = false, no_busy_poll = false;
-	bool at_boot = false;
-	struct start s = {.ctl = ctl, .told = -1};
+	bool at_boot = false, force = false;
+	struct start s = {.ctl = ctl, .told = -1, .a.unique_backend = true};
 	const struct opt opts[] = {
 		{"--socket-group", &s.socket_group},	 {"--socket-mode", &s.socket_mode},
 		{"--site", &site, NULL},		 {"--socket", &socket, NULL},
@@ -761,7 +768,8 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		{"--direct", NULL, &direct},	 {"--read-only", NULL, &read_only},
 		{"--holder-token", &token, NULL}, {"--site-cache", &cache, NULL},
 		{"--no-busy-poll", NULL, &no_busy_poll}, {"--at-boot", NULL, &at_boot},
-		{"--no-local-path", NULL, &s.a.no_local_path}, {"--read-ahead", &s.read_ahead}, {NULL}};
+		{"--no-local-path", NULL, &s.a.no_local_path}, {"--read-ahead", &s.read_ahead},
+		{"--force", NULL, &force}, {NULL}};
 	char full[PATH_MAX], full_cache[PATH_MAX], full_socket[PATH_MAX];
 	struct boot_options boot;
 	struct boot_unit unit;
@@ -774,7 +782,6 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	s.a.direct = direct;
 	s.a.no_follow = ctl->no_follow;
 	s.a.read_only |= read_only;
-	s.a.unique_backend = true;
 	folder = absolute(folder, full);
 	if (at_boot && (foreground || cache != NULL || strcmp(folder, ATTACHMENT_FOLDER) != 0))
 		return ctl_usage(ctl, "--at-boot cannot be combined with --foreground, --state or --site-cache");
@@ -785,8 +792,8 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	    (rc = take_config(ctl, socket != NULL || device != NULL, &certs, &s.a, &boot)) != 0)
 		return rc;
 	device = boot.device;
-	if (device != NULL && (at_boot || s.a.site_count > 0))
-		nbd_module_load();
+	if (device != NULL)
+		prepare_device(&s.a, foreground, at_boot);
 	if ((direct && device != NULL && (rc = check_direct(ctl)) != 0) ||
 	    (cache != NULL && (rc = check_site_cache(ctl, cache, folder)) != 0) ||
 	    (rc = take_sites(ctl, &s.a)) != 0 || (rc = take_certs(ctl, certs, &s.a)) != 0)
@@ -802,91 +809,18 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	if (cache != NULL)
 		take_cached_sites(cache, &s.a);
 	attach_sites_recall(&s.known, ctl, site != NULL, folder, &s.a);
-	if (!foreground)
-		log.level = LOG_WARN; /* until it is there; then everything, to syslog */
+	log.level = foreground ? LOG_INFO : LOG_WARN; /* until it is there; then everything, to syslog */
 	s.opts = (struct helper_opts){.folder = folder,
 				      .site_cache = cache != NULL ? absolute(cache, full_cache) : NULL,
 				      .learned_crl = s.known.learned_crl,
 				      .find_ns = s.a.silent_ms * MS_NS,
 				      .held_ns = ctl->timeout_given ? 0 : BDEV_RESERVATION_NS,
+				      .forces = force,
 				      .no_busy_poll = no_busy_poll,
 				      .log = &log,
 				      .attached = attached,
 				      .listening = set_socket_access,
 				      .learned = learned,
 				      .arg = &s};
-	return foreground ? helper_foreground(&s) : attach_in_background(&s, at_boot ? &unit : NULL);
-}
-
-/* --- detach --- */
-
-/* A stale attachment may name a device that now belongs to another one; the owner is preferred. */
-static bool find(const char *folder, const char *what, struct attachment *ret)
-{
-	struct attachment a;
-	bool found = false;
-	void *at = NULL;
-
-	while (what[0] != '\0' && attachment_next(folder, &at, &a)) {
-		if (strcmp(a.volume, what) != 0 && strcmp(a.socket, what) != 0 &&
-		    strcmp(a.device, what) != 0 && !is_same_file(a.socket, what) &&
-		    !is_same_file(a.device, what))
-			continue;
-		if (!found || (a.device[0] != '\0' ? attachment_owns_device(&a) : a.running))
-			*ret = a;
-		found = true;
-	}
-	return found;
-}
-
-static uint32_t count_of_volume(const char *folder, const char *volume)
-{
-	struct attachment a;
-	uint32_t count = 0;
-
-	for (void *at = NULL; attachment_next(folder, &at, &a);)
-		count += strcmp(a.volume, volume) == 0;
-	return count;
-}
-
-int cmd_detach(struct ctl *ctl, int argc, char **argv)
-{
-	const char *folder = ATTACHMENT_FOLDER, *what;
-	bool force = false, no_flush = false, had_device;
-	const struct opt opts[] = {{"--state", &folder, NULL},
-				   {"--force", NULL, &force},
-				   {"--no-flush", NULL, &no_flush},
-				   {NULL, NULL, NULL}};
-	struct attachment a;
-	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &what);
-
-	if (rc != 0)
-		return rc;
-	if (no_flush && !force)
-		return ctl_usage(ctl, "--no-flush requires --force");
-	if (count_of_volume(folder, what) > 1)
-		return ctl_fail(ctl, CTL_FAILED, "invalid",
-				"Name its socket or device; 'twinshore attached' lists them.",
-				"cannot detach %.140s: it is attached more than once", what);
-	if (!find(folder, what, &a)) {
-		if (strchr(what, '/') != NULL && what[0] != '/')
-			attachment_forget(folder, what); /* one that could not be read */
-		return ctl_fail(ctl, CTL_NOT_FOUND, "not_found",
-				"Run 'twinshore attached' to list attachments.",
-				"'%.140s' is not attached to this machine", what);
-	}
-	had_device = attachment_owns_device(&a);
-	rc = had_device ? detach_device(ctl, folder, &a, force, no_flush)
-			: detach_socket(ctl, folder, &a, force);
-	if (rc != 0)
-		return rc;
-	attachment_mark_ending(folder, &a);
-	if (!end_helper(folder, &a, ctl->timeout_ms))
-		return ctl_fail(ctl, CTL_TIMEOUT, "timeout", "",
-				"timed out waiting for the helper of %s (process %d) to exit",
-				a.volume, a.pid);
-	attachment_forget(folder, a.key);
-	if (had_device)
-		device_link_withdraw(folder, &a);
-	return ctl_done(ctl, "volume", a.volume);
+	return foreground ? attach_in_foreground(&s) : attach_in_background(&s, at_boot ? &unit : NULL);
 }

@@ -7,7 +7,9 @@
  */
 #include "tools/cmd/ctl/detach_device.h"
 
+#include <errno.h>
 #include <poll.h>
+#include <signal.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
@@ -17,6 +19,7 @@
 
 #define FAILOVER_MS 5000U /* how long a forced detach waits for a site */
 #define POLL_MS 20
+#define LEAVE_MS 2000U /* a handoff notices the end of its client within a second */
 
 static int disconnect(const struct ctl *ctl, const char *folder, const struct attachment *a)
 {
@@ -112,6 +115,30 @@ int detach_device(const struct ctl *ctl, const char *folder, const struct attach
 	return disconnect(ctl, folder, a);
 }
 
+/* A failed attachment refuses connections, so a client that was handed to a site is not connected. */
+static bool has_clients(const struct attachment *a)
+{
+	return a->running && (a->clients != 0 || (a->state == REMOTE_FAILED && a->cut_pid > 0 &&
+						  (kill(a->cut_pid, 0) == 0 || errno == EPERM)));
+}
+
+/* A client that reconnects by itself would take the next attachment at this socket for the same disk. */
+static int refuse_clients(const struct ctl *ctl, const char *folder, struct attachment *a)
+{
+	for (uint32_t ms = 0; has_clients(a); ms += POLL_MS) {
+		if (ms >= LEAVE_MS)
+			return ctl_fail(
+				ctl, CTL_FAILED, "in_use",
+				"Stop them first. After --force, they must not reconnect to a new attachment.",
+				"cannot detach %s: its socket %s has clients", a->volume,
+				a->socket);
+		(void)poll(NULL, 0, POLL_MS);
+		if (attachment_load(folder, a->key, a) < 0)
+			break;
+	}
+	return 0;
+}
+
 /* The helper needs a moment to drop the writes of a client that has just gone. */
 int detach_socket(const struct ctl *ctl, const char *folder, const struct attachment *a, bool force)
 {
@@ -128,5 +155,5 @@ int detach_socket(const struct ctl *ctl, const char *folder, const struct attach
 	if (attachment_waits_for_space(&now))
 		ctl_note("dropping the writes of %s that wait for space; unsynced data is lost",
 			 a->volume);
-	return 0;
+	return force ? 0 : refuse_clients(ctl, folder, &now);
 }

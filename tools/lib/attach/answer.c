@@ -46,6 +46,10 @@ static int take_body(struct cursor *c, uint16_t type, uint32_t length, struct an
 		return length == 12 ? 0 : -1;
 	case NBD_CHUNK_BLOCK_STATUS_EXT:
 		return take_map(c, length, a);
+	case NBD_CHUNK_TWINSHORE_POSITION:
+		a->kind = ANSWER_POSITION;
+		a->body = c->at;
+		return length >= NBD_POSITION_BYTES ? 0 : -1;
 	case NBD_CHUNK_ERROR:
 	case NBD_CHUNK_ERROR_OFFSET:
 		return take_error(c, length, a);

@@ -15,6 +15,7 @@ enum answer_kind {
 	ANSWER_HOLE, /* `bytes` at `off` read as zeroes */
 	ANSWER_MAP,  /* `count` extents are at `body`, 16 bytes each: length, flags */
 	ANSWER_ERROR,
+	ANSWER_POSITION, /* NBD_POSITION_BYTES are at `body` */
 };
 
 struct answer {

@@ -103,6 +103,25 @@ static void take_learned(struct attachment *a, const char *value)
 	copy(a->learned.site[at].nbd, ENDPOINT_BYTES, address + 1);
 }
 
+static void take_progress(struct attachment *a, const char *key, const char *value, uint64_t number)
+{
+	char *at;
+
+	if (strcmp(key, "position") == 0) {
+		a->export.position.epoch = strtoull(value, &at, 10);
+		a->export.position.incarnation = strtoull(at, &at, 10);
+		a->export.position.lsn = strtoull(at, &at, 10);
+	} else if (strcmp(key, "identity") == 0) {
+		(void)!uuid_parse(value, &a->export.identity);
+	} else if (strcmp(key, "exclusive") == 0) {
+		a->export.is_exclusive = number != 0;
+	} else if (strcmp(key, "clients") == 0) {
+		a->clients = (uint32_t)number;
+	} else if (strcmp(key, "cut_pid") == 0) {
+		a->cut_pid = (int)number;
+	}
+}
+
 static bool take(struct attachment *a, const char *key, const char *value)
 {
 	uint64_t number = strtoull(value, NULL, 10);
@@ -161,6 +180,8 @@ static bool take(struct attachment *a, const char *key, const char *value)
 		a->since_ns = number;
 	else if (strcmp(key, "pauses") == 0)
 		a->pauses = number;
+	else
+		take_progress(a, key, value, number);
 	return true; /* a later version may know more */
 }
 
@@ -230,6 +251,11 @@ int attachment_save(const char *folder, const struct attachment *a)
 	fprintf(f, "state %s\nserved_by %s\nreason %s\nsince_ns %" PRIu64 "\npauses %" PRIu64 "\n",
 		attachment_state_word(a->state), a->site, a->reason, a->since_ns, a->pauses);
 	fprintf(f, "waiting_for_space %s\n", a->waiting_for_space);
+	uuid_format(&a->export.identity, uuid);
+	fprintf(f, "identity %s\nposition %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", uuid,
+		a->export.position.epoch, a->export.position.incarnation, a->export.position.lsn);
+	fprintf(f, "exclusive %d\nclients %u\ncut_pid %d\n", a->export.is_exclusive, a->clients,
+		a->cut_pid);
 	rc = fclose(f) != 0 ? -ERR_NOMEM : 0;
 	path_of(folder, key_of(a), "", path);
 	if (rc == 0)

@@ -51,6 +51,8 @@ struct attachment {
 	char waiting_for_space[TALK_WAITING_BYTES]; /* the primary's sentence while writes do, or "" */
 	uint64_t since_ns; /* UTC */
 	uint64_t pauses;
+	uint32_t clients; /* of the socket */
+	int cut_pid;	  /* a client that it has disconnected, and that may be trying to return */
 	/* not in the file */
 	bool running; /* a helper holds the lock */
 	int pid;      /* of the helper; 0: none runs, or it is in another PID namespace */
@@ -95,7 +97,7 @@ static inline bool attachment_waits_for_space(const struct attachment *a)
 MUST_CHECK int attachment_accept_stop(const char *folder, const char *volume);
 
 /*
- * Before the helper is stopped: no other one will resume the attachment.  Without this mark, an exclusive
+ * Before the helper is stopped: no other one will resume the attachment.  Without this mark, the
  * volume stays reserved for a while, as after a crash.
  */
 void attachment_mark_ending(const char *folder, const struct attachment *a);

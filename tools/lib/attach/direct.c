@@ -196,6 +196,7 @@ static void dial(struct direct *d, const char *address, const char *name, struct
 
 	assert(has_stage);
 	d->line.tls = tls;
+	remote_terms(d->remote, &d->line.terms);
 	line_open(&d->line, name, &d->session, ++d->gen); /* DI2 */
 }
 

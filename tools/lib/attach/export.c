@@ -7,9 +7,12 @@
 #include "tools/lib/attach/export.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "engine/base/err.h"
+#include "tools/lib/attach/handoff.h"
 #include "tools/lib/attach/remote.h"
 
 static int export_find(void *context, const char *name, uint32_t name_bytes,
@@ -65,11 +68,56 @@ static bool export_list_snapshots(void *context, const char *name, uint32_t *cur
 	return false;
 }
 
+int export_peer_pid(const char *peer)
+{
+	const char *pid = strstr(peer, "pid=");
+
+	return pid != NULL ? (int)strtol(pid + strlen("pid="), NULL, 10) : 0;
+}
+
+uint32_t export_client_count(const struct export *export)
+{
+	uint32_t count = export->handoffs != NULL ? handoffs_count(export->handoffs, false, -1) : 0;
+
+	LIST_FOR_EACH(n, &export->clients)
+		count++;
+	return count;
+}
+
+/* To the site, all clients of the socket are one.  The helper's own connections are those of its device. */
+static int export_writer_check(struct volume *handle, struct volume_client *client, char *message,
+			       uint32_t message_bytes)
+{
+	const struct export *v = (const void *)handle;
+	int pid = export_peer_pid(client->peer);
+	struct remote_view view;
+
+	remote_view(v->remote, &view);
+	if (!view.export.is_exclusive || client->read_only || pid == getpid())
+		return 0;
+	LIST_FOR_EACH(n, &v->clients) {
+		const struct volume_client *other = container_of(n, struct volume_client, link);
+
+		if (!other->read_only && export_peer_pid(other->peer) != pid)
+			return -ERR_READONLY;
+	}
+	return v->handoffs != NULL && handoffs_count(v->handoffs, true, pid) != 0 ? -ERR_READONLY : 0;
+}
+
+static void wake_owner(const struct volume_client *client)
+{
+	const struct export *v = (const void *)client->volume;
+
+	if (v->owner != NULL)
+		op_wake(v->owner);
+}
+
 static int export_attach(struct volume *v, struct volume_client *client)
 {
 	client->volume = v;
 	list_link_init(&client->link);
 	list_push_back(&((struct export *)(void *)v)->clients, &client->link);
+	wake_owner(client);
 	return 0;
 }
 
@@ -78,6 +126,7 @@ static void export_detach(struct volume_client *client)
 	if (completion_armed(&client->revoked))
 		completion_fire(&client->revoked, -ERR_CANCELED);
 	list_remove(&client->link);
+	wake_owner(client);
 	client->volume = NULL;
 }
 
@@ -114,6 +163,7 @@ struct bdev export_bdev(struct export *export)
 		.info = export_info,
 		.list = export_list,
 		.list_snapshots = export_list_snapshots,
+		.writer_check = export_writer_check,
 		.attach = export_attach,
 		.detach = export_detach,
 		.forsake = export_forsake,

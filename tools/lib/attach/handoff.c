@@ -31,6 +31,7 @@
 #include "engine/nbd/nbd_context.h"
 #include "engine/nbd/nbd_request.h"
 #include "engine/port/clock.h"
+#include "tools/lib/attach/export.h"
 #include "tools/lib/attach/line.h"
 
 #define FIRST_SLOT 2U /* after those of the remote and the kernel */
@@ -46,6 +47,7 @@ struct handoff {
 	enum handoff_state state;
 	struct net_conn *client, *site;
 	uint64_t barrier;
+	int pid;		 /* of the client */
 	struct mono_ns deadline; /* of TALK and SEND */
 	struct timer timer;
 	struct net_io_req send, recv;
@@ -65,6 +67,7 @@ struct handoffs {
 	bool failed;   /* until the remote leaves that site */
 	bool declined; /* the server may be forwarding a client */
 	struct handoff *slots[HANDOFFS_MAX];
+	int cut_pid; /* of the last client that we have disconnected, which may keep reconnecting */
 	struct completion *done;
 };
 
@@ -84,8 +87,11 @@ static void end(struct handoff *h)
 static void end_all(struct handoffs *set)
 {
 	for (uint32_t i = 0; i < HANDOFFS_MAX; i++)
-		if (set->slots[i] != NULL)
+		if (set->slots[i] != NULL) {
+			if (set->slots[i]->state != HANDOFF_ENDING && set->slots[i]->pid > 0)
+				set->cut_pid = set->slots[i]->pid;
 			end(set->slots[i]);
+		}
 }
 
 static void fail(struct handoff *h, const char *why)
@@ -120,6 +126,7 @@ static void step_wait(struct handoff *h, const struct remote_view *view)
 	h->state = HANDOFF_TALK;
 	h->deadline.v = clock_now(set->env->clock).v + set->opts.silent_ns;
 	h->line.tls = view->tls;
+	remote_terms(set->remote, &h->line.terms);
 	line_open(&h->line, set->opts.volume, &set->opts.session, ++set->opts.gen);
 }
 
@@ -206,6 +213,7 @@ static void release(struct handoff *h)
 	net_close(&h->site);
 	net_close(&h->client);
 	h->set->slots[h->line.handoff.slot - FIRST_SLOT] = NULL;
+	op_wake(h->set->owner);
 	op_unqueue(&h->line.op);
 	op_unqueue(&h->op);
 	free(h->line.stage);
@@ -256,6 +264,7 @@ static bool start(struct handoffs *set, uint32_t index, struct net_conn *client,
 		  const struct nbd_terms *terms)
 {
 	struct handoff *h = calloc(1, sizeof(*h));
+	char peer[64];
 
 	if (h == NULL)
 		return false;
@@ -271,6 +280,8 @@ static bool start(struct handoffs *set, uint32_t index, struct net_conn *client,
 						.extended = terms->extended,
 						.map = terms->contexts != 0,
 						.read_only = terms->read_only};
+	net_peer_name(client, peer, sizeof(peer));
+	h->pid = export_peer_pid(peer);
 	h->set = set;
 	h->client = client;
 	h->barrier = remote_barrier(set->remote);
@@ -339,6 +350,24 @@ void handoffs_look(struct handoffs *set, struct nbd_server *server)
 		return;
 	set->declined = false;
 	nbd_server_dismiss_clients(server);
+}
+
+uint32_t handoffs_count(const struct handoffs *set, bool only_writers, int other_than)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < HANDOFFS_MAX; i++) {
+		const struct handoff *h = set->slots[i];
+
+		count += h != NULL && h->state != HANDOFF_ENDING && h->pid != other_than &&
+			 !(only_writers && h->line.handoff.read_only) && !site_has_closed(h);
+	}
+	return count;
+}
+
+int handoffs_cut_pid(const struct handoffs *set)
+{
+	return set->cut_pid;
 }
 
 bool handoffs_are_possible(const struct handoffs *set)

@@ -30,4 +30,8 @@ void handoffs_look(struct handoffs *set, struct nbd_server *server);
 /* Whether a client that connects now is handed off. */
 bool handoffs_are_possible(const struct handoffs *set);
 
+/* Its clients, apart from those of the process `other_than`. */
+uint32_t handoffs_count(const struct handoffs *set, bool only_writers, int other_than);
+int handoffs_cut_pid(const struct handoffs *set); /* the last client that lost its site, or 0 */
+
 #endif

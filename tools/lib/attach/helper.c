@@ -174,6 +174,8 @@ static void save(struct helper *h, const struct remote_view *view)
 			  a->volume, view->reason);
 	h->denied = view->denied;
 	a->pauses = view->pauses;
+	a->clients = export_client_count(&h->export);
+	a->cut_pid = h->handoffs != NULL ? handoffs_cut_pid(h->handoffs) : 0;
 	a->learned = *view->learned;
 	for (uint32_t i = 0; i < ENDPOINT_SITES_MAX; i++) /* first needed in a failover */
 		uring_net_prefetch(h->env->net, a->learned.site[i].nbd);
@@ -193,7 +195,9 @@ static void save(struct helper *h, const struct remote_view *view)
 /* The search is over, or the time for it. */
 static void give_up(struct helper *h, const struct remote_view *view)
 {
-	h->rc = view->state == REMOTE_FAILED		? -ERR_STALE
+	h->rc = view->is_other				? -ERR_EXISTS
+		: view->state == REMOTE_FAILED		? -ERR_STALE
+		: view->in_use				? -ERR_IN_USE
 		: view->refusal == NBD_REP_ERR_UNKNOWN	? -ERR_NOT_FOUND
 		: view->held && !view->shut_out		? -ERR_TIMEOUT
 		: view->refusal == NBD_REP_ERR_TLS_REQD ? -ERR_PERMISSION
@@ -224,6 +228,7 @@ static int open_door(struct helper *h)
 		return rc;
 	nbd_server_opts_init(&opts);
 	snprintf(h->door_address, sizeof(h->door_address), "unix:%s", h->a->socket);
+	h->export.handoffs = h->handoffs;
 	opts.taker = h->handoffs != NULL ? handoffs_taker(h->handoffs) : NULL;
 	opts.addresses[0] = h->door_address;
 	opts.address_count = 1;
@@ -304,7 +309,7 @@ static void step_seek(struct helper *h)
 		h->find_ns = h->opts->held_ns;
 		h->extended = true;
 	}
-	if (h->find_ns == 0 || view.state == REMOTE_FAILED || view.shut_out ||
+	if (h->find_ns == 0 || view.state == REMOTE_FAILED || view.shut_out || view.in_use ||
 	    (view.refusal == NBD_REP_ERR_UNKNOWN && !view.exploring))
 		give_up(h, &view);
 	else
@@ -358,6 +363,9 @@ static void step_serve(struct helper *h)
 	    grown || view.pauses != h->a->pauses || strcmp(view.site, h->a->site) != 0 ||
 	    (view.refusal == NBD_REP_ERR_TLS_REQD && strcmp(view.reason, h->a->reason) != 0) ||
 	    forwards_device(h) != h->a->forwarded ||
+	    memcmp(&view.export.position, &h->a->export.position, sizeof(view.export.position)) != 0 ||
+	    view.export.is_exclusive != h->a->export.is_exclusive ||
+	    export_client_count(&h->export) != h->a->clients ||
 	    strcmp(view.waiting_for_space, h->a->waiting_for_space) != 0 ||
 	    view.denied != h->denied || strcmp(view.path, h->a->path) != 0 ||
 	    (view.state == REMOTE_FAILED) != (h->a->state == REMOTE_FAILED))
@@ -387,6 +395,7 @@ static void step_close(struct helper *h)
 		completion_arm(&h->direct_closed, &h->op, WAIT_DIRECT);
 	if (h->direct != NULL) /* nothing waits here: HP3 */
 		direct_close(&h->direct, &h->direct_closed);
+	h->export.handoffs = NULL;
 	if (h->handoffs != NULL)
 		handoffs_close(&h->handoffs, &h->direct_closed);
 	if ((h->op.waits & WAIT_DOOR) != 0 && (h->op.waits & WAIT_TIMER) != 0 && !h->hurried)
@@ -475,6 +484,10 @@ static int helper_begin(struct helper *h)
 				.learned = &a->learned,
 				.local_path = !a->no_local_path,
 				.is_bypassed = a->direct,
+				.read_only = a->read_only,
+				.forces = h->opts->forces,
+				.pinned_group = h->opts->pinned_group,
+				.pinned_identity = h->opts->pinned_identity,
 				.silent_ns = a->silent_ms * MS_NS,
 				.write_through = a->direct ? WRITE_THROUGH_NEVER : WRITE_THROUGH_IF_FREE,
 				.session = a->session,
@@ -482,6 +495,7 @@ static int helper_begin(struct helper *h)
 				.export = a->export};
 	int rc = open_pass(h);
 
+	a->clients = 0;
 	if (rc < 0)
 		return rc;
 	rc = attachment_save(h->opts->folder, a); /* before any gen of it is used */
@@ -501,6 +515,8 @@ static int helper_begin(struct helper *h)
 	if (rc < 0)
 		return rc;
 	h->export.remote = h->remote;
+	h->export.owner = &h->op;
+	list_init(&h->export.clients);
 	snprintf(h->export.name, sizeof(h->export.name), "%s", a->volume);
 	h->export.read_only = a->read_only;
 	h->find_ns = h->opts->find_ns;

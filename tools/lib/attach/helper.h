@@ -14,6 +14,8 @@ struct helper_opts {
 	const char *learned_crl;  /* as for pass_open */
 	uint64_t find_ns;	  /* how long the first search for a primary may take */
 	uint64_t held_ns;	  /* and how much longer, if the volume is reserved by then */
+	bool forces;		  /* displace the writer */
+	struct uuid pinned_group, pinned_identity; /* as in struct remote_opts */
 	bool no_busy_poll;	  /* always sleep while waiting for I/O */
 	int device_fd;		  /* for a device that is not direct: the socket for device_connect */
 	struct log *log;	  /* borrowed */
@@ -28,6 +30,7 @@ struct helper_opts {
 /*
  * Serve a until SIGTERM or SIGINT.  0: it was told to end.  Else why it could not begin, with a sentence in a->reason:
  * -ERR_NOT_FOUND (no such volume), -ERR_TIMEOUT (no site serves it), -ERR_PERMISSION (denied, or no TLS),
+ * -ERR_IN_USE (it has a writer), -ERR_EXISTS (it is not the pinned one),
  * -ERR_CONFIG (certificates), -ERR_STALE, what listening or memory said.  SIGHUP: read the certificates again.
  */
 MUST_CHECK int helper_run(const struct helper_opts *opts, struct attachment *a);

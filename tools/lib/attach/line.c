@@ -28,9 +28,9 @@
 	"; both certificates must come from the same CA, and the site's must contain the " \
 	"--site address"
 
-/* A site ends a negotiation after 10 s or 256 options, and each attempt has four. */
+/* A site ends a negotiation after 10 s or 256 options, and each attempt has five. */
 #define REUSE_NS (5 * SEC_NS)
-#define REUSES_MAX 60u
+#define REUSES_MAX 48u
 /* What follows a large read is mostly another one, which is better received in place than copied. */
 #define LARGE_READ_BYTES (128u << 10)
 #define STAGE_BYTES_BEHIND_LARGE (8u << 10)
@@ -102,6 +102,7 @@ void line_open(struct line *l, const char *volume, const struct uuid *session, u
 	assert(l->state == LINE_IDLE && l->op.waits == 0); /* L1 */
 	talk_init(&l->talk, volume, session, gen, l->tls != NULL);
 	talk_for(&l->talk, l->purpose);
+	talk_on_terms(&l->talk, &l->terms);
 	if (l->for_kernel) {
 		talk_for_kernel(&l->talk);
 		talk_for_handoff(&l->talk, &l->handoff);
@@ -176,15 +177,21 @@ const char *line_path(const struct line *l)
 }
 
 /*
- * A plain connection has no close_notify, so this tells the site that we have not crashed.  The send cannot
- * block, because the site has answered everything before it.
+ * Only NBD_COOKIE_DETACH ends our claim on the volume.  To a site of 0.8.0, any NBD_CMD_DISC says that we have not
+ * crashed.  The send cannot block, because the site has answered every write before it.
  */
 static bool disconnect(struct line *l)
 {
-	if (l->keeps_reservation || !line_is_plain(l) || !l->talk.extended || l->send_busy ||
-	    (l->state != LINE_READY && (l->state != LINE_SERVE || l->errands->count != 0)))
+	struct nbd_request request = {.type = NBD_CMD_DISC,
+				      .cookie = l->detaches ? NBD_COOKIE_DETACH : 0};
+	bool is_idle = l->state == LINE_READY ||
+		       (l->state == LINE_SERVE &&
+			(l->detaches ? list_empty(&l->errands->changes) : l->errands->count == 0));
+
+	if (l->keeps_reservation || !(l->detaches || line_is_plain(l)) || !l->talk.extended ||
+	    l->send_busy || !is_idle)
 		return false;
-	nbd_put_ext_request(l->heads[0], &(struct nbd_request){.type = NBD_CMD_DISC});
+	nbd_put_ext_request(l->heads[0], &request);
 	l->send_iov[0] = (struct iovec){l->heads[0], NBD_EXT_REQUEST_BYTES};
 	send_start(l, 1);
 	return true;
@@ -203,7 +210,7 @@ void line_end(struct line *l, const char *why)
 	if (l->keeps_reservation && l->state != LINE_TALK && !line_is_plain(l))
 		tls_omit_close_notify(l->net);
 	l->disconnecting = disconnect(l);
-	if (l->state == LINE_SERVE && l->errands->count != 0)
+	if (l->state == LINE_SERVE && l->errands->count != 0 && !l->disconnecting)
 		net_discard_unsent(l->net);
 	line_move(l, LINE_ENDING);
 	if (!l->disconnecting)
@@ -585,6 +592,9 @@ static bool take_answer(struct line *l, const struct answer *a)
 		break;
 	case ANSWER_ERROR:
 		e->rc = error_of(a->error);
+		break;
+	case ANSWER_POSITION:
+		talk_take_position(&l->talk, a->body);
 		break;
 	case ANSWER_NONE:
 		break;

@@ -51,6 +51,8 @@ struct line {
 	bool reuse;		   /* the owner's */
 	bool resumes;		   /* the owner's: the session has had the volume before */
 	bool keeps_reservation;	   /* the owner's: the site must not take the end for a detach */
+	bool detaches;		   /* the owner's: the end is announced as one */
+	struct talk_terms terms;   /* the owner's */
 	enum line_state state;
 	struct mono_ns began; /* this state */
 	struct mono_ns due;   /* the owner's: IDLE, when to try again */

@@ -16,6 +16,7 @@
  *                  outdated, so its word alone never fails the volume as unknown or replaced.
  *              R8  A site that says that writes wait for space is not silent.  It drops such writes only with their
  *                  connection, so that is ended once one of them has lost its client.
+ *              R9  Each handshake shows the newest position that a primary has told, which the look brings every LOOK_NS.
  * States.      SEEKING <-> SERVED     both -> FAILED [R2, remote_limit_pauses]
  * Failure.     Seeking never ends by itself: a volume that is away is a pause, until it is detached.
  * Limits.      Between two attempts at a site passes a tenth of the pause so far: RETRY_NS_MIN to RETRY_NS_MAX.
@@ -111,6 +112,8 @@ struct remote {
 	struct discovery discovery;
 	struct heartbeat heartbeat;
 	bool is_bypassed;
+	bool in_use, is_other;
+	struct talk_terms terms; /* of a new attachment */
 	bool drops_forsaken; /* the serving line ends for that: R8 */
 	uint8_t *stages;
 };
@@ -171,6 +174,9 @@ int remote_open(const struct env *env, const struct remote_opts *o, struct op *o
 	discovery_init(&r->discovery, &r->env, &r->op, o->follow ? o->learned : NULL);
 	heartbeat_init(&r->heartbeat, &r->env, &r->op);
 	r->is_bypassed = o->is_bypassed;
+	r->terms = (struct talk_terms){
+		.flags = (o->read_only ? NBD_KNOWN_ONLY_READS : 0) | (o->forces ? NBD_KNOWN_FORCES : 0),
+		.known = {.group = o->pinned_group, .identity = o->pinned_identity}};
 	r->look.io.done.rc = -ERR_RANGE; /* none was answered */
 	op_wake(&r->op);
 	*ret_remote = r;
@@ -192,6 +198,15 @@ void remote_close(struct remote **remote, struct completion *done)
 	op_wake(&r->op);
 }
 
+void remote_terms(const struct remote *r, struct talk_terms *ret)
+{
+	*ret = r->terms;
+	if (r->known)
+		ret->known = (struct volume_known){.group = r->export.group,
+						   .content = r->export.content,
+						   .position = r->export.position};
+}
+
 void remote_view(const struct remote *r, struct remote_view *ret)
 {
 	*ret = (struct remote_view){.state = r->state,
@@ -201,6 +216,8 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 				    .refusal = r->refusal,
 				    .shut_out = is_shut_out(r),
 				    .denied = r->denied,
+				    .in_use = r->in_use,
+				    .is_other = r->is_other,
 				    .held = is_any_held(r),
 				    .known = r->known,
 				    .export = r->export,
@@ -384,16 +401,9 @@ static void fail(struct remote *r, const char *reason)
 }
 
 /* Clones share volume UUIDs, so the group has to match too, where both sides know it. */
-static bool is_same_volume(const struct talk_export *a, const struct talk_export *b)
-{
-	return uuid_equal(&a->uuid, &b->uuid) &&
-	       (uuid_is_nil(&a->group) || uuid_is_nil(&b->group) ||
-		uuid_equal(&a->group, &b->group));
-}
-
 static bool is_older(const struct talk_export *a, const struct talk_export *b)
 {
-	return is_same_volume(a, b) && a->epoch != 0 && a->epoch < b->epoch;
+	return talk_is_same_volume(a, b) && a->epoch != 0 && a->epoch < b->epoch;
 }
 
 /* A primary that is cut off from a force-promoted site keeps offering the volume. */
@@ -425,26 +435,28 @@ static bool judge(struct remote *r, const struct line *l)
 	const struct talk_export *x = &l->talk.export;
 	char text[TALK_MESSAGE_BYTES];
 
-	if (!r->known) {
+	if (!r->known && talk_finds_pinned(&r->terms, x)) {
 		r->known = true;
 		r->export = *x;
 		return true;
 	}
-	if (!is_same_volume(x, &r->export)) {
+	if (!r->known) {
+		r->is_other = true;
+		snprintf(text, sizeof(text), BDEV_OTHER_VOLUME);
+	} else if (!talk_is_same_volume(x, &r->export)) {
 		snprintf(text, sizeof(text),
-			 "the volume at %s was replaced by another volume with the same name; "
-			 "detach it and attach it again",
+			 "the volume at %s was replaced by another volume with the same name; " BDEV_REATTACH,
 			 l->address);
 	} else if (x->content != r->export.content) {
 		snprintf(text, sizeof(text),
 			 "a rollback or failover discarded acknowledged writes (content "
-			 "generation %" PRIu64 ", now %" PRIu64
-			 "); detach the volume and attach it again",
+			 "generation %" PRIu64 ", now %" PRIu64 "); " BDEV_REATTACH,
 			 r->export.content, x->content);
 	} else if (x->bytes < r->export.bytes || x->block_bytes != r->export.block_bytes) {
 		snprintf(text, sizeof(text), "the volume's size changed unexpectedly");
 	} else {
 		r->export.bytes = x->bytes; /* it may have grown */
+		talk_advance(&r->export, x);
 		if (x->epoch != 0) {
 			r->export.group = x->group;
 			r->export.epoch = x->epoch;
@@ -469,7 +481,7 @@ static void serve(struct remote *r, struct line *l)
 	r->state = REMOTE_SERVED;
 	r->reason[0] = '\0';
 	r->refusal = 0;
-	r->denied = false;
+	r->denied = r->in_use = false;
 	r->fenced.v = 0;
 	r->unknown.sites = 0;
 	r->witnesses |= 1u << (l - r->lines);
@@ -540,6 +552,10 @@ static void look(struct remote *r)
 		r->look.found = true;
 		line_end(r->serving, "the volume has grown");
 	}
+	if (!r->look.timed && r->serving != NULL) {
+		talk_advance(&r->export, &r->serving->talk.export); /* R9 */
+		op_wake(r->owner);
+	}
 	r->look.timed = true;
 	completion_arm(&r->look.timer.done, &r->op, WAIT_LOOK_TIMER);
 	r->look.timer.deadline.v = clock_now(r->env.clock).v + LOOK_NS;
@@ -584,7 +600,9 @@ static uint32_t weight(uint32_t refusal, bool denied)
 static void note_refusal(struct remote *r, const struct line *l)
 {
 	bool denied = strncmp(l->fault, DENIED, strlen(DENIED)) == 0;
-	uint32_t now = weight(l->refusal, denied), before = weight(r->refusal, r->denied);
+	bool in_use = strncmp(l->fault, BDEV_IN_USE, strlen(BDEV_IN_USE)) == 0;
+	uint32_t now = weight(l->refusal, denied || in_use);
+	uint32_t before = weight(r->refusal, r->denied || r->in_use);
 
 	if (r->state != REMOTE_SEEKING || l->fault[0] == '\0' ||
 	    (is_learned(r, l) && (l->refusal == NBD_REP_ERR_UNKNOWN || l->refusal == 0)) ||
@@ -595,6 +613,7 @@ static void note_refusal(struct remote *r, const struct line *l)
 	r->refuser = l;
 	r->refusal = l->refusal;
 	r->denied = denied;
+	r->in_use = in_use;
 	snprintf(r->reason, sizeof(r->reason), "%s: %s", l->address, l->fault);
 }
 
@@ -698,7 +717,9 @@ static void seek_on(struct remote *r, struct line *l)
 
 	if (l->state == LINE_IDLE) {
 		if (l->due.v == UINT64_MAX) { /* an attempt has ended */
-			if (is_fenced(r, l) || is_deleted(r, l)) {
+			r->is_other = !is_learned(r, l) && l->refusal == NBD_REP_ERR_POLICY &&
+				      strcmp(l->fault, BDEV_OTHER_VOLUME) == 0;
+			if (r->is_other || is_fenced(r, l) || is_deleted(r, l)) {
 				fail(r, l->fault);
 				return;
 			}
@@ -716,6 +737,7 @@ static void seek_on(struct remote *r, struct line *l)
 			return;
 		l->due.v = UINT64_MAX;
 		l->resumes = r->known;
+		remote_terms(r, &l->terms);
 		line_open(l, r->export_name, &r->session, ++r->gen); /* R3 */
 	} else if (l->state == LINE_TALK && now.v - l->began.v > r->silent_ns) {
 		line_end(l, is_held(l) ? REMOTE_HELD : "the site is not responding");
@@ -731,7 +753,7 @@ static void seek(struct remote *r)
 			continue;
 		if (l->state != LINE_READY) {
 			seek_on(r, l);
-		} else if (is_learned(r, l) && r->known && !is_same_volume(&l->talk.export, &r->export)) {
+		} else if (is_learned(r, l) && r->known && !talk_is_same_volume(&l->talk.export, &r->export)) {
 			line_end(l, "the site has another volume with this name"); /* R7 */
 		} else if (is_superseded(r, l)) {
 			line_end(l, "the site is a stale primary: another site has a newer epoch");
@@ -794,8 +816,10 @@ static void step_closing(struct remote *r)
 {
 	struct completion *done = r->done;
 
-	for (uint32_t i = 0; i < r->line_count; i++)
+	for (uint32_t i = 0; i < r->line_count; i++) {
+		r->lines[i].detaches = !r->lines[i].keeps_reservation;
 		line_end(&r->lines[i], "detached");
+	}
 	discovery_step(&r->discovery, NULL);
 	(void)heartbeat_step(&r->heartbeat, NULL, 0);
 	if (!is_quiet(r))

@@ -41,6 +41,9 @@ struct remote_opts {
 	struct tls *tls;    /* for all sites that are not on this machine; NULL: in clear */
 	bool local_path;    /* leave TLS for a Unix socket where a site offers that */
 	bool is_bypassed;   /* the volume's writes may take another connection */
+	bool read_only;	    /* it claims nothing */
+	bool forces;	    /* its first connection displaces the writer */
+	struct uuid pinned_group, pinned_identity; /* what a new attachment has to find; nil: anything */
 	enum write_through_mode write_through;
 	uint64_t silent_ns; /* a site that answers no request for so long is given up */
 	struct uuid session;
@@ -60,6 +63,8 @@ struct remote_view {
 	uint32_t refusal;   /* of the last site that was asked: NBD_REP_ERR_..., or 0 */
 	bool shut_out; /* SEEKING: until somebody mends TLS, no site that answers will serve us */
 	bool denied;   /* SEEKING: the primary does not admit this client */
+	bool in_use;   /* SEEKING: the volume has another writer */
+	bool is_other; /* FAILED: the name is not that of the pinned volume any more */
 	bool held;     /* SEEKING: a site has the volume, and lets our handshake wait */
 	bool known;    /* `export` is: a site has served it, or it was given at the start */
 	struct talk_export export;
@@ -77,11 +82,14 @@ struct remote;
 MUST_CHECK int remote_open(const struct env *env, const struct remote_opts *opts, struct op *owner,
 			   struct remote **ret_remote);
 
-/* Before remote_close: another helper may resume the session, so an exclusive volume is to wait for it. */
+/* Before remote_close: another helper may resume the session, so the volume is to wait for it. */
 void remote_keep_reservation(struct remote *remote);
 
 /* What is not answered yet gets -ERR_CLOSED.  done fires when the last connection is gone; frees the remote. */
 void remote_close(struct remote **remote, struct completion *done);
+
+/* For a second connection of the same attachment. */
+void remote_terms(const struct remote *remote, struct talk_terms *ret);
 
 void remote_view(const struct remote *remote, struct remote_view *ret);
 

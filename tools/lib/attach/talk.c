@@ -24,7 +24,7 @@
 #include "proto/nbd.h"
 
 #define REP_BYTES_MAX (64u << 10)
-#define NAME_BYTES 256u
+#define NAME_BYTES 320u
 
 static uint32_t refuse(struct talk *t, uint32_t refusal, const char *message)
 {
@@ -61,6 +61,12 @@ void talk_as_resumed(struct talk *t)
 {
 	assert(t->state == TALK_GREETING);
 	t->resumes = true;
+}
+
+void talk_on_terms(struct talk *t, const struct talk_terms *terms)
+{
+	assert(t->state == TALK_GREETING);
+	t->terms = *terms;
 }
 
 void talk_for(struct talk *t, enum talk_purpose purpose)
@@ -105,6 +111,21 @@ static void ask_map(const struct talk *t, struct cursor *out)
 	put_bytes(out, query, bytes);
 }
 
+/* A site of 0.8.0 refuses this option, and answers the others as usual. */
+static void tell_known(const struct talk *t, struct cursor *out)
+{
+	const struct volume_known *k = &t->terms.known;
+
+	nbd_put_option(out, NBD_OPT_TWINSHORE_KNOWN, NBD_KNOWN_BYTES);
+	put_u32_be(out, t->terms.flags);
+	put_bytes(out, k->group.b, sizeof(k->group.b));
+	put_bytes(out, k->identity.b, sizeof(k->identity.b));
+	put_u64_be(out, k->content);
+	put_u64_be(out, k->position.epoch);
+	put_u64_be(out, k->position.incarnation);
+	put_u64_be(out, k->position.lsn);
+}
+
 static void ask_go(const struct talk *t, struct cursor *out)
 {
 	char name[NAME_BYTES], session[UUID_TEXT_BYTES];
@@ -116,6 +137,7 @@ static void ask_go(const struct talk *t, struct cursor *out)
 	bytes = snprintf(name, sizeof(name), "%s?session=%s&slot=%u&gen=%" PRIu64, t->volume,
 			 session, hands_off ? t->handoff.slot : t->for_kernel ? 1u : 0u, t->gen);
 	assert(bytes > 0 && bytes < (int)sizeof(name));
+	tell_known(t, out);
 	nbd_put_option(out, NBD_OPT_GO, 4 + (uint32_t)bytes + 2 + 2u * infos);
 	put_u32_be(out, (uint32_t)bytes);
 	put_bytes(out, name, (uint32_t)bytes);
@@ -137,11 +159,14 @@ static void ask_go(const struct talk *t, struct cursor *out)
 
 static void ask_waiting(const struct talk *t, struct cursor *out)
 {
-	uint32_t name = (uint32_t)strlen(t->volume);
+	char name[NAME_BYTES], session[UUID_TEXT_BYTES];
+	uint32_t bytes;
 
-	nbd_put_option(out, NBD_OPT_INFO, 4 + name + 2 + 2 * 2);
-	put_u32_be(out, name);
-	put_bytes(out, t->volume, name);
+	uuid_format(&t->session, session);
+	bytes = (uint32_t)snprintf(name, sizeof(name), "%s?session=%s", t->volume, session);
+	nbd_put_option(out, NBD_OPT_INFO, 4 + bytes + 2 + 2 * 2);
+	put_u32_be(out, bytes);
+	put_bytes(out, name, bytes);
 	put_u16_be(out, 2);
 	put_u16_be(out, NBD_INFO_TWINSHORE_WAITING);
 	put_u16_be(out, NBD_INFO_BLOCK_SIZE);
@@ -240,6 +265,42 @@ static void take_description(struct talk *t, const uint8_t *at, uint32_t bytes)
 	t->described = uuid_parse(uuid, &t->export.uuid) == 0 && *end == '\0';
 }
 
+void talk_take_position(struct talk *t, const uint8_t *at)
+{
+	struct cursor c;
+
+	cursor_init_read(&c, at, NBD_POSITION_BYTES);
+	t->export.position.epoch = get_u64_be(&c);
+	t->export.position.incarnation = get_u64_be(&c);
+	t->export.position.lsn = get_u64_be(&c);
+	t->export.is_exclusive = (get_u32_be(&c) & NBD_POSITION_EXCLUSIVE) != 0;
+}
+
+void talk_advance(struct talk_export *known, const struct talk_export *told)
+{
+	const struct volume_position *old = &known->position, *new = &told->position;
+
+	known->is_exclusive = told->is_exclusive;
+	if (new->epoch > old->epoch || (new->epoch == old->epoch && new->lsn > old->lsn))
+		known->position = *new;
+}
+
+bool talk_is_same_volume(const struct talk_export *a, const struct talk_export *b)
+{
+	return uuid_equal(&a->uuid, &b->uuid) &&
+	       (uuid_is_nil(&a->group) || uuid_is_nil(&b->group) ||
+		uuid_equal(&a->group, &b->group));
+}
+
+/* A site of 0.8.0 does not check that, and cannot tell a rollback of the volume from another volume. */
+bool talk_finds_pinned(const struct talk_terms *terms, const struct talk_export *x)
+{
+	const struct volume_known *pin = &terms->known;
+
+	return uuid_is_nil(&pin->identity) || !uuid_is_nil(&x->identity) ||
+	       (uuid_equal(&pin->identity, &x->uuid) && uuid_equal(&pin->group, &x->group));
+}
+
 static void take_info(struct talk *t, const uint8_t *at, uint32_t bytes)
 {
 	struct cursor c;
@@ -255,6 +316,10 @@ static void take_info(struct talk *t, const uint8_t *at, uint32_t bytes)
 	} else if (kind == NBD_INFO_TWINSHORE_GROUP && bytes == NBD_GROUP_INFO_BYTES) {
 		get_bytes(&c, t->export.group.b, sizeof(t->export.group.b));
 		t->export.epoch = get_u64_be(&c);
+	} else if (kind == NBD_INFO_TWINSHORE_POSITION &&
+		   bytes >= 2 + NBD_POSITION_BYTES + sizeof(struct uuid)) {
+		talk_take_position(t, at + 2);
+		memcpy(t->export.identity.b, at + 2 + NBD_POSITION_BYTES, sizeof(struct uuid));
 	} else if (kind == NBD_INFO_TWINSHORE_FREE_FUA) {
 		t->fua_is_free = true;
 	} else if (kind == NBD_INFO_DESCRIPTION && bytes > 2) {

@@ -18,6 +18,7 @@
 
 #include "engine/base/types.h"
 #include "engine/base/uuid.h"
+#include "engine/port/bdev.h"
 #include "engine/port/net.h"
 #include "proto/cursor.h"
 #include "proto/endpoints.h"
@@ -45,7 +46,20 @@ struct talk_export {
 	uint32_t block_bytes;
 	struct uuid group; /* nil, and epoch 0, if the site does not report them */
 	uint64_t epoch;
+	struct uuid identity; /* nil, and no position, from a site of 0.8.0 */
+	struct volume_position position;
+	bool is_exclusive; /* --exclusive on */
 };
+
+/* What the helper tells each site before it opens the volume. */
+struct talk_terms {
+	uint32_t flags; /* NBD_KNOWN_... */
+	struct volume_known known;
+};
+
+bool talk_is_same_volume(const struct talk_export *a, const struct talk_export *b);
+bool talk_finds_pinned(const struct talk_terms *terms, const struct talk_export *x);
+void talk_advance(struct talk_export *known, const struct talk_export *told); /* its position */
 
 /* What the site has answered to NBD_OPT_TWINSHORE_LOCAL.  It holds for the whole connection. */
 struct talk_local {
@@ -70,6 +84,7 @@ struct talk {
 	bool for_kernel, resumes; /* for_kernel: or for a handoff */
 	struct talk_handoff handoff; /* slot 0: none */
 	enum talk_purpose purpose;
+	struct talk_terms terms;
 	bool has_host_id, wants_offer;
 	uint8_t host_id[NET_HOST_ID_BYTES], offer[NET_OFFER_BYTES];
 	struct talk_local local;
@@ -94,6 +109,8 @@ void talk_for_kernel(
 
 void talk_for_handoff(struct talk *t, const struct talk_handoff *handoff); /* after that */
 void talk_as_resumed(struct talk *t); /* GREETING: the session has had the volume before */
+void talk_on_terms(struct talk *t, const struct talk_terms *terms); /* GREETING */
+void talk_take_position(struct talk *t, const uint8_t *at);	     /* NBD_POSITION_BYTES */
 void talk_for(struct talk *t, enum talk_purpose purpose); /* GREETING */
 
 /* GREETING: ask whether the site is on this host, and with `wants_offer` for the local path. */
