@@ -35,6 +35,8 @@ struct replica_runs {
 	uint32_t volume;
 	uint64_t block, count;
 	struct snapshot *since; /* NULL: what the range is made of */
+	/* The slot of the volume of `since` to compare with, plus 1; 0: the one with the same UUID. */
+	uint32_t since_volume;
 	bool by_content; /* blocks that may only have moved since then are read and compared */
 	struct run *runs;	/* the caller's memory */
 	uint32_t runs_max;	/* 1.. */

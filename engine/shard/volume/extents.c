@@ -45,6 +45,8 @@ bool extents_start(struct volume_io *io)
 		.block = s->begin,
 		.count = s->end - s->begin,
 		.since = since == NULL ? NULL : since->snap,
+		/* The client has that export's content, also if another volume has its name now. */
+		.since_volume = since == NULL ? 0 : since->v.slot + 1,
 		.by_content = true,
 		.runs = (struct run *)(void *)volume_look_extents(q, s->context),
 		.runs_max = q->one ? 1 : volume_look_room(q->count)};

@@ -116,7 +116,7 @@ static int runs_load(struct replica_runs *q, struct map *m, uint64_t leaf_no, ui
 	return FILL_LOADING;
 }
 
-/* The volume as it is, and as it was in the snapshot: known by UUID. */
+/* The volume as it is, and as it was in the snapshot: known by UUID, unless the caller names it. */
 static int sides_find(struct replica_runs *q, struct sides *s)
 {
 	const struct snapshot *snap = wait_of(q)->snap;
@@ -142,6 +142,8 @@ static int sides_find(struct replica_runs *q, struct sides *s)
 	blocks = (v->bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
 	if (q->block > blocks || q->count > blocks - q->block)
 		return -ERR_RANGE;
+	if (q->since != NULL && q->since_volume != 0)
+		return snapshot_volume(q->since, q->since_volume - 1, &s->then) != NULL ? 0 : -ERR_NOT_FOUND;
 	for (uint32_t i = 0; q->since != NULL && i < q->since->volume_count; i++)
 		if (uuid_equal(&q->since->volumes[i].volume.uuid, &v->uuid))
 			s->then = q->since->maps[i];
