@@ -25,7 +25,8 @@
 #define LABEL_KEEP_DELETED ".keep-deleted" /* group: seconds; it overrides the cluster's setting */
 #define LABEL_DELETED ".deleted"	   /* group or snapshot: "TIME_NS DEADLINE_S NAME" */
 #define LABEL_DELETED_EPOCH ".deleted-in"  /* with it: the epoch of the deletion; absent: 0 */
-#define LABEL_RETENTION_CLOCK ".retention" /* group: a recent reading, in seconds */
+#define LABEL_DELETED_BY_DEFAULT ".deleted-by-default" /* with it: no period was set */
+#define LABEL_RETENTION_CLOCK ".retention"	       /* group: a recent reading, in seconds */
 #define LABEL_UNDELETED_AS ".undeleted-as" /* snapshot: the volume that still awaits its labels */
 #define LABEL_UNDELETED_FROM ".undeleted-from" /* volume: "UUID NAME" of the deleted one */
 #define LABEL_LAST_DELETED ".last-deleted"     /* undeleted volume: TIME_NS of the deletion */
@@ -34,6 +35,13 @@
 #define DELETED_SUFFIX_BYTES (sizeof(DELETED_MARK "-XXXXXXXX") - 1)
 #define DELETED_VOLUMES_MAX 1024u /* of one group; the oldest are purged beyond that */
 #define KEEP_DELETED_MAX_S (3650u * 86400u)
+#define KEEP_DELETED_DEFAULT_S (3u * 86400u)
+#define KEEP_DELETED_UNSET UINT32_MAX /* stands for the cluster's setting while it has none */
+
+static inline uint32_t keep_deleted_effective_s(uint32_t setting)
+{
+	return setting == KEEP_DELETED_UNSET ? KEEP_DELETED_DEFAULT_S : setting;
+}
 
 struct deletion {
 	struct wall_ns time;

@@ -24,6 +24,13 @@ void replica_tombstone_apply(struct replica *r, const struct tombstone *t);
 bool replica_tombstone_inherit(struct replica *r, const struct tombstone *t);
 /* Rename a listed snapshot to NAME-XXXXXXXX, because a newer one has its name. */
 void replica_snapshot_yield_name(struct replica *r, const struct uuid *snapshot);
+struct name_conflict {
+	char name[NAME_BYTES_MAX + 1];
+	char original[2][NAME_BYTES_MAX + 1]; /* the names that the volumes were created with */
+};
+/* Whether renames have given two volumes of a listed snapshot one name. */
+bool replica_snapshot_name_conflict(const struct replica *r, const struct uuid *snapshot,
+				    struct name_conflict *ret);
 /* Change the name of the group in the store.  Durable with the next checkpoint. */
 void replica_set_name(struct replica *r, const char *name);
 /* Fires when the changes above are durable. */

@@ -194,6 +194,8 @@ static void change_side_group(struct ops *o)
 	}
 	if (o->sim.no_quorum)
 		SET_NAME(group_args(&q)->async_site, o->sim.sites[1 - where].name);
+	else if (o->sim.w->seed % 2 == 0)
+		group_args(&q)->default_copies = true;
 	else
 		SET_NAME(group_args(&q)->sync_site, o->sim.sites[1 - where].name);
 	if (base != NULL) {
@@ -307,7 +309,7 @@ static void delete_and_undelete_group(struct ops *o)
 	deleted_group_name(m->name, &st.group, kept);
 	SET_NAME(q.group, m->name);
 	q.force = true;
-	q.cluster_keep_deleted_s = 3600;
+	q.cluster_keep_deleted_s = KEEP_DELETED_UNSET;
 	if (!ask_until_named(o, &q, kept))
 		return;
 	q = request_of(REQUEST_LABEL, "");

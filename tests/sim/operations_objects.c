@@ -13,6 +13,7 @@
 #include "engine/base/err.h"
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
+#include "proto/deleted.h"
 #include "tests/sim/operations.h"
 #include "tests/sim/shapes.h"
 
@@ -189,7 +190,7 @@ static void delete_and_undelete(struct ops *o, uint32_t i)
 	if (o->clones[i].token[0] != '\0')
 		change_holder(o, i, true);
 	uuid = uuid_of_volume(o, q.name);
-	q.cluster_keep_deleted_s = 3600;
+	q.cluster_keep_deleted_s = KEEP_DELETED_UNSET;
 	if (!ask(o, &q, -ERR_NOT_FOUND))
 		return;
 	q = request_of(REQUEST_VOLUME_UNDELETE, i);

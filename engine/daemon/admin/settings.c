@@ -11,6 +11,7 @@
 #include "engine/daemon/admin/server_state.h"
 #include "engine/daemon/admin/session.h"
 #include "proto/admin/frame.h"
+#include "proto/deleted.h"
 #include "proto/settings.h"
 
 static struct settings_port *port_of(struct session *s)
@@ -23,12 +24,13 @@ static struct settings_port *port_of(struct session *s)
 uint32_t settings_keep_deleted_s(const struct admin_server *server)
 {
 	struct settings_port *port = server->o.settings;
-	uint32_t seconds = 0;
+	uint32_t seconds;
 
 	if (port == NULL)
 		return server->o.keep_deleted_s;
-	(void)setting_seconds(setting_find(port->get(port), SETTING_KEEP_DELETED), &seconds);
-	return seconds;
+	return setting_seconds(setting_find(port->get(port), SETTING_KEEP_DELETED), &seconds)
+		       ? seconds
+		       : KEEP_DELETED_UNSET;
 }
 
 static void answer(struct session *s, Adm__Settings *settings)

@@ -20,7 +20,7 @@ struct settings_port {
 };
 
 struct admin_server;
-/* The cluster's --keep-deleted, or 0.  The site's thread must be the caller, or wait for it. */
+/* The cluster's --keep-deleted, or KEEP_DELETED_UNSET.  The site's thread must be the caller, or wait for it. */
 uint32_t settings_keep_deleted_s(const struct admin_server *server);
 
 #endif

@@ -35,6 +35,7 @@
 #include "engine/store/labels.h"
 #include "engine/store/snapshot.h"
 #include "engine/store/stage_progress.h"
+#include "proto/deleted.h"
 #include "proto/archive.h"
 #include "proto/protect.h"
 
@@ -292,6 +293,14 @@ static void rename_group(struct archive_read *a)
 	uuid_from_random(&b->group, random);
 }
 
+static bool is_deleted(const struct replica *r)
+{
+	struct replica_status st;
+
+	replica_status(r, &st);
+	return is_deleted_group_name(st.name, &st.group);
+}
+
 static int begin_frame(struct archive_read *a)
 {
 	const struct archive_begin *b = &a->begin;
@@ -310,6 +319,11 @@ static int begin_frame(struct archive_read *a)
 	if (a->progress.token != 0)
 		resume_find(a);
 	r = replica_find(a->store, &b->group);
+	if (r != NULL && is_deleted(r))
+		return fail(a, -ERR_EXISTS,
+			    "cannot import into group %s: it is deleted, but still kept; undelete it, "
+			    "purge it, or import under another name with --as NAME",
+			    b->group_name);
 	if (r != NULL && replica_snapshot_by_uuid(r, &b->snapshot, &info) == 0) {
 		a->had_it = true; /* the remaining frames are verified but not stored */
 		return 0;

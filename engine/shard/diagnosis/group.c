@@ -495,6 +495,7 @@ static void check_placement(const struct group_context *x)
 		  .evidence = x->o->excluded_client);
 	REPORT_IF(x, x->o->silent_holder[0] != '\0', CAUSE_HOLDER_SILENT,
 		  .evidence = x->o->silent_holder);
+	REPORT_IF(x, x->o->single_copy, CAUSE_SINGLE_COPY);
 	REPORT_IF(x, x->o->same_zone[0] != '\0', CAUSE_SAME_ZONE, .name = x->o->same_zone);
 	check_service(x, &x->o->service_down, CAUSE_SERVICE_DOWN);
 	check_service(x, &x->o->service_failing, CAUSE_SERVICE_FAILING);
@@ -624,7 +625,9 @@ void diagnose_group(const struct group_facts *facts, struct diagnosis *ret)
 	/* A warning such as a quota becomes an error when the group stops for it. */
 	if (is_stopped(g) && ret->count > 0 && diagnosis_severity(ret) < SEVERITY_ERROR)
 		ret->findings[0].severity = SEVERITY_ERROR;
-	if (lacks_a_copy(g))
+	if (g->outlook.awaited_peer != 0)
+		REPORT(&x, CAUSE_SECOND_COPY_MISSING, .site = name_of(&x, g->outlook.awaited_peer));
+	else if (lacks_a_copy(g))
 		check_lacking_copy(&x);
 	if (g->state == GROUP_IN_SYNC)
 		check_failover(&x);

@@ -4,7 +4,9 @@
 
 #include <stdio.h>
 
-#include "engine/shard/ops/private.h"
+#include "engine/base/err.h"
+#include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/request.h"
 #include "engine/shard/volume/activity.h"
 
 #define REST_BYTES 48u
@@ -94,4 +96,24 @@ uint32_t clients_describe_excluded(struct conductor *c, const char *group,
 		.live = true, .snapshots = true, .only_excluded = true};
 
 	return g != NULL ? clients_describe(g, filter, ret) : 0;
+}
+
+static int request_client_drop(struct conductor_request *r)
+{
+	struct group *g = request_group(r);
+
+	if (g == NULL)
+		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group);
+	if (request_state(r)->phase == REQ_NEW)
+		fence_excluded(g);
+	request_state(r)->phase = REQ_ASKED;
+	return g->io.fence.closing ? -ERR_AGAIN : 0;
+}
+
+static REQUEST_KIND(REQUEST_CLIENT_DROP, "", request_client_drop, .local = true);
+
+bool command_client_drop(struct conductor_request *r, const Adm__ClientDrop *m)
+{
+	r->kind = REQUEST_CLIENT_DROP;
+	return true;
 }

@@ -47,7 +47,7 @@ struct conductor_request {
 	bool replies_with_object;
 	bool force;
 	bool purge;			 /* a deletion ignores --keep-deleted */
-	uint32_t cluster_keep_deleted_s; /* the cluster's setting */
+	uint32_t cluster_keep_deleted_s; /* the cluster's setting, or KEEP_DELETED_UNSET */
 	struct admin_principal caller;
 	char peer[64];		/* its address, as by net_peer_name */
 	bool excluded;		/* a service's request: the allow list does not let it write */
@@ -61,7 +61,7 @@ struct conductor_request {
 	struct op op;
 	struct list_link link;
 	struct conductor *c;
-	uint64_t private[80];
+	uint64_t private[88];
 };
 
 /* Define NAME(r), which returns the struct NAME of a request whose kind has those arguments. */

@@ -57,7 +57,8 @@ uint32_t deleted_volume_count(const struct replica *replica)
 
 uint32_t deleted_keep_s(const struct replica *replica, uint32_t cluster_keep_s)
 {
-	return (uint32_t)number_label(replica, LABEL_KEEP_DELETED, cluster_keep_s);
+	return (uint32_t)number_label(replica, LABEL_KEEP_DELETED,
+				      keep_deleted_effective_s(cluster_keep_s));
 }
 
 uint64_t deleted_clock_s(const struct group *g)
@@ -113,8 +114,9 @@ static void draft_clock(struct record_draft *d, const struct group *g)
 }
 
 void deleted_draft_entry(struct record_draft *d, const struct group *g, const struct uuid *owner,
-			 const char *name, uint32_t keep_s)
+			 const char *name, uint32_t cluster_keep_s)
 {
+	uint32_t keep_s = deleted_keep_s(group_replica(g), cluster_keep_s);
 	char text[NAME_BYTES_MAX + 48];
 
 	/* The clock is rounded down, so one more second makes keep_s a minimum. */
@@ -124,6 +126,12 @@ void deleted_draft_entry(struct record_draft *d, const struct group *g, const st
 	put(d, owner != NULL ? OBJECT_SNAPSHOT : OBJECT_GROUP, owner, LABEL_DELETED, text);
 	snprintf(text, sizeof(text), "%" PRIu64, g->open_epoch);
 	put(d, owner != NULL ? OBJECT_SNAPSHOT : OBJECT_GROUP, owner, LABEL_DELETED_EPOCH, text);
+	if (cluster_keep_s == KEEP_DELETED_UNSET && deleted_keep_s(group_replica(g), 0) == 0)
+		put(d, owner != NULL ? OBJECT_SNAPSHOT : OBJECT_GROUP, owner,
+		    LABEL_DELETED_BY_DEFAULT, "");
+	else if (owner == NULL)
+		put(d, OBJECT_GROUP, NULL, LABEL_DELETED_BY_DEFAULT,
+		    NULL); /* of an earlier deletion */
 	if (owner != NULL && !SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_SWEEP_DELETED))
 		put(d, OBJECT_SNAPSHOT, owner, LABEL_DEFERRED, NULL);
 }

@@ -30,7 +30,7 @@ uint64_t deleted_deadline_s(const struct group *g, const struct uuid *owner,
 
 /* Add the labels that make `owner`, a snapshot or NULL for the group, an entry with that name. */
 void deleted_draft_entry(struct record_draft *d, const struct group *g, const struct uuid *owner,
-			 const char *name, uint32_t keep_s);
+			 const char *name, uint32_t cluster_keep_s);
 /* Pass the labels of an entry's volume to `heir`, as far as they fit.  With the last, the entry ends. */
 void deleted_draft_inheritance(struct record_draft *d, const struct replica *replica,
 			       const struct uuid *snapshot, const struct uuid *heir);

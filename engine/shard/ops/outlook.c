@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "engine/shard/ops/clients.h"
+#include "engine/shard/ops/default_copy.h"
 #include "engine/shard/ops/private.h"
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/service.h"
@@ -231,6 +232,7 @@ void outlook_fill(struct group *g, struct group_status *s)
 	outlook_replaced(g, s);
 	outlook_moves(g, s);
 	outlook_return(g, s);
+	default_copy_status(g, s);
 	o->grace_ms = t->grace_ms;
 	find_waiting_writes(g, &o->waiting);
 	o->waits_memory = peer_wait_needs_operator(g);

@@ -128,7 +128,7 @@ static bool is_excluded(const struct conductor *c, const struct uuid *id)
 	return false;
 }
 
-static bool can_yield(const struct group *g, const struct kept *k)
+bool reclaim_can_yield(const struct group *g, const struct kept *k)
 {
 	return !k->absent && k->obstacle == KEPT_FREE && !is_excluded(g->c, &k->id) &&
 	       !is_excluded(g->c, &g->uuid) && primary_can_purge(g);
@@ -158,7 +158,7 @@ static const struct group_reclaim *survey_group(const struct group *g)
 				    .purge_cfg = s->purge_cfg};
 	s->has_restored = s->digest != 0;
 	for (uint32_t cursor = 0; has_replica(g) && kept_next(g, &cursor, &k);) {
-		bool yields = can_yield(g, &k);
+		bool yields = reclaim_can_yield(g, &k);
 		const uint64_t state[] = {yields, k.absent, is_destaged(&k), k.order.time.v,
 					  k.order.precedes_failover};
 
@@ -169,7 +169,7 @@ static const struct group_reclaim *survey_group(const struct group *g)
 		is_settled &= k.absent || (is_destaged(&k) && k.obstacle != KEPT_IN_USE);
 	}
 	if (s->can_yield && !yields_whole)
-		s->snapshots = kept_snapshots_size(g, can_yield);
+		s->snapshots = kept_snapshots_size(g, reclaim_can_yield);
 	s->valid_until.v = now_ns(g->c) + (uint64_t)s->snapshots.visits * VISIT_NS +
 			   (s->can_yield == s->has_entries && is_settled ? ESTIMATE_NS : ASK_NS);
 	return s;
@@ -197,7 +197,7 @@ static uint32_t list_entries(struct conductor *c, struct kept_row *ret)
 					.group = g->uuid,
 					.id = k.id,
 					.order = k.order,
-					.can_yield = can_yield(g, &k),
+					.can_yield = reclaim_can_yield(g, &k),
 					.is_spared = restore_space_spares(g, &k),
 					.is_destaged = is_destaged(&k),
 					.bytes = is_destaged(&k) ? kept_bytes_max(g, &k)
@@ -364,6 +364,15 @@ static void send_entry(struct conductor *c, enum cluster_message type, const str
 	cluster_message_send(c, &out, link);
 }
 
+void reclaim_purge(struct group *g, const struct kept *k, const char *cause)
+{
+	if (g->open_epoch != 0)
+		(void)purge(g, k, cause);
+	else
+		send_entry(g->c, CLUSTER_PURGE_ASK, &g->uuid, &k->id, false,
+			   group_link(g, g->view.primary));
+}
+
 /* A former primary in snapshot mode has snapshots of policies of which we have only the labels. */
 static bool is_left_at(const struct group *g, uint32_t site, const struct uuid *id)
 {
@@ -486,7 +495,7 @@ static const struct group *find_oldest(const struct conductor *c, struct kept *r
 	for (uint32_t i = 0; i < t->count; i++) {
 		const struct group *g = find_row(c->reclaim, &t->rows[i], ret);
 
-		if (g != NULL && can_yield(g, ret))
+		if (g != NULL && reclaim_can_yield(g, ret))
 			return g;
 	}
 	return NULL;
@@ -849,7 +858,7 @@ bool reclaim_describe_obstacle(const struct conductor *c, uint32_t site,
 		for (uint32_t cursor = 0; kept_next(g, &cursor, &k);) {
 			char name[ENTRY_NAME_BYTES];
 
-			if (k.absent || can_yield(g, &k) || kept_bytes_max(g, &k) <= most)
+			if (k.absent || reclaim_can_yield(g, &k) || kept_bytes_max(g, &k) <= most)
 				continue;
 			most = kept_bytes_max(g, &k);
 			name_entry(g, &k, name);

@@ -34,6 +34,9 @@ void reclaim_survey(struct conductor *c); /* the same, however recent the last o
 void reclaim_demand(struct conductor *c);
 /* Once a second, for a group with a replica here.  True if it appended a record. */
 bool reclaim_progress(struct group *g);
+bool reclaim_can_yield(const struct group *g, const struct kept *k);
+/* Purge an entry, or ask its primary to.  The caller repeats this until the entry is gone. */
+void reclaim_purge(struct group *g, const struct kept *k, const char *cause);
 /* Of the group's own snapshots, so that another copy of the group can do without it. */
 uint64_t reclaim_group_bytes(const struct group *g);
 

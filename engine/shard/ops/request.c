@@ -16,6 +16,7 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/ops/deleted.h"
+#include "engine/shard/ops/kept_limit.h"
 #include "engine/shard/ops/redundancy.h"
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/request_group.h"
@@ -142,6 +143,8 @@ int request_too_many_groups(struct conductor_request *r, const char *name)
 
 	if (authority_roster(a) == NULL && !authority_status(a)->alone && authority_has_quorum(a))
 		return -ERR_AGAIN; /* wait: the roster is recorded */
+	if (kept_limit_yield(r, KEPT_LIMIT_GROUPS, NULL, 1))
+		return -ERR_AGAIN;
 	r->hint = "Delete a group, or put several volumes in one.";
 	return request_fail(
 		r, -ERR_FULL,

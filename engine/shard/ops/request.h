@@ -11,6 +11,13 @@
 
 enum request_phase { REQ_NEW, REQ_ASKED, REQ_WRITTEN };
 
+/* kept_limit.c: the entry that is being purged for a request, which then exceeded a limit by `excess` */
+struct limit_wait {
+	struct uuid group, id;
+	uint64_t excess;
+	struct mono_ns asked;
+};
+
 struct request_state {
 	enum request_phase phase;
 	struct mono_ns began, deadline, again;
@@ -32,6 +39,7 @@ struct request_state {
 	uint64_t origin_used_bytes;
 	/* request_space.c: the wait for space */
 	struct mono_ns space_since, space_until, space_asked;
+	struct limit_wait limit;
 	/* request_past.c */
 	struct replica_moment moment;
 	bool finding; /* or found, when nothing is waited for */
@@ -65,6 +73,9 @@ int request_write(struct conductor_request *r, struct group *g, enum record_type
 /* The record that was asked for: 0 committed, -ERR_AGAIN, or nobody knows. */
 MUST_CHECK int request_committed(struct conductor_request *r, struct group *g, const char *see);
 
+/* request_space.c: whether kept data yields to this request.  `r` may be NULL. */
+bool request_may_purge(struct conductor_request *r);
+
 /* Can every member and site read it?  0, or the refusal that names who cannot. */
 MUST_CHECK int request_older(struct conductor_request *r, const struct vg_cmd *cmd);
 /* The answer to -ERR_FULL from authority_check: a refusal, or -ERR_AGAIN if the limit is being raised. */
@@ -72,6 +83,10 @@ MUST_CHECK int request_too_many_groups(struct conductor_request *r, const char *
 
 uint32_t request_site_named(const struct conductor *c, const char *name); /* site id, 0: none */
 int request_no_site(struct conductor_request *r, const char *name);
+
+/* request_place.c: the facts for a placement, including the groups that other requests are creating. */
+struct cluster_facts;
+void request_gather_creations(const struct conductor_request *r, struct cluster_facts *ret);
 
 /* request_site.c: the sites of a group.  The cmd's sites as the request wants them; 0 or the refusal. */
 MUST_CHECK int request_create_sites(struct conductor_request *r, struct vg_cmd *cmd);

@@ -8,6 +8,7 @@
 #include "engine/base/err.h"
 #include "engine/base/plural.h"
 #include "engine/shard/ops/clients.h"
+#include "engine/shard/ops/default_copy.h"
 #include "engine/shard/ops/deleted.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/lost_group.h"
@@ -70,7 +71,10 @@ static int request_group_create(struct conductor_request *r)
 
 	if (s->phase == REQ_NEW && uuid_is_nil(&s->uuid))
 		uuid_draw(c, &s->uuid);
-	rc = v == NULL && group_args(r)->config.copies != 0 ? request_place_group(r) : 0;
+	if (group_args(r)->default_copies)
+		rc = default_copy_choose(r, v);
+	else
+		rc = v == NULL && group_args(r)->config.copies != 0 ? request_place_group(r) : 0;
 	if (rc == 0)
 		rc = request_create_cmd(r, &cmd);
 	if (rc < 0)
@@ -163,10 +167,15 @@ bool command_group_create(struct conductor_request *r, const Adm__GroupCreate *m
 	snprintf(a->near, sizeof(a->near), "%s", m->near);
 	take_on_full(a, m->on_full_stop, true);
 	a->primary_here = m->store[0] != '\0' || m->n_labels != 0;
-	return take_sync_sites(r, m->sync_site) &&
-	       request_take_site(r, m->async_site, a->async_site) &&
-	       request_take_site(r, m->primary_site, a->primary_site) &&
-	       request_take_options(r, &group_option_table, &m->base, &a->config, &a->given);
+	if (!take_sync_sites(r, m->sync_site) ||
+	    !request_take_site(r, m->async_site, a->async_site) ||
+	    !request_take_site(r, m->primary_site, a->primary_site) ||
+	    !request_take_options(r, &group_option_table, &m->base, &a->config, &a->given))
+		return false;
+	a->default_copies = !m->named_sites_only && a->sync_site[0] == '\0' &&
+			    a->async_site[0] == '\0' &&
+			    (a->given & OPTION_BIT(GROUP_OPTION_COPIES)) == 0;
+	return true;
 }
 
 bool command_group_ensure(struct conductor_request *r, const Adm__GroupCreate *m)

@@ -8,8 +8,10 @@
 #include <stdio.h>
 
 #include "engine/base/err.h"
+#include "engine/base/saturate.h"
 #include "engine/quorum/fsm/fsm.h"
 #include "engine/shard/controller/cluster.h"
+#include "engine/shard/ops/kept_limit.h"
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/request_group.h"
 
@@ -61,22 +63,23 @@ bool request_awaits_site(struct conductor_request *r, const struct plan_cluster 
 	return false;
 }
 
-/* Groups that other requests have placed, and that have no view yet. */
-static void count_creations(const struct conductor_request *r, struct plan_cluster *plan)
+void request_gather_creations(const struct conductor_request *r, struct cluster_facts *ret)
 {
+	cluster_gather(r->c, ret);
 	LIST_FOR_EACH(n, &r->c->requests) {
 		const struct conductor_request *other =
 			container_of(n, struct conductor_request, link);
 		struct vg_view v = {.site_count = 3};
 
-		if (other->kind != REQUEST_GROUP_CREATE || !group_args(other)->placed ||
+		if (other->kind != REQUEST_GROUP_CREATE ||
+		    !(group_args(other)->placed || group_args(other)->default_copies) ||
 		    authority_view_by_name(r->c->site.authority, other->group) != NULL)
 			continue;
 		v.primary = v.site[0].id =
 			request_site_named(r->c, group_args(other)->primary_site);
 		v.site[1].id = request_site_named(r->c, group_args(other)->sync_site);
 		v.site[2].id = request_site_named(r->c, group_args(other)->second_sync_site);
-		plan_count_view(plan, &v);
+		plan_count_view(&ret->plan, &v);
 	}
 }
 
@@ -119,12 +122,17 @@ int request_place_group(struct conductor_request *r)
 	rc = request_await_reports(r, &a->asked);
 	if (rc < 0)
 		return rc;
-	cluster_gather(r->c, &facts);
-	count_creations(r, &facts.plan);
+	request_gather_creations(r, &facts);
 	need = need_of(r);
 	if (!plan_place_group(&facts.plan, a->config.copies, &need, &sites)) {
 		if (request_awaits_site(r, &facts.plan, a->asked))
 			return -ERR_AGAIN;
+		if (kept_limit_yield(
+			    r, KEPT_LIMIT_GROUPS, NULL,
+			    sub_or_zero(r->c->group_count + 1, conductor_group_limit(r->c)))) {
+			a->asked.v = 0; /* so that it waits for the reports after the purge */
+			return -ERR_AGAIN;
+		}
 		r->hint =
 			"See 'twinshore status --cluster', or name the sites with --primary and --sync.";
 		request_fail(r, -ERR_FULL,

@@ -13,6 +13,7 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/kept_limit.h"
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/request_group.h"
 #include "engine/shard/ops/request_role.h"
@@ -80,7 +81,8 @@ int request_settle_stores(struct conductor_request *r, const struct vg_cmd *cmd)
 		if (has_time && route_awaits_offers(r->c, cmd->sites[i].id))
 			return -ERR_AGAIN;
 		if (check_group_limit(r, &cmd->sites[i]) < 0)
-			return -ERR_FULL;
+			return kept_limit_yield_at(r, cmd->sites[i].id, &cmd->sites[i].replica) ? -ERR_AGAIN
+											       : -ERR_FULL;
 		s->stores[i].store = cmd->sites[i].replica;
 		s->stores[i].groups =
 			route_store_groups(r->c, cmd->sites[i].id, &s->stores[i].store, &others) + 1;

@@ -19,17 +19,21 @@
  * Limits.      SNAPSHOTS_MAX; SNAPSHOTS_UNPINNED_MAX at a time wait for fold.
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/ops/adopt.h"
 #include "engine/shard/ops/clients.h"
+#include "engine/shard/ops/default_copy.h"
+#include "engine/shard/ops/deleted.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/redundancy.h"
 #include "engine/shard/ops/request.h"
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/request_snap.h"
+#include "engine/shard/ops/rollback_volumes.h"
 #include "engine/shard/ops/snapshot_admit.h"
 #include "engine/port/random.h"
 #include "engine/store/snapshot.h"
@@ -187,11 +191,12 @@ int request_refuse_readers(struct conductor_request *r, const struct snapshot_in
 		info->name, count != 0 ? ": " : " by an export, a backup or replication", who);
 }
 
-/* Names of the groups here that are clones of it. */
-static void clones_text(const struct group *source, const struct uuid *snapshot, char *ret,
-			uint32_t bytes)
+/* Names of the groups here that are clones of it, except for deleted ones, whose number it returns. */
+static uint32_t clones_text(const struct group *source, const struct uuid *snapshot, char *ret,
+			    uint32_t bytes)
 {
 	struct conductor *c = source->c;
+	uint32_t deleted = 0;
 
 	ret[0] = '\0';
 	LIST_FOR_EACH(n, &c->groups) {
@@ -204,12 +209,17 @@ static void clones_text(const struct group *source, const struct uuid *snapshot,
 		    !uuid_equal(&base.snapshot, snapshot) ||
 		    !uuid_equal(&base.source, &source->uuid))
 			continue;
+		if (group_is_deleted(g)) {
+			deleted++;
+			continue;
+		}
 		if (at + NAME_BYTES_MAX + 8 > bytes) {
 			snprintf(ret + at, bytes - at, ", ...");
-			return;
+			break;
 		}
 		snprintf(ret + at, bytes - at, "%s%s", at != 0 ? ", " : "", g->name);
 	}
+	return deleted;
 }
 
 static int snapshot_delete(struct conductor_request *r, struct group *g, struct record_snap *rec)
@@ -222,7 +232,8 @@ static int snapshot_delete(struct conductor_request *r, struct group *g, struct 
 		return rc;
 	rec->uuid = info.uuid;
 	if (info.clones != 0) {
-		clones_text(g, &info.uuid, clones, sizeof(clones));
+		snapshot_args(r)->defer |=
+			clones_text(g, &info.uuid, clones, sizeof(clones)) == info.clones;
 		return request_fail(r, -ERR_IN_USE,
 				    "cannot delete %s@%s: it is the base of %s; delete %s first",
 				    g->name, info.name, clones[0] != '\0' ? clones : "a clone",
@@ -276,7 +287,7 @@ static int rollback_check_target(struct conductor_request *r, const struct group
 		rc = redundancy_check_base(g, g, target, cause);
 	return rc < 0 ? request_fail(r, rc, "cannot roll back to %s@%s: %s", g->name, target->name,
 				     cause)
-		      : 0;
+		      : rollback_check_volumes(r, g, &target->uuid);
 }
 
 static int request_rollback(struct conductor_request *r)
@@ -373,6 +384,8 @@ static int request_clone(struct conductor_request *r)
 			return -ERR_AGAIN; /* wait: its first volumes */
 		if (rc == 0)
 			rc = rename_inherit(r, g, made);
+		if (rc == 0)
+			rc = default_copy_note_clone(r, g, made, snapshot_args(r)->local);
 		if (rc == 0)
 			conductor_event(r->c, EVENT_SNAPSHOT, made, r->name, "cloned", 0, 0,
 					"group %s is a clone of %s@%s", snapshot_args(r)->clone,
@@ -578,14 +591,22 @@ static void rollback_end(struct conductor_request *r)
 static void answer_made(struct conductor_request *r, struct reply *to)
 {
 	Adm__SnapshotMade made = ADM__SNAPSHOT_MADE__INIT;
-	char uuid[UUID_TEXT_BYTES];
+	const struct group *g = r->kind == REQUEST_ROLLBACK ? request_group(r) : NULL;
+	struct replica_volume *removed = g != NULL ? calloc(VOLUMES_MAX, sizeof(*removed)) : NULL;
+	char uuid[UUID_TEXT_BYTES], *names[VOLUMES_MAX];
 
+	if (removed != NULL && group_replica(g) != NULL)
+		made.n_removed_volumes = rollback_removed_volumes(g, &snapshot_args(r)->uuid, removed);
+	for (size_t i = 0; i < made.n_removed_volumes; i++)
+		names[i] = removed[i].name;
+	made.removed_volumes = names;
 	uuid_format(&snapshot_args(r)->uuid, uuid);
 	made.name = r->name;
 	made.uuid = uuid;
 	made.lsn = snapshot_args(r)->lsn.v;
 	made.at_time_ns = snapshot_args(r)->at_time.v;
 	to->send(to, ADM__RESPONSE__BODY_SNAPSHOT_MADE, &made.base);
+	free(removed);
 }
 
 REQUEST_KIND(REQUEST_SNAPSHOT_CREATE, "snapshot_args", request_snapshot, .reply = answer_made,

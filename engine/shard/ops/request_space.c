@@ -13,6 +13,7 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/base/size.h"
+#include "engine/shard/ops/kept_limit.h"
 #include "engine/shard/ops/request_label.h"
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/request_snap.h"
@@ -52,7 +53,7 @@ static void name_obstacle(struct conductor_request *r, uint32_t site)
 }
 
 /* An undelete must not cost another entry, nor may a drill or the engine's own checks. */
-static bool may_purge(struct conductor_request *r)
+bool request_may_purge(struct conductor_request *r)
 {
 	return r != NULL && r->from_client && r->kind != REQUEST_VOLUME_UNDELETE &&
 	       (r->kind != REQUEST_CLONE || !protect_is_drill_name(snapshot_args(r)->clone));
@@ -94,7 +95,8 @@ static enum space_prospect prospect_without_purge(struct conductor_request *r, u
 		return SPACE_NONE; /* it has a wait of its own */
 	if (is_freeing)
 		return SPACE_FREEING;
-	return may_purge(r) && (site != r->c->o.site ||
+	return request_may_purge(r) &&
+			       (site != r->c->o.site ||
 				clock_now(r->c->env->clock).v < r->c->room.reclaimable_until.v)
 		       ? SPACE_UNKNOWN
 		       : SPACE_NONE;
@@ -118,7 +120,7 @@ static struct shortfall shortfall_at(struct conductor_request *r, const struct c
 	    (request_state(r)->phase == REQ_NEW || space->reclaimable_bytes != 0))
 		bytes = add_or_max(bytes, store_room_threshold(c->store, STORE_ROOM_LITTLE));
 	s.missing_bytes = sub_or_zero(bytes, s.writable_bytes);
-	s.can_purge = may_purge(r) && s.missing_bytes <= space->reclaimable_bytes;
+	s.can_purge = request_may_purge(r) && s.missing_bytes <= space->reclaimable_bytes;
 	s.is_pending = space->reclaimable_is_pending;
 	return s;
 }
@@ -183,7 +185,7 @@ static int check_admitted(struct conductor_request *r, const struct group *g, ui
 	rc = refuse(r, action, bytes, conductor_site_name(c, c->o.site), left, "of writable space");
 	if (r == NULL)
 		return rc;
-	if (may_purge(r) && request_state(r)->space_since.v != 0 &&
+	if (request_may_purge(r) && request_state(r)->space_since.v != 0 &&
 	    clock_now(c->env->clock).v >= request_state(r)->space_since.v + SPACE_WAIT_NS / 2 &&
 	    room_claim(c, bytes - left))
 		return wait_for_space(r, SPACE_PURGING, rc);
@@ -212,7 +214,7 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 		    "of writable space");
 	if (r == NULL)
 		return rc;
-	if (may_purge(r))
+	if (request_may_purge(r))
 		claim_shortfalls(r, g, all, count);
 	is_freeing = named->site == c->o.site ? store_is_freeing(c->store)
 					      : room_peers_may_be_freeing(c);
@@ -228,7 +230,7 @@ static int check_reservation(struct conductor_request *r, const struct group *g,
 	return rc;
 }
 
-/* Deleted groups count against the limit, which is not space, so they do not yield to it. */
+/* A limit is not space, so a group that was kept on request does not yield to it. */
 static void name_deleted_group(struct conductor_request *r)
 {
 	size_t length = strlen(r->text);
@@ -258,6 +260,9 @@ static int check_overcommit(struct conductor_request *r, uint64_t bytes, const c
 		return 0;
 	(void)refuse(r, action, bytes, conductor_site_name(r->c, r->c->o.site), left,
 		     "left under its overcommit limit");
+	if (kept_limit_yield(r, KEPT_LIMIT_OVERCOMMIT, NULL,
+			     add_or_max(u.provisioned_bytes, bytes) - u.provision_limit_bytes))
+		return -ERR_AGAIN;
 	name_deleted_group(r);
 	return -ERR_FULL;
 }
@@ -460,6 +465,9 @@ int room_check_new_group(struct conductor_request *r)
 			r, -ERR_FULL,
 			"cannot create the group: the store has reached the limit of %u groups",
 			c->group_count);
+		if (kept_limit_yield(r, KEPT_LIMIT_GROUPS, NULL,
+				     c->group_count + 1 - conductor_group_limit(c)))
+			return -ERR_AGAIN;
 		name_deleted_group(r);
 		return -ERR_FULL;
 	}
@@ -474,7 +482,7 @@ int room_check_new_group(struct conductor_request *r)
 		     (unsigned long long)(st.replica_cost_bytes >> 10));
 	name_obstacle(r, c->o.site);
 	return wait_for_space(r,
-			      may_purge(r) && room_claim(c, max_u64(missing, 1))
+			      request_may_purge(r) && room_claim(c, max_u64(missing, 1))
 				      ? SPACE_PURGING
 				      : prospect_without_purge(r, c->o.site, false),
 			      -ERR_FULL);

@@ -88,8 +88,7 @@ int request_keep_volume(struct conductor_request *r, struct group *g,
 		return snapshot_volume(r, g, v);
 	draft_begin(&d, RECORD_VOLUME, OBJECT_VOLUME, &v->uuid);
 	d.body_bytes = record_volume_encode(rec, d.body);
-	deleted_draft_entry(&d, g, &request_state(r)->snapshot, v->name,
-			    deleted_keep_s(group_replica(g), r->cluster_keep_deleted_s));
+	deleted_draft_entry(&d, g, &request_state(r)->snapshot, v->name, r->cluster_keep_deleted_s);
 	rc = draft_finish(r, g, &d, REQ_ASKED);
 	if (request_state(r)->phase == REQ_ASKED)
 		fence_volume(v); /* a later write would be in no snapshot */
@@ -300,8 +299,7 @@ static int label_group(struct conductor_request *r, struct group *g)
 	if (g->catalog.volumes_at.v != UINT64_MAX)
 		return -ERR_AGAIN;
 	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
-	deleted_draft_entry(&d, g, NULL, g->name,
-			    deleted_keep_s(group_replica(g), r->cluster_keep_deleted_s));
+	deleted_draft_entry(&d, g, NULL, g->name, r->cluster_keep_deleted_s);
 	return draft_finish(r, g, &d, REQ_WRITTEN);
 }
 

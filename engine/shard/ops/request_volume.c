@@ -126,8 +126,15 @@ static int request_volume(struct conductor_request *r)
 	uint8_t body[RECORD_BODY_BYTES_MAX];
 	int rc = request_group_refusal(r, g, r->group);
 
-	if (s->phase == REQ_ASKED)
-		return request_committed(r, g, "twinshore volume list");
+	if (s->phase == REQ_ASKED) {
+		rc = request_committed(r, g, "twinshore volume list");
+		if (rc == 0 && volume_args(r)->warns)
+			conductor_event(
+				r->c, EVENT_STORE, g, r->name, "purged", 0, 0,
+				"warning: volume %s/%s could not be kept, so its deletion is final",
+				g->name, r->name);
+		return rc;
+	}
 	if (rc < 0)
 		return rc;
 	if (g->catalog.volumes_at.v != UINT64_MAX)
@@ -232,6 +239,7 @@ bool command_volume_delete(struct conductor_request *r, const Adm__VolumeDelete 
 {
 	r->kind = REQUEST_VOLUME_DELETE;
 	r->purge = m->purge;
+	volume_args(r)->warns = m->purge && m->warn;
 	snprintf(volume_args(r)->holder, sizeof(volume_args(r)->holder), "%s", m->holder);
 	return request_take_name(r, "volume", m->name, r->name);
 }

@@ -33,6 +33,7 @@ struct volume_args {
 	char deleted_name[NAME_BYTES_MAX + 1]; /* undelete */
 	bool reserves_later;		       /* undelete: a thick volume returns thin at first */
 	struct uuid deleted_uuid;	       /* undelete; nil: the newest of that name */
+	bool warns;			       /* delete: of a purge that the caller did not want */
 };
 REQUEST_ARGUMENTS(volume_args);
 extern const struct request_kind REQUEST_VOLUME_CREATE[], REQUEST_VOLUME_RESIZE[],

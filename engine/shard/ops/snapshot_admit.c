@@ -11,8 +11,10 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/shard/ops/kept_limit.h"
 #include "engine/shard/ops/request_volume.h"
 #include "engine/store/snapshot_catalog.h"
+#include "proto/protect.h"
 #include "proto/record_snap.h"
 
 /* 0 means all. */
@@ -51,6 +53,22 @@ static uint64_t reservation_bytes(const struct group *g, const uint8_t *members)
 	return min_u64(chosen + sub_or_zero(all.snapshot_bytes, destaged), chosen_size);
 }
 
+static bool entries_yield(struct conductor_request *r, const struct group *g, uint32_t volumes,
+			  enum snapshot_limit limit)
+{
+	if (limit == SNAPSHOT_LIMIT_GROUP)
+		return kept_limit_yield(
+			r, KEPT_LIMIT_SNAPSHOTS, g,
+			sub_or_zero(replica_snapshots(group_replica(g), NULL, 0) + 1,
+				    SNAPSHOTS_MAX));
+	return limit == SNAPSHOT_LIMIT_STORE &&
+	       kept_limit_yield(
+		       r, KEPT_LIMIT_SNAPSHOT_VOLUMES, NULL,
+		       sub_or_zero(store_snapshot_volumes(g->c->store) +
+					   (volumes != 0 ? volumes : g->catalog.volume_count),
+				   SNAPSHOT_VOLUMES_MAX));
+}
+
 static int refuse(struct conductor_request *r, const struct group *g, const char *name,
 		  uint32_t volumes, int rc)
 {
@@ -63,6 +81,8 @@ static int refuse(struct conductor_request *r, const struct group *g, const char
 		return request_fail(r, rc,
 				    "the latest snapshots of group %s are still being destaged",
 				    g->name);
+	if (!protect_is_drill_name(name) && entries_yield(r, g, volumes, limit))
+		rc = -ERR_AGAIN;
 	return request_fail(r, rc, "cannot create a snapshot of %s: %s", g->name,
 			    snapshot_limit_text(limit));
 }

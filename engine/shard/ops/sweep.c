@@ -6,6 +6,7 @@
  */
 #include "engine/shard/ops/sweep.h"
 
+#include "engine/shard/ops/default_copy.h"
 #include "engine/shard/ops/deleted.h"
 
 #define OWNERS_PER_RECORD (RECORD_LABEL_BYTES_MAX / LABEL_OVERHEAD_BYTES)
@@ -99,10 +100,10 @@ void sweep_progress(struct group *g)
 	if (now < g->ops->sweep.next.v || (serves && g->catalog.volumes_at.v != UINT64_MAX))
 		return;
 	replica = g->known.dropped ? NULL : group_replica(g);
-	if (replica != NULL &&
-	    (reclaim_progress(g) || (serves && replica_labels(replica)->count > 0 &&
-				     (deleted_maintain(g) || sweep_snapshot(g, replica) ||
-				      sweep_labels(g, replica, now)))))
+	if (replica != NULL && (reclaim_progress(g) ||
+				(serves && replica_labels(replica)->count > 0 &&
+				 (deleted_maintain(g) || default_copy_progress(g) ||
+				  sweep_snapshot(g, replica) || sweep_labels(g, replica, now)))))
 		op_wake(&g->op);
 	else
 		g->ops->sweep.next.v = now + SEC_NS;

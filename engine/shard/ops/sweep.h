@@ -15,6 +15,9 @@ struct group_sweep {
 	/* deleted.c: the retention clock of this primary */
 	uint64_t clock_epoch, clock_base_s;
 	struct mono_ns clock_since;
+	/* default_copy.c: in the last sweep */
+	uint32_t proposed_peer;
+	struct mono_ns reports_asked;
 };
 
 void sweep_progress(struct group *g);

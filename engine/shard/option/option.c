@@ -89,7 +89,8 @@ static bool can_be_off(const struct option_row *o)
 
 static bool off_is_forever(const struct option_row *o)
 {
-	return can_be_off(o) && strcmp(o->initial, "off") != 0;
+	return can_be_off(o) && strcmp(o->initial, "off") != 0 &&
+	       (o->flags & OPTION_STORED_APART) == 0;
 }
 
 static uint64_t max_of(const struct option_row *o)

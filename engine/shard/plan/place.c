@@ -211,6 +211,38 @@ uint32_t plan_place(const struct plan_cluster *c, const struct plan_need *need)
 	return best;
 }
 
+static bool is_synchronous(const struct plan_site *s)
+{
+	return s != NULL && s->in_quorum && !s->async;
+}
+
+uint32_t plan_default_peer(const struct plan_cluster *c, uint32_t primary, uint32_t preferred)
+{
+	struct plan_need need = {.holders = site_set_of(primary), .partner = primary};
+	uint32_t best, best_score = 0;
+
+	if (!is_synchronous(plan_site(c, primary)))
+		return 0;
+	if (is_synchronous(plan_site(c, preferred)) &&
+	    plan_site(c, preferred)->mode != SITE_MODE_DRAIN)
+		return preferred;
+	best = plan_place(c, &need);
+	need.partner = 0; /* a copy in the same zone is better than none */
+	best = best != 0 ? best : plan_place(c, &need);
+	if (best != 0)
+		return best;
+	for (const struct plan_site *s = c->sites; s < c->sites + c->site_count; s++) {
+		uint32_t score = 1u + 2u * s->connected + !plan_same_zone(c, s->id, primary);
+
+		if (is_synchronous(s) && s->id != primary && s->mode != SITE_MODE_DRAIN &&
+		    score > best_score) {
+			best = s->id;
+			best_score = score;
+		}
+	}
+	return best;
+}
+
 static void offer_role(const struct plan_cluster *c, uint32_t *primary, uint32_t *peer)
 {
 	uint32_t former = *primary;

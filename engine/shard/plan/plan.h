@@ -132,6 +132,12 @@ bool plan_is_in_one_zone(const struct plan_cluster *c, const struct vg_view *v);
 /* The best eligible site, or 0. */
 uint32_t plan_place(const struct plan_cluster *c, const struct plan_need *need);
 
+/*
+ * The peer of a new group for which nobody has asked: `preferred` if possible, or else the best site, even if it
+ * cannot take a replica now.  0 if the cluster has no synchronous peer for `primary`.
+ */
+uint32_t plan_default_peer(const struct plan_cluster *c, uint32_t primary, uint32_t preferred);
+
 struct plan_placement {
 	uint32_t primary, peer, second_peer;
 };

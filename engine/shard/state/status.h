@@ -164,8 +164,10 @@ struct group_outlook {
 	bool superseded;      /* its primary has lost it, and has reused its name */
 	bool lost_by_etcd;    /* etcd has an older record of the group, or none */
 	bool primary_store_down; /* the primary's site is connected, but not through this group's store */
-	bool awaits_quorum; /* the peer is back, but only the quorum can restore the pair */
-	bool no_takeover;   /* in sync, and no quorum would be left without the primary */
+	bool awaits_quorum;    /* the peer is back, but only the quorum can restore the pair */
+	bool no_takeover;      /* in sync, and no quorum would be left without the primary */
+	bool single_copy;      /* it could have two, and nobody has chosen one */
+	uint32_t awaited_peer; /* the likely site of a second copy that has yet to be added */
 	/* This site's copy. */
 	bool store_unavailable; /* then no other fact is known, except for: */
 	char store_error[FACT_TEXT_BYTES];

@@ -124,6 +124,14 @@ static void drop_revoked(struct group *g)
 	}
 }
 
+static void close_revoked(struct volume *v)
+{
+	v->g->io.fence.closing = true;
+	drop_revoked(v->g);
+	space_wait_drop(v);
+	throttle_wake(&v->throttle);
+}
+
 /* Revoke the denied clients of a volume and, with `fenced`, those that are losing their hold. */
 static void revoke_clients(struct volume *v, bool fenced)
 {
@@ -140,12 +148,30 @@ static void revoke_clients(struct volume *v, bool fenced)
 			any = true;
 		}
 	}
-	if (!any)
-		return;
-	g->io.fence.closing = true;
-	drop_revoked(g);
-	space_wait_drop(v);
-	throttle_wake(&v->throttle);
+	if (any)
+		close_revoked(v);
+}
+
+static void revoke_excluded(struct volume *v)
+{
+	LIST_FOR_EACH(link, &v->clients) {
+		struct volume_client *client = container_of(link, struct volume_client, link);
+
+		if (completion_armed(&client->revoked) && client->is_excluded != NULL &&
+		    client->is_excluded(client)) {
+			completion_fire(&client->revoked, -ERR_PERMISSION);
+			close_revoked(v);
+		}
+	}
+}
+
+void fence_excluded(struct group *g)
+{
+	LIST_FOR_EACH(link, &g->catalog.volumes)
+		revoke_excluded(container_of(link, struct volume, link));
+	LIST_FOR_EACH(link, &g->catalog.exports)
+		revoke_excluded(&container_of(link, struct export, link)->v);
+	op_wake(&g->op);
 }
 
 void fence_client(struct volume_client *client)

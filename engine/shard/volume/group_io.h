@@ -101,6 +101,7 @@ struct mono_ns flow_waiting_since(const struct group *g, const struct sync_peer 
 /* fence.c */
 /* A record that changes the holder was just appended: none of the present clients may write after it. */
 void fence_volume(struct volume *v);
+void fence_excluded(struct group *g); /* disconnect the clients that the allow list excludes */
 /* The same for a record that revokes one of several holders. */
 void fence_holder(struct volume *v, const char *token);
 /* End the sessions that the committed deny list names.  Returns true while fenced clients remain. */

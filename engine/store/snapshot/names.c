@@ -70,6 +70,28 @@ void volumes_apply_names(const struct replica *r, struct replica_volume *list, u
 	}
 }
 
+bool replica_snapshot_name_conflict(const struct replica *r, const struct uuid *snapshot,
+				    struct name_conflict *ret)
+{
+	const struct snapshot *snap = r->labels.renamed ? replica_snap_find(r, snapshot) : NULL;
+
+	for (uint32_t i = 0; snap != NULL && i < snap->volume_count; i++) {
+		const struct replica_volume a = snapshot_root(snap, i).volume;
+
+		for (uint32_t k = i + 1; k < snap->volume_count; k++) {
+			const struct replica_volume b = snapshot_root(snap, k).volume;
+
+			if (strcmp(volume_current_name(r, &a), volume_current_name(r, &b)) != 0)
+				continue;
+			snprintf(ret->name, sizeof(ret->name), "%s", volume_current_name(r, &a));
+			memcpy(ret->original[0], a.name, sizeof(a.name));
+			memcpy(ret->original[1], b.name, sizeof(b.name));
+			return true;
+		}
+	}
+	return false;
+}
+
 void replica_set_name(struct replica *r, const char *name)
 {
 	replica_activate(r);

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a rollback does to the set of a group's volumes; see rollback_volumes.c. */
+#ifndef TS_OPS_ROLLBACK_VOLUMES_H
+#define TS_OPS_ROLLBACK_VOLUMES_H
+
+#include "engine/shard/ops/command.h"
+#include "engine/store/replica.h"
+
+struct group;
+
+/* 0, or the refusal of a rollback to `target`. */
+MUST_CHECK int rollback_check_volumes(struct conductor_request *r, const struct group *g,
+				      const struct uuid *target);
+/* After a rollback that has saved the former state in `saved`: the volumes that are gone.  Returns their number. */
+uint32_t rollback_removed_volumes(const struct group *g, const struct uuid *saved,
+				  struct replica_volume ret[VOLUMES_MAX]);
+
+#endif
