@@ -201,3 +201,32 @@ bool allow_fits_peer(const char *entry, const char *peer)
 			return false;
 	return length == 0 || (net.b[at] ^ ip.b[at]) >> (8 - length) == 0;
 }
+
+/* The most specific matching entry decides; of equals, a read-only one.  Only the daemon writes "!NAME", a refusal. */
+enum allow_access allow_decide(const char *list, const char *peer, allow_name_check *is_named,
+			       void *client)
+{
+	enum allow_access access = ALLOW_NO_ACCESS;
+	bool local = strncmp(peer, "unix", 4) == 0, names_users = false;
+	char entry[ALLOW_ENTRY_BYTES];
+	uint32_t best = 0;
+
+	if (list[0] == '\0')
+		return ALLOW_WRITE;
+	while (allow_next(&list, entry)) {
+		bool read_only = allow_strip_read_only(entry);
+		uint32_t rank = allow_specificity(entry);
+		bool matches = allow_kind(entry) == ALLOW_NAME ? is_named(client, entry)
+							       : allow_fits_peer(entry, peer);
+
+		if (entry[0] == '!' && is_named(client, entry + 1))
+			return ALLOW_NO_ACCESS;
+		names_users |= allow_kind(entry) == ALLOW_UID;
+		if (matches &&
+		    (access == ALLOW_NO_ACCESS || rank > best || (rank == best && read_only))) {
+			access = read_only ? ALLOW_READ : ALLOW_WRITE;
+			best = rank;
+		}
+	}
+	return access == ALLOW_NO_ACCESS && local && !names_users ? ALLOW_WRITE : access;
+}

@@ -15,6 +15,8 @@
 #define ALLOW_BYTES_MAX 383u /* six entries of any length */
 #define ALLOW_ENTRY_BYTES 64u
 #define ALLOW_READ_ONLY ":ro"
+/* The list of a site that has none.  Its last entry matches nobody, and tells it from an administrator's list. */
+#define ALLOW_LOOPBACK_ONLY "127.0.0.0/8,::1,/"
 
 enum allow_kind { ALLOW_BAD, ALLOW_NAME, ALLOW_NETWORK, ALLOW_UID };
 
@@ -35,5 +37,11 @@ bool allow_is_valid(const char *list);
 /* Is `peer` ("10.0.0.1:999", "[::1]:999", "unix:pid=1,uid=0", as net_peer_name says it) in a network
  * or user of an entry?  False for names. */
 bool allow_fits_peer(const char *entry, const char *peer);
+
+enum allow_access { ALLOW_NO_ACCESS, ALLOW_READ, ALLOW_WRITE };
+typedef bool allow_name_check(void *client, const char *name); /* its certificate has this name */
+/* What a list grants to `peer`. */
+enum allow_access allow_decide(const char *list, const char *peer, allow_name_check *is_named,
+			       void *client);
 
 #endif

@@ -4,7 +4,7 @@
  *
  * nbd.client_certs authenticates TCP clients, and nbd.allow authorizes them for groups that have no
  * allow list of their own.  A combination that would not enforce what it states is an error.  A TCP
- * listener with neither key is valid, for compatibility, but produces a warning.
+ * listener with neither key is valid, but serves only loopback clients until the cluster has a list.
  */
 #include "engine/config/config_access.h"
 
@@ -93,12 +93,40 @@ bool config_access_has_tcp(const struct config *c)
 	return false;
 }
 
-const char *config_access_warning(const struct config *c)
+static bool has_no_rule(const struct config *c)
 {
-	if (c->nbd_allow_count > 0 || c->nbd_client_certs == CONFIG_CLIENT_CERTS_REQUIRED ||
-	    c->nbd_cluster_allow == CONFIG_CLUSTER_ALLOW_REQUIRED || !config_access_has_tcp(c))
+	return c->nbd_allow_count == 0 && c->nbd_client_certs != CONFIG_CLIENT_CERTS_REQUIRED &&
+	       c->nbd_cluster_allow != CONFIG_CLUSTER_ALLOW_REQUIRED && config_access_has_tcp(c);
+}
+
+static bool find_network_listener(const struct config *c, struct address *ret)
+{
+	for (uint32_t i = 0; i < c->nbd_listen_count; i++)
+		if (address_parse(c->nbd_listen[i], ret) == 0 && !address_is_loopback(ret))
+			return true;
+	return false;
+}
+
+bool config_access_needs_list(const struct config *c)
+{
+	return has_no_rule(c) && find_network_listener(c, &(struct address){0});
+}
+
+const char *config_access_warning(const struct config *c, char ret[CONFIG_ACCESS_WARNING_BYTES])
+{
+	char network[ADDRESS_NETWORK_BYTES];
+	struct address listener;
+
+	if (!has_no_rule(c))
 		return NULL;
-	return "any host that can reach the NBD port can read and write every group that has no "
-	       "allow list; name every client in 'twinshore allow add CLIENT...' and set "
-	       "'nbd.cluster_allow: required', or set 'nbd.client_certs: required'";
+	if (!find_network_listener(c, &listener))
+		return "any host that can reach the NBD port can read and write every group that has no "
+		       "allow list; name every client in 'twinshore allow add CLIENT...' and set "
+		       "'nbd.cluster_allow: required', or set 'nbd.client_certs: required'";
+	snprintf(
+		ret, CONFIG_ACCESS_WARNING_BYTES,
+		"no remote NBD client is admitted unless the cluster or its group has an allow list; "
+		"to admit this network, add nbd.allow, as in nbd: {allow: [\"%s\"]}, and reload",
+		address_network(&listener, network) ? network : "NETWORK");
+	return ret;
 }

@@ -6,6 +6,7 @@
 #include "engine/config/config.h"
 
 #define CONFIG_ALLOW_LIST_BYTES (CONFIG_ALLOW_MAX * ALLOW_ENTRY_BYTES)
+#define CONFIG_ACCESS_WARNING_BYTES 256u
 
 enum config_cluster_allow { CONFIG_CLUSTER_ALLOW_OPTIONAL, CONFIG_CLUSTER_ALLOW_REQUIRED };
 
@@ -16,7 +17,9 @@ bool config_access_entry_is_valid(const char *entry);
 bool config_access_has_tcp(const struct config *c); /* a listener for NBD clients */
 /* nbd.allow as one list (base/allow.h). */
 void config_access_list(const struct config *c, char ret[CONFIG_ALLOW_LIST_BYTES]);
-/* A constant warning if unauthenticated TCP clients can open volumes by default; otherwise NULL. */
-const char *config_access_warning(const struct config *c);
+/* It listens on a network, and nothing in the file says whom to admit. */
+bool config_access_needs_list(const struct config *c);
+/* The warning for a TCP listener without such a rule, in `ret` or constant; otherwise NULL. */
+const char *config_access_warning(const struct config *c, char ret[CONFIG_ACCESS_WARNING_BYTES]);
 
 #endif

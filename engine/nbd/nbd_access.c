@@ -19,34 +19,25 @@ const char *nbd_access_list(const struct volume_info *info, const char *site_all
 	return info->allow[0] != '\0' || site_allow == NULL ? info->allow : site_allow;
 }
 
+static bool is_named(void *net, const char *name)
+{
+	return net_peer_named(net, name) == NET_NAMED_SO; /* A1 */
+}
+
 enum nbd_access nbd_access_of(struct net_conn *net, const struct volume_info *info,
 			      const char *site_allow)
 {
 	const char *allow = nbd_access_list(info, site_allow);
-	enum nbd_access access = NBD_ACCESS_NONE;
-	uint32_t best = 0;
-	char entry[ALLOW_ENTRY_BYTES], peer[128];
-	bool local, names_users = false;
+	enum allow_access access;
+	char peer[128];
 
 	if (allow[0] == '\0')
 		return NBD_ACCESS_WRITE;
 	net_peer_name(net, peer, sizeof(peer));
-	local = strncmp(peer, "unix", 4) == 0;
-	while (allow_next(&allow, entry)) {
-		bool read_only = allow_strip_read_only(entry);
-		uint32_t rank = allow_specificity(entry);
-		bool matches = allow_kind(entry) == ALLOW_NAME
-				       ? net_peer_named(net, entry) == NET_NAMED_SO /* A1 */
-				       : allow_fits_peer(entry, peer);
-
-		names_users |= allow_kind(entry) == ALLOW_UID;
-		if (matches &&
-		    (access == NBD_ACCESS_NONE || rank > best || (rank == best && read_only))) {
-			access = read_only ? NBD_ACCESS_READ : NBD_ACCESS_WRITE; /* A2 */
-			best = rank;
-		}
-	}
-	return access == NBD_ACCESS_NONE && local && !names_users ? NBD_ACCESS_WRITE : access;
+	access = allow_decide(allow, peer, is_named, net); /* A2 */
+	return access == ALLOW_WRITE  ? NBD_ACCESS_WRITE
+	       : access == ALLOW_READ ? NBD_ACCESS_READ
+				      : NBD_ACCESS_NONE;
 }
 
 int nbd_access_check(struct net_conn *net, struct volume_info *info, const char *site_allow,
@@ -60,6 +51,15 @@ int nbd_access_check(struct net_conn *net, struct volume_info *info, const char 
 	if (access != NBD_ACCESS_NONE)
 		return 0;
 	net_peer_name(net, peer, sizeof(peer));
+	if (strcmp(nbd_access_list(info, site_allow), ALLOW_LOOPBACK_ONLY) == 0) {
+		const char *host = peer + (peer[0] == '[');
+
+		snprintf(message, bytes,
+			 "access denied: the site has no allow list; add nbd.allow there, as in "
+			 "nbd: {allow: [\"%.*s\"]}",
+			 (int)strcspn(host, peer[0] == '[' ? "]%" : ":"), host);
+		return -ERR_PERMISSION;
+	}
 	snprintf(message, bytes,
 		 "access denied: neither %.80s nor the client's certificate is in the allow "
 		 "list (%s)",

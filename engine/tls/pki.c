@@ -210,6 +210,26 @@ bool pki_describe(const char *cert, struct pki_request *r, char hosts[][NAMES_HO
 	return good;
 }
 
+bool pki_client_name(const char *cert, char *ret, uint32_t bytes)
+{
+	X509 *x = pki_read_cert(cert);
+	GENERAL_NAMES *names = x != NULL ? X509_get_ext_d2i(x, NID_subject_alt_name, NULL, NULL) : NULL;
+	bool found = x != NULL &&
+		     X509_NAME_get_text_by_NID(X509_get_subject_name(x), NID_commonName, ret, (int)bytes) > 0 &&
+		     names_has(x, ret, true);
+
+	for (int i = 0; !found && i < sk_GENERAL_NAME_num(names); i++) {
+		char text[NAMES_HOST_BYTES];
+
+		found = address_text(sk_GENERAL_NAME_value(names, i), text) && names_has(x, text, false) &&
+			snprintf(ret, bytes, "%s", text) < (int)bytes;
+	}
+	GENERAL_NAMES_free(names);
+	X509_free(x);
+	ERR_clear_error();
+	return found;
+}
+
 bool pki_fits(const char *cert, const struct pki_request *r, struct wall_ns *ret_end)
 {
 	X509 *x = pki_read_cert(cert);

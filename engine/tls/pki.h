@@ -47,6 +47,9 @@ MUST_CHECK int pki_make_cert(const struct pki_pair *ca, const struct pki_request
 /* Does a certificate say all that the request asks for?  Gives its end, too. */
 bool pki_fits(const char *cert, const struct pki_request *request, struct wall_ns *ret_end);
 
+/* A name by which an allow list can admit it: the common name, or else the first DNS name. */
+bool pki_client_name(const char *cert, char *ret, uint32_t bytes);
+
 /* Completes a request that has only its name from a certificate for that name.  `hosts` holds the addresses. */
 bool pki_describe(const char *cert, struct pki_request *request, char hosts[][NAMES_HOST_BYTES]);
 

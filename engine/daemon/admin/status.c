@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "proto/admin/codes.h"
+#include "proto/deleted.h"
 #include "engine/daemon/admin/problems.h"
 #include "engine/daemon/admin/protect.h"
 #include "engine/daemon/admin/server_state.h"
@@ -396,7 +397,8 @@ static Adm__Group *status_group(struct arena *a, const struct admin_server *s,
 	m->history_time_ns = g->history_time.v;
 	m->orphan = g->orphan;
 	m->keep_deleted_seconds =
-		g->has_keep_deleted ? g->keep_deleted_s : settings_keep_deleted_s(s);
+		g->has_keep_deleted ? g->keep_deleted_s
+				    : keep_deleted_effective_s(settings_keep_deleted_s(s));
 	m->taken = g->taken;
 	m->demoted = g->demoted;
 	m->split_brain = g->split_brain;
@@ -480,7 +482,12 @@ static bool status_warnings(struct arena *a, const struct admin_server *s, Adm__
 	if (s->o.agent != NULL && s->o.agent->fault[0] != '\0')
 		warning_add(a, m, d, CAUSE_PROTECTION_STOPPED, s->o.agent->fault);
 	if (s->o.access_warning != NULL)
-		warning_add(a, m, d, CAUSE_ACCESS_OPEN, *s->o.access_warning);
+		warning_add(a, m, d,
+			    s->o.settings != NULL &&
+					    strcmp(s->o.settings->allow, ALLOW_LOOPBACK_ONLY) == 0
+				    ? CAUSE_ACCESS_LOCAL_ONLY
+				    : CAUSE_ACCESS_OPEN,
+			    *s->o.access_warning);
 	return true;
 }
 

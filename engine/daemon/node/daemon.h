@@ -49,7 +49,9 @@ struct daemon {
 	struct rebind_list listener_retries;
 	struct allow_list allow; /* the NBD server reads it at each handshake */
 	char nbd_addresses[CONFIG_LISTEN_MAX][CONFIG_ADDRESS_BYTES];
+	bool is_in_pod; /* --pod */
 	const char *access_warning;
+	char access_text[CONFIG_ACCESS_WARNING_BYTES];
 	uint64_t memory_limit_bytes; /* of the cgroup, at the start or the last reload */
 	struct log_stderr log;
 	struct uring_loop *loop;

@@ -121,6 +121,7 @@ static void apply(struct daemon *d)
 	}
 	d->roster_pending = false;
 	d->roster_attempts = 0;
+	daemon_apply_access(d, running); /* with --pod, it names the sites */
 	advertised_endpoints(daemon_with_sites(d, running), &endpoints);
 	site_set_endpoints(d->site, &endpoints);
 }

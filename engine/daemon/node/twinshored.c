@@ -70,12 +70,13 @@ static void daemon_close(struct daemon *d);
 static void usage(FILE *out)
 {
 	fprintf(out,
-		"Usage: twinshored [--config FILE] [--check]\n"
+		"Usage: twinshored [--config FILE] [--check] [--pod]\n"
 		"       twinshored --reload PID\n\n"
 		"Serve and replicate the volumes of one Twinshore site.\n\n"
 		"Options:\n"
 		"  --config FILE  Read FILE instead of /etc/twinshore/twinshored.yaml.\n"
 		"  --check        Validate the configuration, print it with defaults and exit.\n"
+		"  --pod          Apply the access rules of the Helm chart's pool.\n"
 		"  --reload PID   Make that daemon reload its file, and print the result.\n"
 		"  --help         Show this help.\n"
 		"  --version      Show the version.\n\n"
@@ -144,8 +145,9 @@ static int run(struct daemon *d, bool check)
 	if (memory_limit_warning(&d->config, d->memory_limit_bytes, text) != NULL)
 		fprintf(stderr, "twinshored: warning: %s\n", text);
 	config_print(&d->config, stdout);
-	if (config_access_warning(&d->config) != NULL)
-		fprintf(stderr, "twinshored: warning: %s\n", config_access_warning(&d->config));
+	d->access_warning = config_access_warning(&d->config, d->access_text);
+	if (d->access_warning != NULL)
+		fprintf(stderr, "twinshored: warning: %s\n", d->access_warning);
 	return 0;
 }
 
@@ -153,13 +155,14 @@ int main(int argc, char **argv)
 {
 	static const struct option options[] = {{"config", required_argument, NULL, 'c'},
 						{"check", no_argument, NULL, 'k'},
+						{"pod", no_argument, NULL, 'p'},
 						{"reload", required_argument, NULL, 'r'},
 						{"version", no_argument, NULL, 'v'},
 						{"help", no_argument, NULL, 'h'},
 						{NULL, 0, NULL, 0}};
 	const char *path = "/etc/twinshore/twinshored.yaml";
 	struct daemon *d;
-	bool check = false;
+	bool check = false, is_in_pod = false;
 	int opt, rc;
 
 	(void)mallopt(M_MMAP_THRESHOLD, MMAP_BYTES); /* other allocators may refuse it */
@@ -168,6 +171,8 @@ int main(int argc, char **argv)
 			path = optarg;
 		else if (opt == 'k')
 			check = true;
+		else if (opt == 'p')
+			is_in_pod = true;
 		else if (opt == 'r')
 			return reload_request("twinshored", optarg);
 		else if (opt == 'v' || opt == 'h') {
@@ -183,6 +188,7 @@ int main(int argc, char **argv)
 	if (d == NULL)
 		return 1;
 	d->reload.path = path;
+	d->is_in_pod = is_in_pod;
 	rc = run(d, check);
 	free(d);
 	return rc;
@@ -263,12 +269,32 @@ static int daemon_open_beside(struct daemon *d, const char *kind, bool inherit,
 	return uring_disk_open(d->loop, path, &o, ret_disk);
 }
 
+/* The chart opens a port without TLS to everybody, but cannot know whether that would override the cluster's list. */
+static void restrict_pod(struct daemon *d, const struct config *config)
+{
+	struct config *unlisted = d->allow.overrides && strcmp(d->allow.text, ALLOW_EVERYBODY) == 0
+					  ? malloc(sizeof(*unlisted))
+					  : NULL;
+
+	if (unlisted != NULL) {
+		*unlisted = *config;
+		unlisted->nbd_allow_count = 0;
+		site_settings_allow(d->settings, unlisted, &d->allow);
+	}
+	free(unlisted);
+	allow_list_refuse_members(daemon_with_sites(d, config), &d->allow);
+}
+
 void daemon_apply_access(struct daemon *d, const struct config *config)
 {
 	const char *before = d->access_warning;
 
 	site_settings_allow(d->settings, config, &d->allow);
-	d->access_warning = d->allow.summary.source == ALLOW_SOURCE_NONE ? config_access_warning(config) : NULL;
+	if (d->is_in_pod)
+		restrict_pod(d, config);
+	d->access_warning = d->allow.summary.source == ALLOW_SOURCE_NONE
+				    ? config_access_warning(config, d->access_text)
+				    : NULL;
 	if (d->access_warning != NULL && before == NULL)
 		log_warn(&d->log.log, "node", "%s", d->access_warning);
 }

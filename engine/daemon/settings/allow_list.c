@@ -103,4 +103,28 @@ void allow_list_resolve(const struct config *config, const Adm__Settings *set,
 		*ret = (struct allow_list){.summary.source = ALLOW_SOURCE_NONE};
 	}
 	ret->summary.digest = config_access_has_tcp(config) ? digest_of(ret->text) : 0;
+	if (ret->summary.source == ALLOW_SOURCE_NONE && config_access_needs_list(config))
+		snprintf(ret->text, sizeof(ret->text), ALLOW_LOOPBACK_ONLY);
+}
+
+_Static_assert((CLUSTER_SITES_MAX + CONFIG_MEMBERS_MAX) * (SITE_NAME_BYTES_MAX + 2) +
+			       sizeof(ALLOW_EVERYBODY) <=
+		       CONFIG_ALLOW_LIST_BYTES,
+	       "the list can refuse every member");
+
+void allow_list_refuse_members(const struct config *config, struct allow_list *list)
+{
+	size_t used;
+
+	if (list->text[0] != '\0')
+		return;
+	used = (size_t)snprintf(list->text, sizeof(list->text), ALLOW_EVERYBODY);
+	for (uint32_t i = 0; i < config->site_count + config->member_count; i++) {
+		const struct config_place *m = i < config->site_count
+						       ? &config->sites[i]
+						       : &config->members[i - config->site_count];
+
+		used += (size_t)snprintf(list->text + used, sizeof(list->text) - used, ",!%.*s",
+					 (int)SITE_NAME_BYTES_MAX, m->name);
+	}
 }

@@ -10,6 +10,8 @@
 /* The rest of the buffer is for additions at separated sites, which merge later. */
 #define ALLOW_SETTING_BYTES_MAX (CONFIG_ALLOW_LIST_BYTES * 3 / 4)
 
+#define ALLOW_EVERYBODY "0.0.0.0/0,::/0"
+
 struct allow_list {
 	char text[CONFIG_ALLOW_LIST_BYTES]; /* as in base/allow.h */
 	struct allow_summary summary;
@@ -21,6 +23,8 @@ struct allow_list {
 /* `set` may be NULL. */
 void allow_list_resolve(const struct config *config, const Adm__Settings *set,
 			struct allow_list *ret);
+/* For a site without any list: admit everybody except the certificates of the sites and witnesses of `config`. */
+void allow_list_refuse_members(const struct config *config, struct allow_list *list);
 /* The size of the cluster's list as text. */
 size_t allow_list_bytes(const Adm__Settings *set);
 /* The setting for the client of an entry.  False if the entry is invalid. */

@@ -256,6 +256,8 @@ enum MHD_Result http_routes_answer(void *arg, struct MHD_Connection *c, const ch
 		return answer_health(arg, c, NULL);
 	if (strncmp(path, "/healthz/", strlen("/healthz/")) == 0)
 		return answer_health(arg, c, path + strlen("/healthz/"));
+	if (((const struct http_routes *)arg)->hides_page)
+		return respond_text(c, MHD_HTTP_NOT_FOUND, "not found; use /metrics or /healthz\n");
 	if (strcmp(path, "/dashboard.json") == 0 || strcmp(path, "/objects.json") == 0 ||
 	    strcmp(path, "/history.json") == 0 || strcmp(path, "/cluster.json") == 0)
 		return answer_dashboard(arg, c, path);

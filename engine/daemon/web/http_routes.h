@@ -16,7 +16,8 @@ struct http_routes {
 	struct call_queue *engine;
 	struct page_links links;	   /* like `admin` */
 	struct dashboard_history *history; /* NULL at a witness */
-	atomic_uint scrapes, pages;	   /* in progress */
+	bool hides_page;
+	atomic_uint scrapes, pages; /* in progress */
 };
 
 /* The access handler for libmicrohttpd; arg is a struct http_routes. */

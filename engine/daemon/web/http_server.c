@@ -115,6 +115,14 @@ static int server_open(struct http_server *s, struct uring_loop *loop)
 	return -ERR_NOMEM;
 }
 
+/* This is no key of the file, because the chart's pods of the previous version may still have to read that. */
+static bool hides_page(void)
+{
+	const char *value = getenv("TWINSHORE_WEB_PAGE");
+
+	return value != NULL && strcmp(value, "off") == 0;
+}
+
 bool http_server_configure(struct http_server **server, struct uring_loop *loop,
 			   const struct config *config, const struct admin_server *admin)
 {
@@ -131,6 +139,7 @@ bool http_server_configure(struct http_server **server, struct uring_loop *loop,
 	s = calloc(1, sizeof(*s));
 	if (s != NULL) {
 		s->routes.admin = admin;
+		s->routes.hides_page = hides_page();
 		page_links_find(config, &s->routes.links);
 		if (config->kind == CONFIG_SITE)
 			s->routes.history = dashboard_history_start(loop, admin);

@@ -9,6 +9,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <ifaddrs.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <stddef.h>
@@ -18,6 +19,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "engine/base/allow.h"
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 
@@ -116,6 +118,39 @@ bool address_is_loopback(const struct address *address)
 	if (inet_pton(AF_INET, address->host, &four) == 1)
 		return ntohl(four.s_addr) >> 24 == 127;
 	return inet_pton(AF_INET6, address->host, &six) == 1 && IN6_IS_ADDR_LOOPBACK(&six);
+}
+
+static const uint8_t *ip_bytes(const struct sockaddr *a)
+{
+	return (const uint8_t *)a + (a->sa_family == AF_INET ? offsetof(struct sockaddr_in, sin_addr)
+							     : offsetof(struct sockaddr_in6, sin6_addr));
+}
+
+bool address_network(const struct address *address, char ret[ADDRESS_NETWORK_BYTES])
+{
+	bool any = !address->numeric || address->host[strspn(address->host, ":.0")] == '\0';
+	struct ifaddrs *all;
+
+	ret[0] = '\0';
+	if (getifaddrs(&all) < 0)
+		return false;
+	for (const struct ifaddrs *i = all; i != NULL && ret[0] == '\0'; i = i->ifa_next) {
+		int family = i->ifa_addr != NULL && i->ifa_netmask != NULL ? i->ifa_addr->sa_family : 0;
+		char network[ADDRESS_NETWORK_BYTES];
+		struct address own = {0};
+		int bits = 0;
+
+		if ((family != AF_INET && family != AF_INET6) ||
+		    inet_ntop(family, ip_bytes(i->ifa_addr), own.host, sizeof(own.host)) == NULL ||
+		    (any ? address_is_loopback(&own) : strcmp(own.host, address->host) != 0))
+			continue;
+		for (int k = 0; k < (family == AF_INET ? 4 : 16); k++)
+			bits += __builtin_popcount(ip_bytes(i->ifa_netmask)[k]);
+		snprintf(network, sizeof(network), "%.46s/%d", own.host, bits);
+		allow_canonical(network, ret);
+	}
+	freeifaddrs(all);
+	return ret[0] != '\0';
 }
 
 /* The first entry from `i` on that fits a socket address, and is of this family or, with `other`, is not. */

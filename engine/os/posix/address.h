@@ -33,6 +33,9 @@ MUST_CHECK int address_parse_for_port(const char *text, struct address *ret_addr
 
 /* It stays within this machine: unix, 127.0.0.0/8, ::1 or "localhost". */
 bool address_is_loopback(const struct address *address);
+#define ADDRESS_NETWORK_BYTES 64u
+/* The network of the interface that has this address, or of the first one for a wildcard or a name. */
+bool address_network(const struct address *address, char ret[ADDRESS_NETWORK_BYTES]);
 
 /* A public IPv4 address, which a cloud or a router often translates to a private one. */
 bool address_may_be_translated(const struct address *address);

@@ -74,7 +74,7 @@ static bool has_own_check(const struct doctor *d, const Adm__Problem *p)
 {
 	if (d->ctl->on != NULL)
 		return false;
-	if (is_cause(p, CAUSE_ACCESS_OPEN))
+	if (is_cause(p, CAUSE_ACCESS_OPEN) || is_cause(p, CAUSE_ACCESS_LOCAL_ONLY))
 		return d->site == NULL || strcmp(d->site, d->config.name) == 0;
 	return is_cause(p, CAUSE_CERTIFICATE_EXPIRED) || is_cause(p, CAUSE_CERTIFICATE_EXPIRING);
 }

@@ -142,9 +142,11 @@ static void check_access(struct doctor *d)
 {
 	const struct config *c = &d->config;
 	uint32_t warnings = d->counts[DOCTOR_WARNING];
+	char buffer[CONFIG_ACCESS_WARNING_BYTES];
+	const char *warning = config_access_warning(c, buffer);
 
-	if (config_access_warning(c) != NULL)
-		doctor_report(d, DOCTOR_WARNING, "access", "%s", config_access_warning(c));
+	if (warning != NULL)
+		doctor_report(d, DOCTOR_WARNING, "access", "%s", warning);
 	if (c->insecure)
 		doctor_report(d, DOCTOR_WARNING, "access",
 			      "'insecure: true' allows unencrypted, unauthenticated peers");

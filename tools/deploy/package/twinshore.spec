@@ -74,6 +74,8 @@ cp -a %{ts_stage}/root/. %{buildroot}
 systemd-sysusers twinshore.conf
 systemd-tmpfiles --create twinshore.conf || :
 %{reload_units}
+# A site whose NBD port has no rule admits no remote client.  The check names the line to add.
+twinshored --check 2>&1 >/dev/null | grep 'no remote NBD client' || :
 
 # The argument is the number of versions that will remain, so an upgrade stops nothing.
 %preun
