@@ -7,9 +7,8 @@
  */
 #include <stdlib.h>
 
-#include "engine/config/config_access.h"
+#include "tools/cmd/ctl/allow_change.h"
 #include "tools/cmd/ctl/commands.h"
-#include "tools/cmd/ctl/excluded_clients.h"
 #include "tools/cmd/ctl/service_survey.h"
 #include "tools/lib/cli/columns.h"
 #include "tools/lib/cli/json.h"
@@ -37,7 +36,12 @@ static int change(struct ctl *ctl, int argc, char **argv, bool add)
 {
 	struct setting_draft drafts[CONFIG_ALLOW_MAX];
 	const char *clients[CONFIG_ALLOW_MAX + 1] = {NULL};
-	int rc = ctl_parse(ctl, argc, argv, NULL, 1, CONFIG_ALLOW_MAX, clients);
+	char list[CONFIG_ALLOW_LIST_BYTES];
+	struct allow_change effect = {"", list, add ? NULL : clients};
+	const struct opt opts[] = {{"--force", NULL, &effect.force}, {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 1, CONFIG_ALLOW_MAX, clients);
+	struct ctl quiet = *ctl;
+	Adm__Settings *now;
 	size_t count = 0;
 
 	for (; rc == 0 && clients[count] != NULL; count++) {
@@ -49,15 +53,22 @@ static int change(struct ctl *ctl, int argc, char **argv, bool add)
 		drafts[count] = (struct setting_draft){SETTING_ALLOW, clients[count]};
 		setting_add_text(&drafts[count], "document", add ? clients[count] : NULL);
 	}
-	if (rc == 0)
-		rc = setting_store_all(ctl, drafts, count);
-	if (rc != 0)
+	if (rc != 0 || (rc = setting_list(ctl, SETTING_ALLOW, false, &now)) != 0)
 		return rc;
-	warn_of_excluded_clients(ctl, ""); /* the first entry excludes everyone else */
-	if (!add) {
-		warn_of_excluded_machines(ctl);
-		warn_of_own_allow_lists(ctl);
+	allow_cluster_list(now, clients, add, list);
+	if ((rc = allow_change_check(ctl, &effect)) != 0)
+		return rc;
+	rc = setting_store_all(ctl, drafts, count);
+	quiet.quiet = true;
+	if (rc != 0) { /* it may be in effect at all sites but one that is down */
+		if (effect.force)
+			(void)allow_change_enforce(&quiet, &effect);
+		return rc;
 	}
+	if ((rc = allow_change_enforce(ctl, &effect)) != 0)
+		return rc;
+	if (!add)
+		warn_of_excluded_machines(ctl);
 	rc = check_in_use(ctl);
 	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
 }

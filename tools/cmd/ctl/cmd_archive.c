@@ -38,7 +38,7 @@ struct output {
 	int fd;
 	uint64_t bytes, unreadable_bytes;
 	char digest[32];
-	bool no_clobber, replaced;
+	bool no_clobber;
 	struct progress progress;
 };
 
@@ -69,25 +69,26 @@ static int output_check(const struct ctl *ctl, const char *path)
 			"cannot write the archive to %s: %s", path, obstacle);
 }
 
-/* Whether an export to this path would replace something.  A pipe or /dev/null holds no data. */
-static bool is_occupied(const char *path)
+/* Whether an export to this path would replace something.  A pipe or a device is written in place. */
+static bool is_occupied(const char *path, bool count_devices)
 {
 	struct stat sb;
 
 	if (stat(path, &sb) == 0)
-		return S_ISREG(sb.st_mode) || S_ISBLK(sb.st_mode);
+		return S_ISREG(sb.st_mode) || (S_ISBLK(sb.st_mode) && count_devices);
 	return lstat(path, &sb) == 0;
 }
 
-static int output_open(const struct ctl *ctl, struct output *o, const char *path, bool no_clobber)
+static int output_open(const struct ctl *ctl, struct output *o, const char *path, bool force,
+		       bool no_clobber)
 {
-	*o = (struct output){.path = path, .fd = -1, .no_clobber = no_clobber};
-	if (no_clobber && !is_std(path) && is_occupied(path))
-		return ctl_fail(ctl, CTL_FAILED, "exists",
-				"Choose another destination, or omit --no-clobber to replace it.",
-				"cannot write the archive to %s: it already exists", path);
+	*o = (struct output){.path = path, .fd = -1, .no_clobber = !force};
 	if (output_check(ctl, is_std(path) ? "/dev/stdout" : path) != 0)
 		return CTL_FAILED;
+	if (!force && !is_std(path) && is_occupied(path, no_clobber))
+		return ctl_fail(ctl, CTL_FAILED, "exists",
+				"Choose another destination, or pass --force to replace it.",
+				"cannot write the archive to %s: it already exists", path);
 	if (is_std(path)) {
 		o->fd = STDOUT_FILENO;
 		if (isatty(STDOUT_FILENO))
@@ -140,12 +141,9 @@ static int output_end(const struct ctl *ctl, struct output *o, int rc)
 		rc = output_fail(ctl, o, "cannot write");
 	if (o->part == NULL)
 		return rc;
-	o->replaced = !o->no_clobber && is_occupied(o->path);
 	if (rc == 0 &&
 	    (file_rename(o->part, o->path, o->no_clobber) < 0 || file_sync_folder_of(o->path) < 0))
 		rc = output_fail(ctl, o, "cannot rename");
-	if (rc == 0 && o->replaced)
-		ctl_note("replaced the existing file %s; --no-clobber prevents this", o->path);
 	if (rc != 0 && o->fd >= 0)
 		unlink(o->part);
 	free(o->part);
@@ -192,8 +190,9 @@ static void export_show(const struct ctl *ctl, const struct output *o, const cha
 int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 {
 	const char *args[2], *since = "";
-	bool no_clobber = false;
+	bool no_clobber = false, force = false;
 	const struct opt opts[] = {{"--since", &since, NULL},
+				   {"--force", NULL, &force},
 				   {"--no-clobber", NULL, &no_clobber},
 				   {NULL, NULL, NULL}};
 	char group[NAME_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
@@ -206,7 +205,9 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 		since += strlen(group) + 1; /* GROUP@SNAP is understood, too */
 	if (since[0] != '\0' && (rc = ctl_name(ctl, "snapshot", since)) != 0)
 		return rc;
-	rc = output_open(ctl, &o, args[1], no_clobber);
+	if (force && no_clobber)
+		return ctl_usage(ctl, "specify either --force or --no-clobber");
+	rc = output_open(ctl, &o, args[1], force, no_clobber);
 	o.progress = (struct progress){.label = "export", .enabled = ctl->progress};
 	if (rc == 0)
 		rc = client_stream(ctl,
@@ -339,5 +340,5 @@ int cmd_snapshot_import(struct ctl *ctl, int argc, char **argv)
 		ctl->error_hint = remains;
 	}
 	ctl->error_hint = NULL;
-	return rc == 0 && as != NULL ? ctl_adopt(ctl, as, true) : rc;
+	return rc == 0 && as != NULL ? ctl_adopt(ctl, as, true, true) : rc;
 }

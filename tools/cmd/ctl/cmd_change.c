@@ -12,11 +12,11 @@
 #include "engine/base/size.h"
 #include "tools/lib/cli/client.h"
 #include "tools/lib/cli/client_config.h"
+#include "tools/cmd/ctl/allow_change.h"
 #include "tools/cmd/ctl/cmd_cluster.h"
 #include "tools/cmd/ctl/cmd_store_move.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/deleted.h"
-#include "tools/cmd/ctl/excluded_clients.h"
 #include "tools/cmd/ctl/job.h"
 #include "tools/cmd/ctl/objects.h"
 #include "tools/lib/cli/settings.h"
@@ -42,17 +42,9 @@ static int take_sync_sites(const struct ctl *ctl, const char *list, char **ret)
 	return list != NULL && strchr(list, ',') != NULL ? 0 : ctl_site(ctl, list, ret);
 }
 
-static bool changes_allow_list(const struct ctl *ctl, const Adm__Request *request)
-{
-	int at = 0;
-
-	return (request->command_case == ADM__REQUEST__COMMAND_GROUP_SET ||
-		request->command_case == ADM__REQUEST__COMMAND_GROUP_SET_OPTIONS) &&
-	       ctl_next(ctl, "--allow", &at) != NULL;
-}
-
-/* Send the request, and then the options that are not settings of the quorum. */
-static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
+/* Send the request, and then the options that are not settings of the quorum.  `allow` may be NULL. */
+static int group_change(struct ctl *ctl, Adm__Request *request, char *name,
+			const struct allow_change *allow)
 {
 	const struct group_options *o = ctl->settings->values;
 	const char *quota = ctl->settings->text[GROUP_OPTION_QUOTA];
@@ -64,9 +56,9 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 		return ctl_usage(ctl, "specify at least one setting to change");
 	if (keep != NULL && (rc = keep_deleted_check(ctl, keep)) != 0)
 		return rc;
+	if (allow != NULL && (rc = allow_change_check(ctl, allow)) != 0)
+		return rc;
 	rc = has_settings ? client_call(ctl, request) : 0;
-	if (rc == 0 && changes_allow_list(ctl, request))
-		warn_of_excluded_clients(ctl, name);
 	if (rc == 0 && quota != NULL) {
 		rc = client_call(ctl, REQUEST_OF(GROUP_QUOTA, group_quota, .group = name,
 						 .bytes = o->quota_bytes));
@@ -83,6 +75,8 @@ static int group_change(struct ctl *ctl, Adm__Request *request, char *name)
 		rc = client_call(ctl, REQUEST_OF(KEEP_DELETED, keep_deleted, .group = name,
 						 .seconds = o->keep_deleted_s,
 						 .use_default = strcmp(keep, "default") == 0));
+	if (rc == 0 && allow != NULL)
+		rc = allow_change_enforce(ctl, allow);
 	if (rc == 0 && o->config.copies != 0)
 		return cluster_show_placed(ctl, name);
 	return rc != 0 ? rc : ctl_done(ctl, "group", name);
@@ -141,27 +135,6 @@ static int placement_take(const struct ctl *ctl, const char *store, const char *
 	return status_query(ctl, near, &s); /* the daemon takes it as a mere hint */
 }
 
-static void note_single_copy(const struct ctl *ctl, const char *name)
-{
-	const Adm__Response *r;
-	struct ctl quiet = *ctl;
-	size_t nearby = 0;
-	struct client c;
-
-	quiet.quiet = true;
-	if (client_open(&c, &quiet) != 0)
-		return;
-	r = client_try(&c, REQUEST_OF(CLUSTER, cluster, .no_groups = true),
-		       ADM__RESPONSE__BODY_CLUSTER);
-	for (size_t i = 0; r != NULL && i < r->cluster->n_sites; i++)
-		nearby += !r->cluster->sites[i]->async;
-	client_close(&c);
-	if (nearby > 1)
-		ctl_note("%s has a single copy, so it cannot fail over; to add one, run "
-			 "'twinshore group set %s --copies 2'",
-			 name, name);
-}
-
 int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *sync = NULL, *primary = NULL, *async = NULL, *mode = NULL;
@@ -198,21 +171,21 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 			       : label != NULL	    ? ADM__REQUEST__COMMAND_GROUP_ENSURE
 			       : m.allow[0] != '\0' ? ADM__REQUEST__COMMAND_GROUP_CREATE_RESTRICTED
 						    : ADM__REQUEST__COMMAND_GROUP_CREATE;
-	rc = group_change(ctl, &request, m.name);
-	if (rc == 0 && sync == NULL && async == NULL && s.text[GROUP_OPTION_COPIES] == NULL)
-		note_single_copy(ctl, name);
-	return rc;
+	return group_change(ctl, &request, m.name, NULL);
 }
 
 int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *sync = NULL, *async = NULL, *remove = NULL, *mode = NULL;
+	struct group_options values = {0};
+	bool force = false;
 	const struct opt opts[] = {{"--sync", &sync},
+				   {"--force", NULL, &force},
 				   {"--async", &async},
 				   {"--remove", &remove},
 				   {"--mode", &mode},
 				   {NULL}};
-	struct settings s = {&group_option_table, &(struct group_options){.rto_s = 0}};
+	struct settings s = {&group_option_table, &values};
 	Adm__GroupSet m = ADM__GROUP_SET__INIT;
 	Adm__Request request = ADM__REQUEST__INIT;
 	int rc;
@@ -229,7 +202,11 @@ int cmd_group_set(struct ctl *ctl, int argc, char **argv)
 	if (settings_put(&s, &request, &m.base) || sync != NULL || async != NULL || remove != NULL)
 		request.command_case = m.n_options != 0 ? ADM__REQUEST__COMMAND_GROUP_SET_OPTIONS
 							: ADM__REQUEST__COMMAND_GROUP_SET;
-	return group_change(ctl, &request, m.name);
+	if ((s.given & OPTION_BIT(GROUP_OPTION_ALLOW)) == 0)
+		return force ? ctl_usage(ctl, "--force requires --allow")
+			     : group_change(ctl, &request, m.name, NULL);
+	return group_change(ctl, &request, m.name,
+			    &(struct allow_change){name, values.config.allow, .force = force});
 }
 
 /*

@@ -29,6 +29,7 @@
 #include "tools/cmd/ctl/machine_pki.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
+#include "tools/lib/cli/setting_change.h"
 
 #define PKI_PATH_BYTES 512u
 #define PKI_LIST_BYTES (8u << 20) /* of the revocation list */
@@ -454,8 +455,14 @@ int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 {
 	struct ca_revocation r = {0};
 	struct pki p = {.ctl = ctl};
+	bool no_publish = false, no_ssh = false;
+	const char *repeated;
 	const struct opt opts[] = {{"--previous", NULL, &r.previous},
 				   {"--publish", NULL, &r.publish},
+				   {"--no-publish", NULL, &no_publish},
+				   {"--ssh", &repeated},
+				   {"--no-ssh", NULL, &no_ssh},
+				   {"--yes", NULL, &r.yes},
 				   {"--offline", NULL, &r.offline},
 				   {NULL, NULL, NULL}};
 	const char *args[2];
@@ -463,8 +470,10 @@ int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 
 	if (rc != 0)
 		return rc;
-	if (r.publish && r.offline)
-		return ctl_usage(ctl, "specify either --publish or --offline");
+	if (r.publish && (r.offline || no_publish))
+		return ctl_usage(ctl, "specify either --publish or %s",
+				 r.offline ? "--offline" : "--no-publish");
+	r.publish = !r.offline && !no_publish;
 	p.dir = r.directory = args[0];
 	r.name = args[1];
 	rc = check_name(&p, args[1]);
@@ -483,7 +492,14 @@ int cmd_pki_revoke(struct ctl *ctl, int argc, char **argv)
 		close(lock);
 	if (rc != 0 || !r.publish)
 		return rc != 0 ? rc : revoke_told(&p, &r);
-	return revocations_publish(
-		ctl, p.dir,
-		&(struct publication){.needs_witness = true, .name = r.previous ? NULL : r.name});
+	ctl->error_hint = "The list in the directory has the certificates. Repeat the command when the cluster "
+			  "answers, or pass --offline if there is none.";
+	rc = setting_list(ctl, SETTING_CRL, false, &(Adm__Settings *){0});
+	ctl->error_hint = NULL;
+	return rc != 0 ? rc
+		       : revocations_publish(ctl, p.dir,
+					     &(struct publication){.yes = r.yes,
+								   .no_ssh = no_ssh,
+								   .needs_witness = true,
+								   .name = r.previous ? NULL : r.name});
 }

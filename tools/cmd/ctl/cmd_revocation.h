@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `pki publish`, which `pki revoke --publish` shares. */
+/* `pki publish`, which `pki revoke` shares. */
 #ifndef TS_CTL_CMD_REVOCATION_H
 #define TS_CTL_CMD_REVOCATION_H
 

@@ -135,13 +135,18 @@ int cmd_promote(struct ctl *ctl, int argc, char **argv)
 			     "group", name);
 }
 
-int ctl_adopt(struct ctl *ctl, const char *name, bool force)
+int ctl_adopt(struct ctl *ctl, const char *name, bool force, bool add_copy)
 {
-	int rc;
+	struct ctl quiet = *ctl;
+	int rc = client_call(
+		ctl, REQUEST_OF(GROUP_ADOPT, group_adopt, .name = (char *)name, .force = force));
 
-	rc = client_change(
-		ctl, REQUEST_OF(GROUP_ADOPT, group_adopt, .name = (char *)name, .force = force),
-		"group", name);
+	quiet.quiet = true;
+	if (rc == 0 && add_copy &&
+	    client_call(&quiet, REQUEST_OF(DEFAULT_COPY, default_copy, .group = (char *)name)) != 0)
+		ctl_note("cannot add a second copy; run 'twinshore group set %s --copies 2'", name);
+	if (rc == 0)
+		rc = ctl_done(ctl, "group", name);
 	if (rc == 0)
 		ctl_note("to admit the same clients as other groups, run 'twinshore group set %s "
 			 "--allow off'",
@@ -158,7 +163,7 @@ int cmd_group_adopt(struct ctl *ctl, int argc, char **argv)
 
 	if (rc != 0 || (rc = ctl_name(ctl, "group", name)) != 0)
 		return rc;
-	return ctl_adopt(ctl, name, force);
+	return ctl_adopt(ctl, name, force, false);
 }
 
 /* pause and resume. */

@@ -31,10 +31,19 @@ static int make(struct ctl *ctl, Adm__Request *request, const char *group)
 		json_fields(&j, &r->snapshot_made->base, "name uuid lsn");
 		if (r->snapshot_made->at_time_ns != 0)
 			json_time(&j, "at", r->snapshot_made->at_time_ns);
+		if (request->command_case == ADM__REQUEST__COMMAND_ROLLBACK) {
+			json_array(&j, "removed_volumes");
+			for (size_t i = 0; i < r->snapshot_made->n_removed_volumes; i++)
+				json_text(&j, NULL, r->snapshot_made->removed_volumes[i]);
+			json_close_array(&j);
+		}
 		json_end(&j);
 	} else if (rc == 0) {
 		printf("%s@%s\n", group, r->snapshot_made->name);
 	}
+	for (size_t i = 0; rc == 0 && i < r->snapshot_made->n_removed_volumes; i++)
+		ctl_note("removed the newer volume %s/%s; its content is in the snapshot %s", group,
+			 r->snapshot_made->removed_volumes[i], r->snapshot_made->name);
 	if (rc == 0 && r->snapshot_made->at_time_ns != 0)
 		ctl_note("%s@%s has the content as of %s", group, r->snapshot_made->name,
 			 TIME_TEXT(r->snapshot_made->at_time_ns));
@@ -108,6 +117,21 @@ int cmd_snapshot_create(struct ctl *ctl, int argc, char **argv)
 	return make(ctl, REQUEST(SNAPSHOT_CREATE, snapshot_create, &m), group);
 }
 
+static void note_deferral(const struct ctl *ctl, char *group, char *name)
+{
+	struct objects found = {0};
+	struct ctl quiet = *ctl;
+
+	quiet.quiet = true;
+	if (objects_list(&quiet,
+			 OBJECT_QUERY(.kind = ADM__OBJECT_KIND__SNAPSHOT, .group = group, .name = name),
+			 &found) == 0 &&
+	    found.count != 0 && found.list[0]->deferred)
+		ctl_note("the deletion is deferred until the deleted clones of %s@%s are purged; see "
+			 "'twinshore deleted list'",
+			 group, name);
+}
+
 int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
 {
 	bool defer = false;
@@ -122,7 +146,10 @@ int cmd_snapshot_delete(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (defer)
 		request->command_case = ADM__REQUEST__COMMAND_SNAPSHOT_DELETE_DEFERRED;
-	return client_change(ctl, request, "snapshot", text);
+	rc = client_change(ctl, request, "snapshot", text);
+	if (rc == 0 && !defer)
+		note_deferral(ctl, group, name);
+	return rc;
 }
 
 int cmd_clone(struct ctl *ctl, int argc, char **argv)

@@ -180,6 +180,9 @@ static int format_disk(struct format *f, struct offline *o)
 
 	if (rc != 0)
 		return rc;
+	rc = store_file_restrict(f->path);
+	if (rc < 0)
+		return format_fail(f, "cannot restrict the access to", rc);
 	rc = f->is_new || f->sparse ? 0 : store_file_reserve(f->path);
 	if ((f->is_new && !f->sparse) || rc > 0)
 		rc = zero_range(o, 0, o->disk->bytes, f->ctl->progress); /* O2 */

@@ -23,7 +23,7 @@
 #include "tools/lib/cli/settings.h"
 
 #define LIST_HINT \
-	"Run 'twinshore deleted list --cluster'. Only deletions under --keep-deleted are kept."
+	"Run 'twinshore deleted list --cluster'. A deletion is kept only for the period of --keep-deleted."
 
 /* --- finding entries --- */
 
@@ -481,7 +481,7 @@ int cmd_settings_set(struct ctl *ctl, int argc, char **argv)
 			 &remark) < 0)
 		return ctl_invalid(ctl, "--keep-deleted", text, 0, remark.text);
 	snprintf(seconds, sizeof(seconds), "%u", values.keep_deleted_s);
-	setting_add_text(&draft, "document", seconds);
+	setting_add_text(&draft, "document", strcmp(text, "default") != 0 ? seconds : NULL);
 	rc = setting_store(ctl, &draft);
 	return rc != 0 ? rc : ctl_done(ctl, NULL, NULL);
 }

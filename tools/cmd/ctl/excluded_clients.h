@@ -5,6 +5,7 @@
 
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/name_list.h"
+#include "tools/lib/client/twinshore_cluster.h"
 
 struct excluded_clients {
 	struct name_list clients; /* connected, but the allow list would now refuse them */
@@ -14,9 +15,9 @@ struct excluded_clients {
 /* `only_site` NULL: at all sites.  `group` "": of all groups.  Prints nothing. */
 void excluded_clients_find(const struct ctl *ctl, const char *only_site, const char *group,
 			   struct excluded_clients *ret);
-/* Name the connected clients that could not connect again. */
-void warn_of_excluded_clients(const struct ctl *ctl, const char *group);
-/* Name the groups to which the cluster's list does not apply. */
-void warn_of_own_allow_lists(const struct ctl *ctl);
+/* The same for the sites of `cluster` that have failed, from what they report to the others. */
+void excluded_clients_reported(const struct ctl *ctl, struct ts_cluster *cluster,
+			       const char *only_site, const char *group, struct name_list *ret);
+void excluded_client_add(struct name_list *list, const Adm__Activity *client);
 
 #endif

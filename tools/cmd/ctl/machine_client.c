@@ -6,6 +6,7 @@
  * list each site uses.  A site without any list admits every certificate.  It gets none, because a first entry
  * would exclude all other clients.
  */
+#include "engine/base/allow.h"
 #include "engine/base/version.h"
 #include "engine/os/posix/address_input.h"
 #include "tools/cmd/ctl/machine.h"
@@ -200,6 +201,40 @@ static int allow(struct session *s, const struct machine *m)
 			 m->name, absent);
 }
 
+/* Only a new client is admitted.  Any other keeps its rights, and so does one that a group's own list names. */
+static int admit_if_new(struct session *s, struct machine *m, bool is_new)
+{
+	const json_t *answer = is_new ? cluster_run(s, NULL, WORDS("group", "list"), NULL) : NULL;
+
+	if (!is_new)
+		return 0;
+	if (answer == NULL)
+		return -1;
+	EACH(g, json_object_get(answer, "groups"))
+	{
+		if (!lists(json_object_get(g, "allow"), m->name))
+			continue;
+		session_step(
+			s, m,
+			"it keeps its rights on group %s; 'twinshore allow add %s' admits it to others",
+			member_text(g, "name"), m->name);
+		return machine_remember(s, m, WORDS("rights", "set"));
+	}
+	return allow(s, m) < 0 ? -1 : machine_remember(s, m, WORDS("rights", "set"));
+}
+
+/* The records of earlier versions do not say whether a client has got its rights. */
+static bool awaits_rights(struct session *s, const struct machine *m, bool replacing)
+{
+	const char *rights = member_text(m->record, "rights");
+
+	if (replacing || same_text(rights, "pending"))
+		return same_text(rights, "pending");
+	return machine_is_revoked(s, m) ||
+	       (rights[0] == '\0' &&
+		(member_text(m->record, "ssh")[0] == '\0' || machine_is_pending(m, "add")));
+}
+
 /* `host` is the client's destination for ssh, or NULL. */
 static int choose_destination(struct session *s, struct machine *m, const char *host,
 			      bool replacing)
@@ -265,6 +300,7 @@ int client_install(struct session *s, struct machine *m, const char *host, bool 
 {
 	const char *command = replacing ? "replace" : "add";
 	bool revokes = replacing && member_text(m->record, "revoked")[0] == '\0', keeps_certificate;
+	bool is_new = awaits_rights(s, m, replacing);
 	struct machine lost = *m;
 
 	lost.login = member_text(m->record, "ssh")[0] != '\0'
@@ -275,7 +311,8 @@ int client_install(struct session *s, struct machine *m, const char *host, bool 
 		return -1;
 	keeps_certificate = !replacing && m->cert[0] != '\0' && !machine_is_revoked(s, m) &&
 			    same_text(m->cert, ca_read(s, m->name, ".pem"));
-	if (machine_provide_packages(s, m) < 0 || (revokes && holders_separate(s, m, &lost) < 0) ||
+	if ((is_new && machine_remember(s, m, WORDS("rights", "pending")) < 0) ||
+	    machine_provide_packages(s, m) < 0 || (revokes && holders_separate(s, m, &lost) < 0) ||
 	    (!keeps_certificate && machine_issue(s, m, command, replacing) < 0))
 		return -1;
 	if (session_step(s, m, "install its certificate and the addresses of the sites") &&
@@ -284,7 +321,7 @@ int client_install(struct session *s, struct machine *m, const char *host, bool 
 	     (s->output == NULL &&
 	      machine_remember(s, m, WORDS("ssh", machine_destination(s, m))) < 0)))
 		return -1;
-	if (allow(s, m) < 0 || machine_finish(s, m) < 0)
+	if (admit_if_new(s, m, is_new) < 0 || machine_finish(s, m) < 0)
 		return -1;
 	if (!s->dry_run && s->output == NULL)
 		session_step(s, m, "done");

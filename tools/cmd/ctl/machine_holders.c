@@ -201,7 +201,7 @@ static const char *guess_names(struct session *s, const struct machine *m)
 			s,
 			"if %s had a copy of the certificate of %s, as %s does, also run %s and %s",
 			m->name, name, site->name, session_command(s, "machine renew", name),
-			session_command(s, "pki revoke", TEXT(s, "%s --previous --publish", name)));
+			session_command(s, "pki revoke", TEXT(s, "%s --previous", name)));
 		break;
 	}
 	return "";

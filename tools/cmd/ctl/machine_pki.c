@@ -70,6 +70,21 @@ static uint32_t count_words(const char *set)
 	return count;
 }
 
+/* An offline command may have left entries in the directory that nobody has meant to publish yet. */
+static int confirm_others(struct session *s, const char *serials, struct ca_revocation *r)
+{
+	const char *others =
+		words_minus(s, words_minus(s, crl_own_serials(s), s->in_force), serials);
+
+	others = words_minus(s, others, s->withdrawn); /* the publication asks about those */
+	if (r->publish && others[0] != '\0')
+		r->refusal = ctl_confirm(s->ctl, r->yes,
+					 "the list in %s also revokes %s, which the cluster %s",
+					 s->ca_dir, crl_names(s, others),
+					 s->is_merged ? "still admits" : "may still admit");
+	return r->refusal != 0 ? -1 : 0;
+}
+
 static int extend_list(struct session *s, struct machine *m, struct ca_revocation *r)
 {
 	const char *serials = r->previous ? machine_replaced_serials(s, m) : machine_serials(s, m);
@@ -85,6 +100,8 @@ static int extend_list(struct session *s, struct machine *m, struct ca_revocatio
 				 r->previous ? "" : "Copy the certificate there as NAME.pem.",
 				 "%s has no %scertificate of that name from this CA", s->ca_dir,
 				 r->previous ? "replaced " : "");
+	if (confirm_others(s, serials, r) < 0)
+		return -1;
 	s->unlocked = false; /* our caller excludes other revocations */
 	if (machine_remember(
 		    s, s->authority,
@@ -131,14 +148,14 @@ int ca_revoke(struct ctl *ctl, struct ca_revocation *r)
 {
 	struct session s = session_for(ctl, r->directory);
 
-	if (revoke_name(&s, r) < 0) {
+	if (revoke_name(&s, r) < 0 && r->refusal == 0) {
 		const struct ts_error cause = s.error;
 
 		return session_close(&s, FAIL_HINT(&s.error, cause.code, cause.hint,
 						   "cannot revoke %s: %s", r->name, cause.message));
 	}
 	finish(&s);
-	return 0;
+	return r->refusal;
 }
 
 static int is_disconnected(struct session *s, struct machine *m)
@@ -197,9 +214,7 @@ int ca_prepare_publication(struct ctl *ctl, const char *directory, bool force, b
 		if (s.escaped != NULL)
 			error_set(
 				ret_escape, "incomplete",
-				TEXT(&s, "Run %s.",
-				     session_command(&s, "pki revoke",
-						     TEXT(&s, "%s --publish", s.escaped))),
+				TEXT(&s, "Run %s.", session_command(&s, "pki revoke", s.escaped)),
 				"the list is published, but %s has a certificate that is not on it",
 				s.escaped);
 	}

@@ -11,7 +11,8 @@ bool ca_synchronize(struct ctl *ctl, const char *directory);
 
 struct ca_revocation {
 	const char *directory, *name;
-	bool previous, publish, offline;
+	bool previous, publish, offline, yes;
+	int refusal;	       /* the exit code, if it was not confirmed */
 	uint32_t found, added; /* the results: certificates, and those that were not listed yet */
 };
 

@@ -78,8 +78,7 @@ static void note_escape(struct session *s, const struct machine *m, const char *
 	session_warn(
 		s,
 		"%s is revoked in %s, but has another certificate that is not; to revoke that too, run %s",
-		m->name, s->ca_dir,
-		session_command(s, "pki revoke", TEXT(s, "%s --publish", m->name)));
+		m->name, s->ca_dir, session_command(s, "pki revoke", m->name));
 }
 
 /* `is_present`: a signed record has it as the name's present certificate. */

@@ -262,7 +262,8 @@ static void disallow(struct session *s, const struct machine *client)
 		if (words_have(TEXT(s, "%s %s:ro", client->name, client->name),
 			       json_string_value(entry)) &&
 		    session_step(s, client, "take it off the cluster's allow list") &&
-		    cluster_run(s, NULL, WORDS("allow", "remove", client->name), NULL) == NULL &&
+		    cluster_run(s, NULL, WORDS("allow", "remove", client->name, "--force"), NULL) ==
+			    NULL &&
 		    !ts_error_is(&s->error, "incomplete"))
 			session_warn(s, "%s", s->error.message);
 	}
@@ -290,7 +291,7 @@ static int revoke_all(struct session *s, struct machine *m, const char *clients)
 			continue;
 		}
 		session_warn(s, "other machines remain the client %s; %s shuts out all of them",
-			     name, session_command(s, "pki revoke", TEXT(s, "%s --publish", name)));
+			     name, session_command(s, "pki revoke", name));
 		if (machine_reissue(s, client) < 0)
 			return -1;
 		serials = words_plus(s, serials, machine_replaced_serials(s, client));

@@ -106,8 +106,7 @@ int workstation_install(struct session *s, struct machine *m)
 	if (cert[0] != '\0' && !machine_is_revoked(s, m))
 		session_warn(s, "the earlier certificates of %s stay valid until you run %s",
 			     m->name,
-			     session_command(s, "pki revoke",
-					     TEXT(s, "%s --previous --publish", m->name)));
+			     session_command(s, "pki revoke", TEXT(s, "%s --previous", m->name)));
 	m->kind = MACHINE_ADMIN;
 	if (!session_step(s, m, "issue an administrator's certificate, and write %s",
 			  own_path(s, "client.yaml")))

@@ -80,3 +80,16 @@ int store_file_reserve(const char *path)
 	close(fd);
 	return rc;
 }
+
+int store_file_restrict(const char *path)
+{
+	struct stat st;
+
+	if (stat(path, &st) < 0)
+		return err_from_errno(errno);
+	if (!S_ISREG(st.st_mode) || (st.st_mode & ALLPERMS) == 0600 || chmod(path, 0600) == 0)
+		return 0;
+	return (st.st_mode & S_IRWXO) == 0
+		       ? 0
+		       : err_from_errno(errno); /* its owner shares it with a group */
+}

@@ -10,5 +10,7 @@ MUST_CHECK int store_file_check_place(const struct ctl *ctl, const char *path);
 /* Allocate an existing file, which may lose its content.  1 if it must now be written in full,
  * 0 if it was ready or is a device, or a negative error code. */
 MUST_CHECK int store_file_reserve(const char *path);
+/* Give a regular file the mode 0600.  0, also for a device, or a negative code. */
+int store_file_restrict(const char *path);
 
 #endif

@@ -10,7 +10,6 @@
 #include "tools/cmd/protect/sites.h"
 #include "tools/lib/backup/seed.h"
 #include "tools/lib/cli/cluster_mode.h"
-#include "tools/lib/cli/confirm.h"
 
 static int print_restored(struct invocation *v, const struct backup_result *r, const char *volume,
 			  const char *kind, const char *name)
@@ -70,7 +69,8 @@ static int check_still_member(struct invocation *v, const char *group)
 		v->error.message);
 }
 
-static int restore_group(struct invocation *v, struct target_options *o, const char *as)
+static int restore_group(struct invocation *v, struct target_options *o, const char *as,
+			 const char *copies)
 {
 	struct backup_result r;
 	char name[NAME_BYTES];
@@ -94,12 +94,12 @@ static int restore_group(struct invocation *v, struct target_options *o, const c
 			     "Pass --as NAME to restore it beside the existing group.");
 		return restore_failed(v, o);
 	}
-	if (check_still_member(v, name) < 0)
+	if (check_still_member(v, name) < 0 ||
+	    restore_add_copies(v->context.client, name, copies, &v->error) < 0)
 		return -1;
-	ctl_note(
-		"the new group has no replicas or policies, and admits no TCP client; to admit the "
-		"same clients as other groups, run 'twinshore group set %s --allow off'",
-		name);
+	ctl_note("the new group has no policies, and admits no TCP client; to admit the "
+		 "same clients as other groups, run 'twinshore group set %s --allow off'",
+		 name);
 	if (!o->continues && strcmp(name, v->group) == 0)
 		ctl_note(
 			"its backups start a separate history; if it replaces the original, run 'twinshore backup create %s --continue'",
@@ -130,21 +130,18 @@ static int seed_group(struct invocation *v, struct target_options *o)
 }
 
 /* A missing group is expected after a disaster, but under another name it may be a typing error. */
-static bool confirm_group(struct invocation *v, const char *group, bool yes)
+static void note_new_group(struct invocation *v, const char *group)
 {
 	Adm__Response *status = site_status(v->context.client, group, &v->error);
 
+	if (status == NULL && ts_error_is(&v->error, "not_found"))
+		ctl_note("site %s has no group %s, so the restore creates it", v->context.site,
+			 group);
 	ts_response_free(status);
-	if (status != NULL || !ts_error_is(&v->error, "not_found"))
-		return true;
-	return command_accept(v, ctl_confirm(&v->ctl, yes || strcmp(group, v->group) == 0,
-					     "site %s has no group %s, so the restore creates it, "
-					     "without replicas",
-					     v->context.site, group));
 }
 
 static int restore_one(struct invocation *v, struct target_options *o, const char *volume_name,
-		       const char *as, const char *image, bool yes)
+		       const char *as, const char *image, const char *copies)
 {
 	char group[NAME_BYTES], name[NAME_BYTES], destination[PATH_BYTES];
 	const struct backup_volume *volume;
@@ -165,12 +162,13 @@ static int restore_one(struct invocation *v, struct target_options *o, const cha
 	if (reader == NULL)
 		return restore_failed(v, o);
 	volume = backup_reader_volume(reader, volume_name, &v->error);
-	if (volume != NULL && image != NULL)
+	if (volume != NULL && image != NULL) {
 		rc = restore_to_image(reader, volume, destination, &v->error);
-	else if (volume != NULL &&
-		 (!sites_are_routed(v) || (sites_confirm(v) && sites_connect(v, group))) &&
-		 confirm_group(v, group, yes))
-		rc = restore_to_volume(reader, volume, &v->context, group, name, &v->error);
+	} else if (volume != NULL &&
+		   (!sites_are_routed(v) || (sites_confirm(v) && sites_connect(v, group)))) {
+		note_new_group(v, group);
+		rc = restore_to_volume(reader, volume, &v->context, group, name, copies, &v->error);
+	}
 	backup_reader_result(reader, &r);
 	COPY(name, volume != NULL ? volume->name : "");
 	backup_reader_close(reader);
@@ -186,23 +184,25 @@ static int restore_one(struct invocation *v, struct target_options *o, const cha
 int run_backup_restore(struct invocation *v)
 {
 	struct target_options o = {0};
-	const char *as = NULL, *image = NULL;
+	const char *as = NULL, *image = NULL, *copies = NULL;
 	bool abandon = false, seed = false, yes = false;
-	const struct opt opts[] = {TARGET_OPTIONS(o),
-				   LOCATION_OPTIONS(o),
-				   {"--as", &as},
-				   {"--image", &image},
-				   {"--abandon", NULL, &abandon},
-				   {"--seed", NULL, &seed},
-				   {"--continue", NULL, &o.continues},
-				   {"--yes", NULL, &yes},
-				   {NULL}};
+	const struct opt opts[] = {TARGET_OPTIONS(o),	    LOCATION_OPTIONS(o),
+				   {"--as", &as},	    {"--image", &image},
+				   {"--copies", &copies},   {"--abandon", NULL, &abandon},
+				   {"--seed", NULL, &seed}, {"--continue", NULL, &o.continues},
+				   {"--yes", NULL, &yes},   {NULL}};
 	char volume[NAME_BYTES];
 
 	if (!command_parse(v, opts, 1, 1) || !command_volume_subject(v, volume))
 		return -1;
 	if (as != NULL && image != NULL)
 		return FAIL(&v->error, "usage", "specify either --as or --image");
+	if (copies != NULL && (seed || image != NULL || abandon))
+		return FAIL(&v->error, "usage",
+			    "--copies cannot be used with --seed, --image or --abandon");
+	if (copies != NULL && (strlen(copies) != 1 || strchr("123", copies[0]) == NULL))
+		return FAIL(&v->error, "usage", "invalid --copies '%.40s': expected 1, 2 or 3",
+			    copies);
 	if (seed && (as != NULL || image != NULL || abandon || volume[0] != '\0'))
 		return FAIL(&v->error, "usage",
 			    "--seed restores a whole group under its own name; omit the volume, "
@@ -225,6 +225,6 @@ int run_backup_restore(struct invocation *v)
 			return -1;
 		return ctl_done(&v->ctl, "group", as);
 	}
-	return image != NULL || volume[0] != '\0' ? restore_one(v, &o, volume, as, image, yes)
-						  : restore_group(v, &o, as);
+	return image != NULL || volume[0] != '\0' ? restore_one(v, &o, volume, as, image, copies)
+						  : restore_group(v, &o, as, copies);
 }

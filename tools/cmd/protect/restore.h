@@ -12,6 +12,9 @@ MUST_CHECK int restore_to_image(struct backup_reader *reader, const struct backu
 /* Create a volume, and its group if necessary, at the local site, which must be the primary. */
 MUST_CHECK int restore_to_volume(struct backup_reader *reader, const struct backup_volume *volume,
 				 const struct context *site, const char *group, const char *name,
-				 struct ts_error *error);
+				 const char *copies, struct ts_error *error);
+/* For a group that a restore has created.  Without `copies` it gets the default, whose failure is only noted. */
+MUST_CHECK int restore_add_copies(struct ts_client *client, const char *group, const char *copies,
+				  struct ts_error *error);
 
 #endif

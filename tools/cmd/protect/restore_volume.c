@@ -18,6 +18,7 @@
 #include "tools/cmd/protect/restore.h"
 #include "tools/cmd/protect/sites.h"
 #include "tools/lib/backup/nbd_link.h"
+#include "tools/lib/cli/ctl.h"
 
 #define SOURCE_LABEL BACKUP_RESTORE_SOURCE_LABEL
 #define PROGRESS_LABEL LABEL_RESTORE_PROGRESS
@@ -101,7 +102,7 @@ static int create_group(struct destination *d, const struct context *site, struc
 	else if (!site->is_local && read_common_name(site->options.tls_cert, caller))
 		FORMAT(allow, "uid:0,%s", caller);
 	return ADMIN_CALL(d->client, error, GROUP_CREATE_RESTRICTED, group_create_restricted,
-			  .name = d->group, .allow = allow);
+			  .name = d->group, .allow = allow, .named_sites_only = true);
 }
 
 static int create_volume(struct destination *d, const struct backup_volume *volume,
@@ -266,9 +267,32 @@ static bool undo(const struct destination *d, const struct context *site, struct
 	return true;
 }
 
+int restore_add_copies(struct ts_client *client, const char *group, const char *copies,
+		       struct ts_error *error)
+{
+	Adm__Option option = ADM__OPTION__INIT, *options = &option;
+	int rc;
+
+	option.name = (char *)"copies";
+	option.value = (char *)copies;
+	if (copies != NULL)
+		rc = ADMIN_CALL(client, error, GROUP_SET_OPTIONS, group_set_options,
+				.name = (char *)group, .options = &options, .n_options = 1);
+	else
+		rc = ADMIN_CALL(client, error, DEFAULT_COPY, default_copy, .group = (char *)group);
+	if (rc < 0 && copies != NULL)
+		return FAIL(error, error->code,
+			    "group %s is restored, but cannot get --copies %s: %s", group, copies,
+			    error->message);
+	if (rc < 0)
+		ctl_note("cannot add a second copy: %s; run 'twinshore group set %s --copies 2'",
+			 error->message, group);
+	return 0;
+}
+
 int restore_to_volume(struct backup_reader *reader, const struct backup_volume *volume,
 		      const struct context *site, const char *group, const char *name,
-		      struct ts_error *error)
+		      const char *copies, struct ts_error *error)
 {
 	struct destination d = {site->client, (char *)group, (char *)name};
 	const struct backup_sink sink = {volume_write, volume_settle, volume_checkpoint, &d};
@@ -278,12 +302,17 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 	describe_source(&d, &backup_reader_contents(reader)->point, volume);
 	if (prepare(&d, site, volume, error) < 0)
 		return -1;
+	if (d.is_written && change_holder(&d, true, error) < 0)
+		return -1;
 	if (d.is_written)
-		return change_holder(&d, true, error);
+		return copies != NULL ? restore_add_copies(d.client, group, copies, error) : 0;
 	FORMAT(export, "%s/%s+%s", group, name, d.token);
 	rc = sites_open_export(site, export, NULL, &d.link, error);
 	if (rc < 0 && undo(&d, site, error))
 		return -1;
+	if (rc == 0 && d.has_new_group &&
+	    copies == NULL) /* it is added when the data is complete */
+		rc = restore_add_copies(d.client, group, NULL, error);
 	if (rc == 0)
 		rc = backup_reader_copy(reader, volume, d.progress, &sink, error);
 	if (rc == 0)
@@ -291,7 +320,7 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 	nbd_link_close(&d.link);
 	ts_disconnect(d.client);
 	if (rc == 0 && finish(&d, error) == 0)
-		return 0;
+		return copies != NULL ? restore_add_copies(d.client, group, copies, error) : 0;
 	if (ts_error_is(error, "full") && delete_volume(&d))
 		return FAIL_HINT(
 			error, "full",

@@ -5,8 +5,8 @@
 
 #include "tools/lib/cli/ctl.h"
 
-/* Print the consequence as a warning.  On a terminal, also ask whether to continue, unless `yes` or
- * --json was given.  Returns 0, or an exit code after printing the error. */
+/* State the consequence.  Unless `yes` is set, ask whether to continue, or refuse without a terminal
+ * or with --json.  Returns 0, or an exit code after printing the error. */
 PRINTF_LIKE(3, 4)
 int ctl_confirm(const struct ctl *ctl, bool yes, const char *fmt, ...);
 

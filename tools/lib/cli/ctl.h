@@ -125,6 +125,6 @@ int ctl_choice(const struct ctl *ctl, const char *option, const char *text, cons
 	       const char *second, bool *ret_second);
 
 int ctl_set_rto(const struct ctl *ctl, const char *group, uint32_t seconds); /* 0: none */
-int ctl_adopt(struct ctl *ctl, const char *name, bool force);
+int ctl_adopt(struct ctl *ctl, const char *name, bool force, bool add_copy);
 
 #endif
