@@ -102,6 +102,7 @@ int command_parse(struct invocation *v, const struct opt *own, uint32_t args_min
 		{"--exclude", &listed},
 		{"--include", &listed},
 		{"--isolate", NULL, &r->plan.mapping.isolate},
+		{"--no-network-policy", NULL, &r->plan.mapping.open_network},
 		{"--as", &r->plan.mapping.namespace},
 		{"--snapshot", &r->snapshot},
 		{"--backup", &r->backup.location},

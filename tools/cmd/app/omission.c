@@ -5,7 +5,8 @@
  * A copy that may run beside its original must not receive the original's traffic, so it gets no
  * object of a kind that is known to route some.  No such list is complete.  An isolated copy therefore
  * gets only the custom kinds that the user names, and a NetworkPolicy in place of the captured ones,
- * because policies can only add to what another allows.
+ * because policies can only add to what another allows.  A drill has production's Secrets, so it gets
+ * that policy by default.
  *
  * An object that a move excludes stays in the captures of its target.  Otherwise the move back would take it
  * for deleted, and delete the original.
@@ -72,6 +73,7 @@ json_t *omission_apply(const struct mapping *m, const json_t *capture, json_t *k
 		       json_t *wanted)
 {
 	bool copy = !equal(text_at(capture, "group"), m->group), isolated = copy && m->isolate;
+	bool confined = isolated || (copy && m->drill && !m->open_network);
 	/* A backup under its own name is restored because the original is gone. */
 	bool beside = copy && (m->drill || isolated || !m->from_backup ||
 			       !equal(text_at(capture, "namespace"), m->namespace));
@@ -80,8 +82,8 @@ json_t *omission_apply(const struct mapping *m, const json_t *capture, json_t *k
 	FOR_KEYS(key, wanted) {
 		SCOPE;
 		bool risky = (beside && is_listed(kinds, ROUTING, key)) ||
-			     (isolated &&
-			      (key_stage(key) == STAGE_CUSTOM || key_is(key, NETWORK_POLICY)));
+			     (isolated && key_stage(key) == STAGE_CUSTOM) ||
+			     (confined && key_is(key, NETWORK_POLICY));
 
 		/* A workload would get an empty volume in place of a claim. */
 		if (!key_is(key, "Namespace " VOLUME " " CLAIM) &&
@@ -91,7 +93,7 @@ json_t *omission_apply(const struct mapping *m, const json_t *capture, json_t *k
 	}
 	FOR_KEYS(key, omitted)
 		json_object_del(wanted, key);
-	if (isolated)
+	if (confined)
 		json_object_set(wanted, NETWORK_POLICY "/" ISOLATION_POLICY,
 				isolation_policy(m->namespace));
 	return omitted;

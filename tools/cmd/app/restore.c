@@ -41,6 +41,9 @@ static int roll_back(struct recovery *r)
 		set_text(r->report, "previous_state", response->snapshot_made->name);
 		ctl_note("the previous state is kept in snapshot %s",
 			 response->snapshot_made->name);
+		for (size_t i = 0; i < response->snapshot_made->n_removed_volumes; i++)
+			ctl_note("removed the newer volume %s/%s", g->name,
+				 response->snapshot_made->removed_volumes[i]);
 	}
 	return group_await(g, NULL, TAKEOVER_MS) < 0
 		       ? -1

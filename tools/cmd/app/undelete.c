@@ -10,7 +10,7 @@
 #include "tools/cmd/app/undelete.h"
 
 #define BACKUP_HINT \
-	"Only deletions under backup.keepDeleted are kept; 'twinshore app restore --backup' uses a backup instead."
+	"Deletions are kept only for backup.keepDeleted; 'twinshore app restore --backup' uses a backup instead."
 
 struct undelete {
 	struct recovery *request;

@@ -205,6 +205,7 @@ int groups_create(struct call *call, const struct storage_class *class,
 
 	storage_class_group_options(call, class, &create, &unused);
 	create.name = name;
+	create.named_sites_only = true;
 	if (placement->origin_group != NULL)
 		create.near = placement->origin_group;
 	create.sync_site = placement->sync != NULL ? placement->sync->name : "";

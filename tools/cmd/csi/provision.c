@@ -14,6 +14,7 @@
 #include "tools/cmd/csi/groups.h"
 #include "tools/cmd/csi/ownership.h"
 #include "tools/cmd/csi/placement.h"
+#include "tools/cmd/csi/purge_event.h"
 #include "tools/cmd/csi/services.h"
 #include "tools/cmd/csi/topology.h"
 #include "tools/cmd/csi/volume.h"
@@ -208,15 +209,33 @@ static int create_in_group(struct call *call, const struct survey *survey,
 	return rc;
 }
 
+/* Nobody can pass --purge for a claim, so a deletion that cannot be kept proceeds. */
 static int remove_volume(struct call *call, const struct found *found, bool purge)
 {
+	Adm__Request *request =
+		REQUEST_OF(VOLUME_DELETE, volume_delete, .group = found->object->group,
+			   .name = found->object->name, .purge = purge);
+	const char *message;
 	int rc = ownership_drop_stale_hold(call, found);
 
 	if (rc != 0)
 		return rc;
-	return pool_change(call, found->pool,
-			   REQUEST_OF(VOLUME_DELETE, volume_delete, .group = found->object->group,
-				      .name = found->object->name, .purge = purge));
+	rc = pool_change(call, found->pool, request);
+	if (rc != GRPC_RESOURCE_EXHAUSTED || purge)
+		return rc;
+	message = call_printf(
+		call, "volume %s/%s of claim %s/%s was deleted and cannot be undeleted: %s",
+		found->object->group, found->object->name, label_of(found->group, LABEL_NAMESPACE),
+		label_of(found->object, LABEL_CLAIM), call->error);
+	request->volume_delete->purge = request->volume_delete->warn = true;
+	rc = pool_change(call, found->pool, request);
+	if (rc != 0)
+		return rc;
+	csi_log("warning: %s", message);
+	message = purge_event_record(found->object->name, message);
+	if (message != NULL)
+		csi_log("cannot record that as an event: %s", message);
+	return 0;
 }
 
 static int create_new(struct call *call, const struct survey *survey, const struct order *order,

@@ -154,7 +154,7 @@ static void withdraw(struct pass *p, const char *name, json_t *applied)
 		words = PACK("[ssss]", "standby", "default", "delete",
 			     name + strlen(STANDBY_SETTING));
 	else if (equal(name, SETTING_KEEP_DELETED))
-		words = PACK("[sss]", "settings", "set", "--keep-deleted=off");
+		words = PACK("[sss]", "settings", "set", "--keep-deleted=default");
 	else
 		return;
 	if (run_command(p, words) < 0 && !failed_with("not_found")) {
@@ -164,7 +164,7 @@ static void withdraw(struct pass *p, const char *name, json_t *applied)
 	}
 	event_record(p, "ConfigMap", p->owner, false, "BackupConfigured",
 		     format("removed %s; %s", value_name(name),
-			    equal(name, SETTING_KEEP_DELETED) ? "later deletions are final"
+			    equal(name, SETTING_KEEP_DELETED) ? "the default of 3 days applies"
 							      : "its backups are kept"));
 	json_object_del(applied, name);
 }

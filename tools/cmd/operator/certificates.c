@@ -6,11 +6,14 @@
  * site.  kubelet updates the files in the pods, and the programs read them again by themselves.  The Secrets
  * outlive the release, like the data to which they give access.
  */
+#include "engine/base/allow.h"
 #include "engine/tls/pki.h"
 #include "tools/cmd/operator/operator.h"
 
 #define RENEW_BEFORE_NS (365 * 86400 * SEC_NS)
 #define CA_NAME "Twinshore CA"
+#define DRIVER_NAME "twinshore-nbd"
+#define OPERATOR_NAME "twinshore-operator"
 
 static struct wall_ns now(void)
 {
@@ -96,17 +99,45 @@ int certificates_reconcile(struct pass *p)
 
 	if (provide_ca(p, &ca) < 0 ||
 	    provide(p, &ca, text_at(p->settings, "adminSecret"),
-		    (struct pki_request){PKI_CLIENT, "twinshore-operator",
-					 .role = ADMIN_ROLE_ADMIN}) < 0 ||
+		    (struct pki_request){PKI_CLIENT, OPERATOR_NAME, .role = ADMIN_ROLE_ADMIN}) <
+		    0 ||
 	    provide(p, &ca, text_at(p->settings, "driverSecret"),
 		    (struct pki_request){PKI_CLIENT, "twinshore-admin",
 					 .role = ADMIN_ROLE_OPERATOR}) < 0 ||
 	    provide(p, &ca, text_at(p->settings, "nbdSecret"),
-		    (struct pki_request){PKI_CLIENT, "twinshore-nbd"}) < 0)
+		    (struct pki_request){PKI_CLIENT, DRIVER_NAME}) < 0)
 		return -1;
 	return provide_sites(p, &ca, "site", p->sites) < 0
 		       ? -1
 		       : provide_sites(p, &ca, "distant", at(p->settings, "distant"));
+}
+
+json_t *certificates_client_names(struct pass *p)
+{
+	const char *secrets[] = {text_at(p->settings, "nbdSecret"),
+				 text_at(p->settings, "adminSecret")};
+	json_t *names = PACK("[]");
+
+	if (p->managed)
+		return PACK("[ss]", DRIVER_NAME, OPERATOR_NAME);
+	for (size_t i = 0; is_set(secrets[0]) && i < ARRAY_COUNT(secrets); i++) {
+		const json_t *secret =
+			kube_request(p->kube, "GET", object_path(p, "secrets", secrets[i]), NULL);
+		char name[ALLOW_ENTRY_BYTES];
+
+		if (secret == NULL)
+			return NULL;
+		if (!pki_client_name(secret_item(secret, "tls.crt"), name, sizeof(name)) ||
+		    allow_kind(name) != ALLOW_NAME) {
+			event_warn(
+				p, "NoAllowList",
+				format("cannot give the pool an allow list: the certificate in Secret %s has no usable name",
+				       secrets[i]));
+			return PACK("[]");
+		}
+		append_text(names, name);
+	}
+	return names;
 }
 
 int certificates_load_admin(struct pass *p)

@@ -4,7 +4,8 @@
  *
  * It copies the site's entry of the roster to the site's directory, so that the disks alone can bring the pool
  * back (admission.c).  When another site has moved, it makes the daemon reload.  When this one has, it stops the
- * daemon, and kubelet starts it at the new address.  The companion ends with the container.
+ * daemon, and kubelet starts it at the new address.  In a new pool, it gives the cluster its allow list.
+ * The companion ends with the container.
  */
 #include <signal.h>
 #include <unistd.h>
@@ -39,6 +40,21 @@ static void save_identity(const char *site)
 		operator_log("%s", failure.message);
 }
 
+/* The admin socket needs no role, whereas the operator's certificate may lack the one that settings need. */
+static void admit_first_clients(void)
+{
+	static bool is_done;
+	const json_t *clients = scoped(document_load(CONFIG_DIRECTORY "/" CLIENTS_KEY, &failure));
+
+	if (is_done || json_array_size(clients) != 2 || !path_exists(ADMIN_SOCKET))
+		return;
+	is_done = startup_command((const char *[]){"twinshore", "--timeout=5s", "allow", "add",
+						   text_of(json_array_get(clients, 0)),
+						   text_of(json_array_get(clients, 1)), NULL}) == 0;
+	if (!is_done)
+		operator_log("the pool's allow list is not yet at every site: %s", failure.message);
+}
+
 static bool differs(const json_t *a, const json_t *b, const char *key)
 {
 	return at(a, key) != at(b, key) && !json_equal(at(a, key), at(b, key));
@@ -50,6 +66,7 @@ static void follow(pid_t daemon, json_t *applied)
 	json_t *config = yaml_file(CONFIG_FILE);
 
 	save_identity(text_at(applied, "site"));
+	admit_first_clients();
 	if (config == NULL)
 		return;
 	if (differs(config, applied, "admin_listen")) {

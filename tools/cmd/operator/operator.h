@@ -13,6 +13,7 @@
 #include "tools/lib/kube/kube.h"
 
 #define LABEL_MANAGED "twinshore/operator" /* of the objects that it creates: the release */
+#define CLIENTS_KEY "clients.json"	   /* in the roster's ConfigMap */
 #define QUORUM_SITES 3u
 /* In the pods. */
 #define CONFIG_DIRECTORY "/etc/twinshore"
@@ -73,6 +74,8 @@ MUST_CHECK int volumes_report(struct pass *p);
 /* --- certificates.c --- */
 
 MUST_CHECK int certificates_reconcile(struct pass *p);
+/* The names of the driver's and the operator's certificates; empty without TLS for NBD.  NULL after a failure. */
+json_t *certificates_client_names(struct pass *p);
 MUST_CHECK int certificates_load_admin(struct pass *p); /* sets p->admin */
 
 /* --- admin.c --- */

@@ -7,12 +7,14 @@
  * an empty directory and cannot be mistaken for its former self.
  *
  *   sites.json      "serial", "founders" (the first quorum, which never changes) and "sites"
+ *   clients.json    the allow list that the sites of a new pool have yet to store (companion.c)
  *   SITE.formatted  the site has had a store, so a missing one is a missing disk (startup.c)
  *
  * A site has "name", "node", "address", "admin", "devices", "file" (it has a store in a file) and the flags
  * "joined", "draining" and "removing" of membership.c.  It has "moved" if its address has ever changed, and
  * "restored" if it was found on a disk.  cordon.c and reinstall.c describe their own members.
  */
+#include "proto/settings.h"
 #include "tools/cmd/operator/nodes.h"
 
 #define ANNOTATION_DEVICES "twinshore/devices"
@@ -43,6 +45,40 @@ int roster_load(struct pass *p)
 	return 0;
 }
 
+static bool has_allow_list(const struct pass *p)
+{
+	const Adm__Response *response =
+		p->informant != NULL ? admin_ask(p, p->informant,
+						 REQUEST_OF(SETTING_LIST, setting_list,
+							    .name = (char *)SETTING_ALLOW),
+						 ADM__RESPONSE__BODY_SETTINGS)
+				     : NULL;
+
+	return response != NULL && response->settings->n_settings != 0;
+}
+
+/* A pool is new if it has no roster and was not found on disks.  Any other may have clients that we do not know. */
+static int add_first_clients(struct pass *p, const json_t *old, json_t *data)
+{
+	const json_t *names;
+
+	if (old != NULL && !has_key(old, CLIENTS_KEY))
+		return 0;
+	FOR_ITEMS(site, p->sites)
+	if (flag(site, "restored"))
+		return 0;
+	if (has_allow_list(p))
+		return 0;
+	if (old != NULL)
+		return json_object_set(data, CLIENTS_KEY, json_object_get(old, CLIENTS_KEY));
+	names = certificates_client_names(p);
+	if (names == NULL)
+		return -1;
+	return json_array_size(names) == 0
+		       ? 0
+		       : json_object_set_new(data, CLIENTS_KEY, json_string(serialize(names)));
+}
+
 static int save(struct pass *p, bool notes_stores)
 {
 	json_t *data = PACK("{}"), *old = stored_data(p);
@@ -61,6 +97,8 @@ static int save(struct pass *p, bool notes_stores)
 		     report->state_code != ADM__SITE_STATE__CODE__DOWN))
 			json_object_set_new(data, key, json_string("true"));
 	}
+	if (add_first_clients(p, old, data) < 0)
+		return -1;
 	if (json_equal(data, old) || (old == NULL && json_object_size(data) == 0))
 		return 0;
 	drop_at(object_cached(p, "configmaps", object_name(p, "roster")), "metadata",

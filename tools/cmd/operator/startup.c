@@ -159,6 +159,6 @@ int startup_run(const char *size, const char *disk)
 		return -1;
 	if (companion_start(config) < 0)
 		return -1;
-	execlp("twinshored", "twinshored", "--config", CONFIG_FILE, (char *)NULL);
+	execlp("twinshored", "twinshored", "--config", CONFIG_FILE, "--pod", (char *)NULL);
 	return FAIL_ERRNO(&failure, "run", "twinshored");
 }

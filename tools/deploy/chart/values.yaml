@@ -46,6 +46,7 @@ sites:
   # an uncordoned one).
   evacuate: auto
   rollingUpdate: false # after "helm upgrade", restart the sites one at a time, each when it is safe to stop
+  webPage: false # also serve the web page at port 9780, which shows names and events to the nodes' network
   podAnnotations: {}
   # tolerations: [] # default: node.tolerations, but with a nodeSelector not the taints of autoscalers
   operatorIntervalSeconds: 2 # how soon it notices a cordon, a label or a lost copy
@@ -55,7 +56,7 @@ sites:
 
 # For the pool in this cluster; see docs/kubernetes/backups.md. A StorageClass names a schedule in its parameter `schedule`.
 backup:
-  keepDeleted: "" # such as 3d: how long the volumes of deleted claims can be undeleted; see docs/operate/undelete.md
+  keepDeleted: "" # how long the volumes of deleted claims can be undeleted, or off; the default is 3d; see docs/operate/undelete.md
   targets: {} # each Secret has the keys key, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
   #  offsite: {location: s3://acme-backups/prod, endpoint: https://s3.example.com, secret: offsite}
   schedules: {}

@@ -97,7 +97,8 @@ the engine checks: ISO 8601, exponents and underscores.
   {{- $options := merge (deepCopy $schedule) (dict "selector" (print "csi/schedule=" $name)) | include "twinshore.options" | fromJsonArray }}
   {{- $all = append $all (dict "setting" (print "policy." $name) "command" (concat (list "policy" "default" "set" $name "--yes") $options)) }}
 {{- end }}
-{{- with $backup.keepDeleted }}
+{{- /* YAML reads an unquoted off as false. */}}
+{{- with kindIs "bool" $backup.keepDeleted | ternary "off" $backup.keepDeleted }}
   {{- if ne . "off" }}{{ include "twinshore.checkDuration" (list "backup.keepDeleted" . "3d" 3650) }}{{ end }}
   {{- $all = append $all (dict "setting" "default.keep-deleted" "command" (list "settings" "set" (print "--keep-deleted=" .))) }}
 {{- end }}

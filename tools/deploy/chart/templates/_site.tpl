@@ -135,6 +135,9 @@ spec:
           {{- else }}
           {{- include "twinshore.unprivileged" $root | nindent 10 }}
           {{- end }}
+          {{- if not $pool.webPage }}
+          env: [{name: TWINSHORE_WEB_PAGE, value: "off"}]
+          {{- end }}
           ports:
             - {name: metrics, containerPort: {{ add 9780 (.portOffset | default 0) }}}
           {{- if .witness }}

@@ -50,7 +50,7 @@
   {{- range .Values.sites.members }}
     {{- $members = append $members (dict "name" .name "admin" (include "twinshore.address" (list . 7782)) "witness" (.witness | default false) "file" (not (or .witness .devices))) }}
   {{- end }}
-  {{- $_ := merge $settings (dict "adminSecret" .Values.sites.adminSecret "members" $members) }}
+  {{- $_ := merge $settings (dict "adminSecret" .Values.sites.adminSecret "nbdSecret" (.Values.sites.nbdSecret | default "") "members" $members) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
@@ -85,7 +85,7 @@ rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [list, create, update, delete]}
   {{- else }}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [list]}
-  - {apiGroups: [""], resources: [secrets], resourceNames: [{{ quote .Values.sites.adminSecret }}{{ range (.Values.backup | default dict).targets }}, {{ quote .secret }}{{ end }}], verbs: [get]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [{{ quote .Values.sites.adminSecret }}{{ with .Values.sites.nbdSecret }}, {{ quote . }}{{ end }}{{ range (.Values.backup | default dict).targets }}, {{ quote .secret }}{{ end }}], verbs: [get]}
   {{- end }}
 {{- range $kind := list "ClusterRole" "Role" }}
 ---

@@ -31,6 +31,8 @@ data:
       {{- if $pool.nbdSecret }}
       tls: required
       client_certs: required
+      {{- else }}
+      allow: ["0.0.0.0/0", "::/0"] # unless the cluster has a list
       {{- end }}
     sites:
       {{- range $pool.members }}
