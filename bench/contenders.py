@@ -170,7 +170,7 @@ class Twinshore(Contender):
     def database_uri(self):
         """mkfs and FUSE need 512-byte requests."""
         with contextlib.suppress(Failed):
-            self.ctl("volume", "delete", "pg/fs")
+            self.ctl("volume", "delete", "pg/fs", "--purge")
         self.ctl("volume", "create", "pg/fs", "--size", str(self.bytes), "--block-size", "512")
         return self.uri().replace("pg/db", "pg/fs")
 

@@ -169,7 +169,7 @@ def random_writes(pair: Pair, volume: str, size: int, filled: int, written: int)
 
 
 def delete_large(pair: Pair) -> None:
-    pair.ctl("volume", "delete", "pg/large")
+    pair.ctl("volume", "delete", "pg/large", "--purge")
     deadline = time.monotonic() + 300
     while any(pair.cluster.ctl(site, "df")["snapshots"] > 0 for site in SITES):
         if time.monotonic() > deadline:

@@ -157,7 +157,7 @@ def run(build: str, directory: str, seconds: int, contenders: Iterable[str], rep
     for name in contenders:
         versions = dict.fromkeys(("east", "south"), PREVIOUS) if name == "previous" else None
         with Wan(build, size="2GiB", south="pair", far=LINK, stores=1, base=directory, versions=versions) as c:
-            c.ctl("east", "group", "create", "pg")
+            c.ctl("east", "group", "create", "pg", "--copies", "off")
             c.ctl("east", "volume", "create", "pg/db", "--size", "768MiB", "--block-size", "512")
             with database.server(c.uri("east")) as host:
                 sql(host, "update pgbench_accounts set filler = md5(aid::text)")

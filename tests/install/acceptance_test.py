@@ -107,8 +107,7 @@ class Acceptance:
         with self.machines(client="witness") as m:
             m.boot()
             m.run(*commands, seconds=2 * SECONDS)
-            m.run("findmnt -t ext4 -O rw -S /dev/twinshore/pg/db -M /srv/db", *printed("Check the setup"),
-                  *printed("Keep deleted volumes"))
+            m.run("findmnt -t ext4 -O rw -S /dev/twinshore/pg/db -M /srv/db", *printed("Check the setup"))
             for step, primary in ("Fail over", "west"), ("Fail back", "east"):
                 said = m.run(*printed(step))
                 expect(f"{primary} is the primary", re.search(rf"^pg +\w+ +[\w-]+ +{primary}", said, re.M), said)

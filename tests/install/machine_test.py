@@ -120,7 +120,7 @@ class Scenes:
         with self.machines({**PAIR, **MORE}) as m:
             m.start(*PAIR)
             self.install_new_command(m)
-            m.desk(*printed("Set up the cluster"), *printed("Check the setup"), *printed("Keep deleted volumes"))
+            m.desk(*printed("Set up the cluster"), *printed("Check the setup"))
 
             add_client, _ = blocks("\n#" + (ROOT / "docs/start/add-client.md").read_text(), "Add a client")
             m.desk(f"ssh-keygen -R {PAIR['db1']}", "echo 'StrictHostKeyChecking no' >> .ssh/config",

@@ -35,7 +35,6 @@ class PairedBed(Bed):
         ctl(side, "policy", "default", "set", "often", "--every=4s", "--keep=3", f"--backup={self.target}",
             "--selector=csi/schedule=often")
         ctl(side, "standby", "default", "set", self.target, "--as", side.name, "--interval=3s")
-        ctl(side, "settings", "set", "--keep-deleted=3d")
         entry = pool.entry()
         side.install({pool: {**entry, "sites": [{**site, "local": True} for site in entry["sites"]]}}, CLASSES)
         side.request("POST", f"{STORAGE}/storageclasses", {**side.get(f"{STORAGE}/storageclasses/paired"),

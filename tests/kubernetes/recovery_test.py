@@ -198,7 +198,7 @@ class Distant(Scenes):
         check = (f"until {psql} -c select; do sleep 2; done\n"
                  f"{psql} -c 'delete from orders where n = {last} returning n' | grep -x {last}")
         self.bed.placeholders["./check-shop"] = write(f"{self.pool.dir}/check-shop", check, 0o700)
-        result = self.bed.recipe("drill shop --context recovery --isolate --check ./check-shop")
+        result = self.bed.recipe("drill shop --context recovery --check ./check-shop")
         expect("it passes and leaves nothing", result["passed"] and not self.b.read("namespace/shop-drill")
                and result["group"] not in self.pool.groups("south"), result)
         expect("production keeps its session and its rows", set(self.load.advance()) <= set(self.a.db.orders())

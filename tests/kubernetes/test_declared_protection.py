@@ -101,7 +101,7 @@ class Protection:
         self.ctl("group", "set", "restored", "--copies=2", "--allow=off")
         wait("two copies", lambda: ("restored", 2) in [
             (g["name"], g["in_sync"]) for g in self.bed.cluster()["groups"]], 120)
-        self.ctl("group", "delete", "restored", "--force")
+        self.ctl("group", "delete", "restored", "--purge", "--force")
 
     def problems_become_events(self):
         assert not self.plane.items("/api/v1/events?fieldSelector=reason%3DScheduleMissing")
@@ -114,7 +114,7 @@ class Protection:
             for i in range(32):
                 self.ctl("volume", "create", f"filler/v{i}", "--size=16MiB", "--reserve")
         self.bed.event("StoreFilling", kind="Pod")
-        self.ctl("group", "delete", "filler", "--force")
+        self.ctl("group", "delete", "filler", "--purge", "--force")
 
     def only_declared_settings_follow_the_values(self):
         def names():

@@ -61,8 +61,7 @@ class Claim:
 def claim_in_a_new_pool():
     with empty_cluster() as bed:
         bed.add_nodes(3)
-        bed.helm_install({**values(), "backup": {"keepDeleted": "3d"}})
-        bed.event("BackupConfigured", "applied backup.keepDeleted")
+        bed.helm_install(values())
         bed.wait_sites(3)
         bed.enter_context(StandIn(bed.plane, bed.plane.as_account(SYSTEM, f"{SYSTEM}-controller"),
                                   Client(f"unix://{bed.kubelets.controller}")))
@@ -71,6 +70,8 @@ def claim_in_a_new_pool():
 
 @pytest.mark.controllers
 def test_a_claim_that_was_created_again_gets_its_last_volume(data):
+    wait("the new pool admits only the driver and the operator",
+         lambda: sorted(data.ctl("allow", "list")["clients"]) == ["twinshore-nbd", "twinshore-operator"], 180)
     other = data.create("other")  # it keeps the group alive
     for byte in 1, 2, 3:
         last = data.create()

@@ -35,7 +35,7 @@ def waiting_write(bed: Bed, claim: str, limit: str) -> Iterator[subprocess.Popen
     if limit == "quota":
         pool.ctl(site, "group", "set", group, "--quota", "1MiB")
     else:
-        pool.ctl(site, "group", "create", "ballast")
+        pool.ctl(site, "group", "create", "ballast", "--copies", "off")
         pool.ctl(site, "volume", "create", "ballast/all", "--reserve", "--size",
                  str((pool.ctl(site, "df")["writable"] // MIB - 4) * MIB))
     pool.sh([pool.bin("twinshore"), "attach", volume, "--socket", socket, "--state", state, "--holder-token",

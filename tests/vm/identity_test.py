@@ -99,7 +99,7 @@ def run(build):
     packages = kernel()
     with Cluster(build, nbd_tcp=True, south="pair", stores=1, tls=False) as c:
         for group in ("pg", LONG.split("/")[0]):
-            c.ctl("east", "group", "create", group)
+            c.ctl("east", "group", "create", group, "--copies", "off")
         for volume, size in (("pg/db", "32MiB"), (LONG + "1", "1MiB"), (LONG + "2", "2MiB")):
             c.ctl("east", "volume", "create", volume, "--size", size)
         c.ctl("east", "snapshot", "create", "pg", "--name", "base")

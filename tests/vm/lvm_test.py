@@ -63,7 +63,7 @@ def run(args):
         install(root)
         m = Machine(packages, initramfs(packages, root, c.bin("twinshore"), ("loop", "dm_mod")), args.verbose)
         try:
-            c.ctl("east", "group", "create", "vm")
+            c.ctl("east", "group", "create", "vm", "--copies", "off")
             c.ctl("east", "volume", "create", "vm/disk", "--size", "64MiB")
             m.wait("up", 300)
             make_guest_disk(m, site)

@@ -29,7 +29,7 @@ WRITES_MAX = 400  # of the store until the power fails
 CONFIG = """site: east
 store: /dev/vda
 admin: /run/admin
-nbd: {listen: ["tcp:0.0.0.0:10809"]}
+nbd: {listen: ["tcp:0.0.0.0:10809"], allow: [10.0.2.0/24]}
 memory: 64MiB
 """
 

@@ -212,7 +212,7 @@ def full_store(v):
           "sync -f $M || true; done")
     wait_for("the runner notices", 120, lambda: f"/srv/{v.name}" in lab.ctl("service", "list", "pg"))
     v.run(until("test $(journalctl -u twinshore-service@pg:$N | grep -c ': stopped') -ge 2 || touch $M/x"))
-    lab.ctl("volume", "delete", "pg/filler")
+    lab.ctl("volume", "delete", "pg/filler", "--purge")
     lab.ctl("snapshot", "delete", "pg@full")
     v.run(until("grep kept $M/file && rm -f $M/more* && echo kept > $M/later && sync $M/later"),
           "journalctl -u twinshore-service@pg:$N -o cat | tee /run/said",

@@ -17,7 +17,7 @@ def refusal(fleet, site, *args):
 
 
 def create_thick(fleet, site, group, *options):
-    fleet.ctl(site, "group", "create", group, *options)
+    fleet.ctl(site, "group", "create", group, *(options or ("--copies", "off")))
     fleet.ctl(site, "volume", "create", f"{group}/db", "--size", "140MiB", "--reserve")
 
 
@@ -62,7 +62,7 @@ def test_a_drain_knows_the_groups_of_every_store():
 
 def test_a_repeated_move_succeeds():
     with Fleet(BUILD, sites=SIX[:2], size="128MiB") as fleet:
-        fleet.ctl("a1", "group", "create", "g")
+        fleet.ctl("a1", "group", "create", "g", "--copies", "off")
         for _ in range(2):
             fleet.ctl("a1", "group", "move", "g", "--to", "b1", "--wait")
             expect("the group is at b1 alone", (fleet.groups_at("a1"), fleet.groups_at("b1")) == ([], ["g"]))
@@ -101,7 +101,7 @@ def test_a_site_that_had_the_only_copy_can_be_removed():
 def keeps_only_held_snapshots(fleet, how):
     held, plain = f"held-{how.name}", f"plain-{how.name}"
     for group in held, plain:
-        fleet.ctl("b1", "group", "create", group)
+        fleet.ctl("b1", "group", "create", group, "--copies", "off")
         fleet.ctl("b1", "volume", "create", f"{group}/db", "--size", "8MiB")
         Cluster.sh(["qemu-io", "-f", "raw", "-c", "write -P 7 0 64k", fleet.uri("b1", group)])
         fleet.ctl("b1", "snapshot", "create", group, "--name", "s")

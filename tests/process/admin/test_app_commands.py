@@ -28,6 +28,7 @@ from scenes import expect
 
 NAMESPACE = "/api/v1/namespaces/shop"
 KINDS = {"Namespace": False, "PersistentVolume": False, "PersistentVolumeClaim": True, "Secret": True}
+NETWORKING = "networking.k8s.io/v1"
 TOKEN = "letmein"
 PAGE = 3
 
@@ -93,7 +94,13 @@ class Api(http.server.ThreadingHTTPServer):
         path, _, query = url.partition("?")
         if self.faults and self.faults[0][0] in url:
             return self.faults.pop(0)[1], {"message": "injected"}
-        if path in ("/apis", "/api/v1"):
+        if path == "/apis":
+            version = {"groupVersion": NETWORKING, "version": "v1"}
+            return 200, {"groups": [{"name": "networking.k8s.io", "preferredVersion": version, "versions": [version]}]}
+        if path == f"/apis/{NETWORKING}":
+            return 200, {"groupVersion": NETWORKING, "resources": [
+                {"name": "networkpolicies", "kind": "NetworkPolicy", "namespaced": True, "verbs": ["list", "create"]}]}
+        if path == "/api/v1":
             return 200, {"groupVersion": "v1", "resources": [
                 {"name": f"{kind.lower()}s", "kind": kind, "namespaced": inside, "verbs": ["list", "create"]}
                 for kind, inside in KINDS.items()]}
@@ -315,5 +322,7 @@ def test_a_former_primary_in_snapshot_mode_recovers_from_the_current_history():
         for command in ("drill", "shop"), ("failover", "shop", "--allow-partial", "--overwrite"):
             plan = json.dumps(a.app(*command, "--dry-run"))
             assert newest["name"] in plan and "lost" not in plan, plan
+        for options in (), ("--no-network-policy",):
+            assert ("NetworkPolicy" in json.dumps(a.app("drill", "shop", "--dry-run", *options))) == (not options)
         listed = a.app("status", "shop")["applications"][0]["snapshots"]
         assert {s["name"] for s in listed if s["discarded"]} == set(c.branches("east"))

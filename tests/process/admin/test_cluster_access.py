@@ -74,7 +74,7 @@ def test_a_revocation_closes_open_links_until_it_is_withdrawn(cluster):
     ann, bob = (connect(c, "east", name) for name in CLIENTS)
     bob.pread(4096, 0)
     for name in "bob", "west":
-        pki(c, "revoke", name)
+        pki(c, "revoke", name, "--offline")
     error = w.run("pki", "publish", directory, "--on", "east").doc["error"]
     assert "west (down)" in error["message"] and "witness" in error["hint"]
     w.refuses("certificate revoked", "pki", "publish", directory, "--on", "west")
@@ -134,9 +134,9 @@ def test_a_site_starts_whatever_its_stored_list_contains(cluster):
     c = cluster(size="64MiB", sites=("east",))
     c.create_local("1MiB")
     issue_clients(c)
-    pki(c, "revoke", "bob")
+    pki(c, "revoke", "bob", "--offline")
     pki(c, "publish")
-    pki(c, "revoke", "east")
+    pki(c, "revoke", "east", "--offline")
     for content in "damaged", Path(c.path("pki", "ca-crl.pem")).read_text():
         c.stop("east")
         Path(c.path("east", "store.crl")).write_text(content)
@@ -148,7 +148,7 @@ def test_a_withdrawal_reaches_a_site_that_was_down(cluster):
     c = cluster(size="64MiB")
     c.create("1MiB")
     issue_clients(c)
-    pki(c, "revoke", "bob")
+    pki(c, "revoke", "bob", "--offline")
     pki(c, "publish")
     c.stop("west")
     c.refuses("east", "west (down)", "pki", "withdraw", c.path("pki", "ca.pem"), "--force")
@@ -156,7 +156,7 @@ def test_a_withdrawal_reaches_a_site_that_was_down(cluster):
     converge(c)
     c.ctl(c.in_sync(), "switchover", "pg", "--to", "west")
     assert admitted(c, "west") == ["ann", "bob"]
-    pki(c, "publish")
+    pki(c, "publish", "--yes")
     assert admitted(c, "west") == ["ann"]
 
 

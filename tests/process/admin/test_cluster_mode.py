@@ -19,7 +19,7 @@ def w(cluster):
     c = cluster(size="64MiB", sites=("a", "b", "c"), admin_tcp=True, memory="64MiB")
     w = Workstation.of(c)
     for group, (primary, *peer) in GROUPS.items():
-        w.ok("group", "create", group, "--primary", primary, *(["--sync", *peer] if peer else []))
+        w.ok("group", "create", group, "--primary", primary, *(["--sync", *peer] if peer else ["--copies", "1"]))
         w.ok("volume", "create", f"{group}/db", "--size", "1MiB")
         if peer:
             w.ok("wait", group, "--for", "in-sync")

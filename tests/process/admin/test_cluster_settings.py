@@ -36,7 +36,7 @@ def admits(c, site, name):
 def revoke(c, name, directory="pki"):
     """Returns a copy of the new list."""
     c.ctl("east", "pki", "admin", c.path(directory, ""), name, "--role", "admin")
-    c.ctl("east", "pki", "revoke", c.path(directory, ""), name)
+    c.ctl("east", "pki", "revoke", c.path(directory, ""), name, "--offline")
     return shutil.copy(c.path(directory, "ca-crl.pem"), c.path("lists", name))
 
 
@@ -129,7 +129,8 @@ def test_default_policies_follow_the_labels(cluster):
     wait_kept(gold=3, own=9)
     w.refuses("is a default", "policy", "delete", "gold", "hourly")
     w.ok("group", "rename", "gold", "renamed")
-    assert "keeps fewer" in w.run(*default, "--keep", "2").stderr
+    w.refuses("keeps fewer", *default, "--keep", "2")
+    w.ok(*default, "--keep", "2", "--yes")
     wait_kept(renamed=2, own=9)
     w.ok("label", "set", "plain", "tier=gold")
     w.ok("label", "delete", "renamed", "tier")
@@ -269,7 +270,7 @@ def test_six_sites_from_one_machine(minio):
 
         w.ok(*target, shutil.copy(minio.credentials, fleet.dir))
         w.ok("policy", "default", "set", "nightly", "--daily", "02:00", "--keep", "7", "--backup", "offsite")
-        w.ok("pki", "revoke", fleet.root / "ca", "client")
+        w.ok("pki", "revoke", fleet.root / "ca", "client", "--offline")
         w.ok("pki", "publish", fleet.root / "ca")
         for name in ("backup.key", "credentials"):  # the sites of this test could otherwise read them
             (fleet.dir / name).unlink()

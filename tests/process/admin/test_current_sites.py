@@ -80,7 +80,7 @@ def test_a_former_site_gets_no_secret_although_it_answers_first(cluster, tmp_pat
     w = Workstation.of(c)
     w.ok("backup", "target", "add", "nas", tmp_path / "nas", "--key-file", tmp_path / "key", "--generate-key")
     remove(c, w, "east")
-    w.ok("pki", "revoke", c.path("pki", ""), "east")
+    w.ok("pki", "revoke", c.path("pki", ""), "east", "--offline")
     if published:
         w.ok("pki", "publish", c.path("pki", ""))
     else:
@@ -113,7 +113,7 @@ def test_a_client_follows_a_withdrawal_and_ignores_a_foreign_list(cluster):
     c = cluster(**THREE)
     w = Workstation.of(c)
     other = another_machine(w, "other", [c.admin_address("east"), c.admin_address("west")])
-    w.ok("pki", "revoke", c.path("pki", ""), "east")
+    w.ok("pki", "revoke", c.path("pki", ""), "east", "--offline")
     w.refuses("east (down)", "pki", "publish", c.path("pki", ""))  # east is its first address
     assert [site["site"] for site in other.ok("df")["omitted_sites"]] == ["east"]
     other.refuses("revoked", "--on", "east", "ping")
@@ -123,7 +123,7 @@ def test_a_client_follows_a_withdrawal_and_ignores_a_foreign_list(cluster):
 
     w.ok("pki", "init", c.path("foreign", ""))
     w.ok("pki", "client", c.path("foreign", ""), "east")
-    w.ok("pki", "revoke", c.path("foreign", ""), "east")
+    w.ok("pki", "revoke", c.path("foreign", ""), "east", "--offline")
     for content in Path(c.path("foreign", "ca-crl.pem")).read_text(), "damaged":
         Path(c.path("other", "ca.pem.crl")).write_text(content)
         other.ok("--on", "east", "ping")
@@ -135,11 +135,11 @@ def test_a_restore_does_not_succeed_at_a_removed_site(cluster, tmp_path):
     with MockS3() as s3:
         w.ok("backup", "target", "add", "s3", *s3.target(tmp_path / "s3"), "--key-file", tmp_path / "key",
              "--generate-key")
-        w.ok("group", "create", "pg", "--primary", "west")
+        w.ok("group", "create", "pg", "--copies", "off", "--primary", "west")
         w.ok("volume", "create", "pg/db", "--size", "1MiB")
         c.do_io("west", "write -P 7 0 64k")
         w.ok("backup", "create", "pg")
-        w.ok("pki", "revoke", c.path("pki", ""), "east")
+        w.ok("pki", "revoke", c.path("pki", ""), "east", "--offline")
         downloading, removed = threading.Event(), threading.Event()
 
         def hold_data(_, key):
@@ -190,7 +190,7 @@ def test_a_new_attachment_finds_the_cluster_without_its_configured_site(cluster,
 def test_a_mount_finds_the_cluster_without_its_given_site(cluster, tmp_path):
     c = cluster(**THREE, nbd_tcp=True)
     w = Workstation.of(c)
-    w.ok("group", "create", "pg", "--primary", "west")
+    w.ok("group", "create", "pg", "--copies", "off", "--primary", "west")
     w.ok("volume", "create", "pg/db", "--size", "16MiB")
     (tmp_path / "tree").mkdir()
     (tmp_path / "tree/file").write_text("content")
@@ -224,7 +224,7 @@ def test_a_new_attachment_uses_the_sites_that_another_one_has_learned(cluster):
 
 def revoke_east(c, w):
     """East keeps serving, because it has lost its links before it could get the list."""
-    w.ok("pki", "revoke", c.path("pki", ""), "east")
+    w.ok("pki", "revoke", c.path("pki", ""), "east", "--offline")
     w.refuses("east (down)", "pki", "publish", c.path("pki", ""))
 
 
@@ -274,7 +274,7 @@ def test_settings_work_without_a_quorum(cluster):
 def test_publish_asks_before_it_revokes_the_callers_certificate(cluster):
     c = cluster(size="64MiB", sites=("east",), admin_tcp=True)
     w = Workstation.configured(c)
-    w.ok("pki", "revoke", c.path("pki", ""), "alice")
+    w.ok("pki", "revoke", c.path("pki", ""), "alice", "--offline")
     for answer in "n", "y":
         w.ok("ping")
         terminal, device = pty.openpty()

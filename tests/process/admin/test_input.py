@@ -175,10 +175,10 @@ def test_archives_are_protected_and_verified():
         c.do_io("east", "write -P 7 0 4k", "discard 1M 1M")
         c.snapshot("east", "two")
         expect("a new file needs no note", snapshot("export", "pg@two", full, "--no-clobber") == "")
-        expect("a replacement is reported", "replaced" in snapshot("export", "pg@one", full))
+        snapshot("export", "pg@one", full, "--force")
         good = full.read_bytes()
         snapshot("export", "pg@two", full, "--no-clobber", want=1)
-        snapshot("export", "pg@absent", full, want=4)
+        snapshot("export", "pg@absent", full, "--force", want=4)
         expect("failed exports keep the file", full.read_bytes() == good)
         snapshot("export", "pg@two", delta, "--since", "one")
         for intact in (full, delta):

@@ -363,7 +363,7 @@ def test_certificates_are_renewed(bed):
     bed.refuses("revoked", "machine renew cluster stolen")
     bed.refuses("does not have that certificate", f"machine renew cluster west --ssh west={EAST}")
     for name in "east", "west", "witness", "client", "admin":
-        bed.run(f"twinshore pki revoke cluster/ca {name} --previous")
+        bed.run(f"twinshore pki revoke cluster/ca {name} --offline --previous")
     wait_for("the daemons use the new ones", 60, lambda: bed.try_to("twinshore pki publish cluster/ca").returncode == 0)
     bed.run(f"mv {WITNESS}/pid pid")
     expect("a script without a login succeeds", "may lack the list" in bed.run("twinshore pki publish cluster/ca"))
@@ -375,7 +375,8 @@ def test_certificates_are_renewed(bed):
 
 def test_a_revoked_primary_loses_the_witness_too(bed):
     bed.start()
-    bed.run(f"twinshore pki revoke cluster/ca east; mv {WITNESS}/pid pid; twinshore pki publish cluster/ca --ssh x", 2)
+    bed.run(f"twinshore pki revoke cluster/ca east --offline; mv {WITNESS}/pid pid")
+    bed.run("twinshore pki publish cluster/ca --ssh x", 2)
     bed.run(f"mv pid {WITNESS}/pid; twinshore pki revoke cluster/ca east --publish")
     bed.run("twinshore wait pg --for primary --on west --timeout 1m")
     bed.run(f"twinshore pki client cluster/ca x; twinshore pki revoke cluster/ca x --publish; mv {WITNESS}/pid pid")
@@ -388,7 +389,7 @@ def test_a_revoked_primary_loses_the_witness_too(bed):
 @pytest.mark.parametrize("key", ["ca", pytest.param("crl", marks=pytest.mark.full)])
 def test_a_withdrawal_reaches_the_witness(bed, key):
     bed.start()
-    bed.run("twinshore pki revoke cluster/ca west")
+    bed.run("twinshore pki revoke cluster/ca west --offline")
     if key == "crl":
         bed.on(WITNESS, "cp $MACHINES/cluster/ca/ca-crl.pem /etc/twinshore; "
                "sed -i 's|^tls:$|&\\n  crl: /etc/twinshore/ca-crl.pem|' /etc/twinshore/witness.yaml")

@@ -74,3 +74,14 @@ def test_a_site_moves_to_another_ipv6_address(bed):
     expect("the certificate has only the new address", listed(bed)["west"]["addresses"] == ["fd00::4"])
     config = bed.run("cat /etc/twinshore/client.yaml")
     expect("so has the client", "['[fd00::1]:10809', '[fd00::4]:10809']" in config, config)
+
+
+def test_a_client_of_one_group_keeps_its_rights(bed):
+    bed.start()
+    bed.run(f"""twinshore machine add cluster --client db={WEST} --client web={EAST}
+        twinshore group create own --allow db; twinshore allow remove db
+        twinshore machine add cluster --client db={WEST}
+        twinshore machine replace cluster db={SPARE} --release release""")
+    bed.on(SPARE, f"! {reads(EAST)}")
+    bed.run(f"twinshore machine replace cluster web={OTHER} --release release")
+    bed.on(OTHER, reads(EAST))

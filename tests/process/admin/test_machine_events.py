@@ -93,12 +93,14 @@ def test_a_name_does_not_pass_to_the_wrong_machine(bed):
 
 def test_an_upgrade_does_not_cut_off_an_excluded_client(bed):
     bed.start()
-    bed.run("twinshore allow add other; twinshore allow remove client")
+    bed.on(EAST, f"""cp {CONFIG} config; sed -i 's/cluster_allow: required.*/allow: [other]/' {CONFIG}
+        systemctl reload twinshored""")
     upgrade = "machine upgrade cluster --release release --ssh client=nowhere"
     bed.refuses("the allow list excludes pg/db", upgrade)
     expect("east still serves", bed.sites()["east"]["primaries"] == 1 and bed.sites()["east"]["mode"] == "normal")
     bed.expect_data()
-    bed.run(f"twinshore allow add client; twinshore {upgrade}")
+    bed.on(EAST, f"cp config {CONFIG}; systemctl reload twinshored")
+    bed.run(f"twinshore {upgrade}")
     bed.expect_data()
 
 
@@ -120,7 +122,7 @@ def test_a_copied_directory_may_be_deleted_before_the_admission(bed):
 
 def test_a_list_is_published_from_an_odd_directory_and_not_from_a_wrong_one(bed):
     bed.start()
-    bed.run("twinshore pki revoke cluster/ca west")
+    bed.run("twinshore pki revoke cluster/ca west --offline")
     before = bed.state()
     bed.refuses("cannot read cluster/ca-crl.pem", "pki publish cluster", 4)
     expect("nothing has changed", bed.state() == before)

@@ -57,7 +57,7 @@ def test_offline_work_is_merged_later(bed):
     add_clients(bed)
     bed.run("""cp -r cluster/ca backup; twinshore machine renew cluster db1
         twinshore pki revoke cluster/ca db2 --publish""")
-    said = bed.run("unshare --net twinshore pki revoke backup db1")
+    said = bed.run("unshare --net twinshore pki revoke backup db1 --offline")
     expect("an offline command warns", "was not compared with the cluster" in said, said)
     bed.refuses("db1 has a certificate that is not on it", "pki publish backup")
     bed.run("twinshore pki revoke backup db1 --publish")
@@ -178,7 +178,7 @@ def test_a_machine_is_removed_only_when_nothing_needs_it(bed):
     bed.refuses("it is connected", "machine remove cluster client")
     bed.refuses("no certificate of that name", "machine remove cluster wset", 4)
     bed.run(f"""twinshore machine add cluster --site north={SPARE} --client db={EAST} --release release
-        twinshore group create kept --on east --keep-deleted 1d; twinshore volume create kept/v --size 1MiB
+        twinshore group create kept --copies off --on east --keep-deleted 1d; twinshore volume create kept/v --size 1MiB
         twinshore group delete kept --force
         twinshore group create far --on west --async east; twinshore volume create far/v --size 1MiB
         twinshore snapshot create far@s; twinshore wait far --for snapshot=s --on east --timeout 1m""")

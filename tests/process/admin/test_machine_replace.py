@@ -218,7 +218,7 @@ def test_each_attempt_examines_the_stores(device, bed):  # noqa: F811
     bed.start()
     bed.run(f"""twinshore machine add cluster --site north={SPARE} --store {device} --release release
         for name in solo kept; do
-            twinshore group create $name --on north --keep-deleted 1d; twinshore volume create $name/v --size 1MiB
+            twinshore group create $name --copies off --on north; twinshore volume create $name/v --size 1MiB
         done
         twinshore group delete kept --force""")
     bed.await_report("north", "uuid")

@@ -34,7 +34,7 @@ def changes(s):
     port = [f"127.0.0.1:{s.port + i}" for i in range(8)]
     tls = s.certificates()
     s.pki("client", "gone")
-    s.pki("revoke", "gone")
+    s.pki("revoke", "gone", "--offline")
     pair = [{"name": "east", "address": port[0]}, {"name": "west", "address": port[1]}]
     remote = {"sites": [pair[0], {**pair[1], "async": True}]}
     members = [{"name": name, "address": port[2 + i]} for i, name in enumerate(("east", "west", "witness"))]
@@ -184,11 +184,11 @@ def test_tls_and_remote_administration_need_no_restart():
         wait_for("the warning ends", 60, lambda: not s.status()["warnings"])
 
         s.pki("renew", "db1")
-        s.pki("revoke", "db1", "--previous")
+        s.pki("revoke", "db1", "--previous", "--offline")
         s.reload({"tls.crl": s.path("pki/ca-crl.pem")})
         expect("the replaced certificate is revoked", not s.can_read(secure))
         expect("the renewed one is not", s.can_read(client_directory(s, "db1")))
-        s.pki("revoke", "db1")
+        s.pki("revoke", "db1", "--offline")
         wait_for("a new revocation list applies without a reload", 60, lambda: not s.can_read(secure))
         expect("a revoked name gets a new certificate", s.pki("client", "db1")["new"]
                and s.can_read(client_directory(s, "db1")))

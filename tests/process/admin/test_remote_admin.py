@@ -56,7 +56,7 @@ def test_roles_are_enforced_and_audited():
         Path(archive).write_bytes(ssl.RAND_bytes(3 << 20))
         c.do_io("east", f"write -s {archive} 0 3M")
         for args in (("volume", "create", "pg/new", "--size", "1M"), ("snapshot", "create", "pg@s"),
-                     ("snapshot", "export", "pg@s", archive)):
+                     ("snapshot", "export", "pg@s", archive, "--force")):
             c.gets("permission", "viewer", *args, sites=["east"])
             c.gets("done", "operator", *args)
         c.gets("done", "admin", "snapshot", "import", archive, "--as", "copy", sites=["east"])
@@ -143,7 +143,7 @@ def test_requests_follow_the_primary():
         c.create("8MiB")
         files = c.make_admin_cert("app", "operator")
         c.gets("not_primary", "app", "--no-follow", "volume", "resize", "pg/db", "--size", "9M", sites=["west"])
-        c.ctl("east", "group", "create", "local")
+        c.ctl("east", "group", "create", "local", "--copies", "off")
         c.gets("done", "app", "volume", "create", "local/db", "--size", "1M")
         c.gets("not_found", "app", "volume", "delete", "absent/db")
         args = [f"{c.build}/tests/process/library_user", ",".join(map(c.admin_address, ("west", "east"))), *files]

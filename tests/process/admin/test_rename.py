@@ -51,7 +51,7 @@ def test_names_survive_failover_restart_and_rollback():
         c.wait_serving("west", "shop")
         c.do_io("west", "read -P 2 0 64k", volume="shop/data")
         do(c, "west", "rollback shop@first", "clone shop@first copy --local", "volume create shop/db --size 1MiB",
-           "snapshot create shop@a", "group create pg")
+           "snapshot create shop@a", "group create pg --copies off")
         c.do_io("west", "read -P 1 0 64k", volume="shop/data")
         c.do_io("west", "read -P 1 0 64k", volume="copy/data")
         c.start("east")
@@ -182,10 +182,11 @@ def test_a_name_in_use_is_kept():
             c.refuses("east", cause, *line.split())
         wait_for("south has the group", 60, lambda: c.group("south"))
         c.refuses("south", "its primary is east", *renames[0])
-        do(c, "east", "snapshot delete pg@b", "volume delete pg/log", "volume rename pg/db log", "rollback pg@a",
-           "group rename pg x")
+        do(c, "east", "snapshot delete pg@b", "volume delete pg/log", "volume rename pg/db log")
+        c.refuses("east", "would both be named log", "rollback", "pg@a")
+        do(c, "east", "group rename pg x")
         found = names(c, "east")["x"]
-        expect("a deleted volume yields its name when it returns", found.startswith("log log-") and
+        expect("the renamed volume keeps the name",
                [v["size"] for v in c.group("east", "x")["volumes"] if v["name"] == "log"] == [8 << 20], found)
         await_names(c, ["south"], x=found)
 

@@ -89,7 +89,7 @@ def test_a_change_stays_at_a_new_primary_that_is_still_suspended(tmp_path):
             scripted_site(tmp_path / "east", "east", secondary) as east:
         run(find_bin(BUILD, "twinshore"), "--admin", f"{tmp_path}/west,{tmp_path}/east", "--no-cluster",
             "snapshot", "delete", "pg@old")
-    assert (west, east) == (["snapshot_delete"], [])
+    assert (west, east) == (["snapshot_delete", "object_list"], [])
 
 
 @pytest.mark.parametrize("older", ["client", "sites"])
@@ -119,7 +119,7 @@ def test_commands_follow_a_group_between_versions(cluster, older):
 def test_clients_outlive_their_first_site_and_name_the_unreachable_primary(cluster):
     c = cluster(size="64MiB", sites=("a", "b", "c"), admin_tcp=True, memory="64MiB")
     w = Workstation.of(c)
-    w.ok("group", "create", "web", "--primary", "a")
+    w.ok("group", "create", "web", "--copies", "off", "--primary", "a")
     w.ok("group", "create", "pg", "--primary", "b", "--sync", "c")
     w.ok("volume", "create", "pg/db", "--size", "1MiB")
     few, output = knowing_only(w, "a"), Path(c.path("w", "events"))

@@ -40,7 +40,8 @@ def test_init_supports_every_topology():
                 expect("a machine gets only its own key, which is private",
                        [key.stat().st_mode & 0o77 for key in config.parent.glob("*.key")] == [0])
                 for verb in ("renew", "revoke"):
-                    expect(f"the CA can {verb} it", twinshore("pki", verb, f"{work}/ca", config.parent.name)[0] == 0)
+                    expect(f"the CA can {verb} it", twinshore("pki", verb, f"{work}/ca", config.parent.name,
+                                                              "--offline")[0] == 0)
             ca = Path(work, "ca/ca.key").read_text()
             expect("a second run is refused", twinshore("init", work, *options.split())[0] == 1)
             expect("the CA is unchanged", Path(work, "ca/ca.key").read_text() == ca)

@@ -133,8 +133,8 @@ def test_three_machines():
         ssh 10.0.1.1 twinshore group delete pg --force && exit 1
         test "$(ls /dev/shm/twinshore-var-lib-twinshore-store.* | wc -l)" = 2  # same path, different stores
     """
-    undelete = commands(section("Keep deleted volumes")) + """
-        twinshore group create later --sync west
+    undelete = """
+        twinshore group create later
         twinshore volume create later/v --size 4MiB
         twinshore volume delete later/v
         twinshore volume undelete later/v

@@ -47,9 +47,10 @@ def refuses_client(c, site, export):
         nbd.NBD().connect_uri(c.uri(site, export))
 
 
-def test_a_deletion_is_final_unless_it_is_configured():
+def test_the_settings_decide_how_long_a_deletion_is_kept():
     with Side("a", alone=True) as c:
         c.create_local("1MiB")
+        c.do("settings", "set", "--keep-deleted", "off")
         check, = (k for k in c.run("east", "assess")[1]["groups"][0]["checks"] if k["check"] == "undelete")
         assert check["result"] == "warning" and "--keep-deleted" in check["detail"]
         c.do("volume", "delete", "pg/db")
@@ -191,7 +192,7 @@ def test_a_silent_site_is_not_taken_to_have_no_entries(cluster):
     c = cluster(size="64MiB", admin_tcp=True)
     w = Workstation.of(c)
     for group, site in ("pg", "east"), ("pg", "west"), ("web", "west"):
-        w.ok("group", "create", group, "--primary", site, "--keep-deleted", "1h")
+        w.ok("group", "create", group, "--copies", "off", "--primary", site, "--keep-deleted", "1h")
         w.ok("group", "delete", group)
     c.kill("west")
     w.refuses("west may have it", "group", "undelete", "web")

@@ -38,6 +38,6 @@ def test_a_helper_keeps_its_identity_until_a_renewal_is_complete(cluster):
         c.in_sync()
         shutil.copy(pki / "ca.pem", certs / "ca-cert.pem")
         shutil.copy(pki / "db2.key", certs / "client-key.pem")
-        c.ctl("west", "group", "set", "pg", "--allow", "db2")
+        c.allow_by_reload("east", "db2")
         c.kill("west")
         a.served_by("east")

@@ -71,11 +71,11 @@ class Sealed(Attached):
             for name in os.listdir(bob):
                 shutil.copy(bob + name, self.certs)
             self.helper.send_signal(signal.SIGHUP)
-            self.c.ctl(primary, "group", "set", "pg", "--allow", "bob")
+            self.c.allow_by_reload(other, "bob")
             self.c.ctl(primary, "switchover", "pg", "--to", other)
         report = self.through(fault)
         self.expect("one connection", report["connects"] == 1, report)
-        self.c.ctl(self.wait_in_sync(), "group", "set", "pg", "--allow", "off")
+        self.c.allow_by_reload(self.wait_in_sync())
         self.in_sync()
 
 

@@ -23,23 +23,20 @@ def attachment(c):
 def test_the_commands_and_status_name_an_excluded_client(cluster):
     c = cluster(admin_tcp=True)
     c.create("8MiB")
-    c.ctl("east", "group", "create", "own", "--sync", "west", "--allow", "db1")
-    c.ctl("east", "wait", "own", "--for", "in-sync")
     with attachment(c) as a:
         a.start()
         assert "(db1)" not in notes(c, "east", "allow", "add", "db1", "db2")
         assert "client-excluded" not in problems(c, "east")
-        for exclude, admit in (("allow remove db1", "allow add db1"), ("allow add db1:ro", "allow add db1"),
-                               ("group set pg --allow db2", "group set pg --allow off")):
-            said = notes(c, "east", *exclude.split())
-            assert "pg/db at 127.0.0.1:" in said and "(db1)" in said, said
-            assert ("a list of their own: own" in said) == ("remove" in exclude), said
-            assert "client-excluded" in problems(c, "east")
+        for command in "allow remove db1", "allow add db1:ro", "group set pg --allow db2":
+            c.refuses("east", "it would exclude pg/db at 127.0.0.1:", *command.split())
+        for entry in "db2", "db1:ro":
+            c.allow_by_reload("east", entry)
+            wait_for("it is excluded", 30, lambda: "client-excluded" in problems(c, "east"))
             assert "(db1)" in notes(c, "east", "site", "safe-to-stop", "east")
             assert "(db1)" not in notes(c, "east", "site", "safe-to-stop", "west")
             assert [row["excluded"] for row in c.ctl("east", "clients", "--interval", "10ms")["clients"]] == [True]
-            assert "(db1)" not in notes(c, "east", *admit.split())
-            assert "client-excluded" not in problems(c, "east")
+            c.allow_by_reload("east")
+            wait_for("it is admitted", 30, lambda: "client-excluded" not in problems(c, "east"))
 
 
 def test_another_site_warns_too(cluster):
@@ -48,8 +45,7 @@ def test_another_site_warns_too(cluster):
     c.create("8MiB")
     with attachment(c) as a:
         a.start()
-        said = notes(c, "west", "allow", "add", "db2")
-        assert "a client of pg at east" in said or "cannot list the clients of east" in said, said
+        c.allow_by_reload("east", "db2")
         wait_for("west warns", 30, lambda: "a client of pg at east" in notes(c, "west", "site", "safe-to-stop", "east"))
         assert "client-excluded" in problems(c, "west", "--cluster")
 
@@ -59,12 +55,12 @@ def test_attach_reports_a_denial_and_continues_when_it_ends(cluster):
     c.create("8MiB")
     with attachment(c) as a:
         a.start().served_by("east")
-        c.ctl("east", "group", "set", "pg", "--allow", "db2")
         c.ctl("east", "switchover", "pg", "--to", "west")
+        c.ctl("west", "group", "set", "pg", "--allow", "db2", "--force")
         wait_for("the helper reports the denial", 30, lambda: "access denied" in a.listed()["reason"])
         c.ctl("west", "group", "set", "pg", "--allow", "off")
         a.served_by("west")
         a.close()
-        c.ctl("west", "group", "set", "pg", "--allow", "db2")
+        c.ctl("west", "group", "set", "pg", "--allow", "db2", "--force")
         _, document = a.attach("--timeout", "3s")
         assert document["error"]["code"] == "permission" and "access denied" in document["error"]["message"]

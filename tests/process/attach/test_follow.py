@@ -67,10 +67,10 @@ def nbd(c, site):
     return f"127.0.0.1:{c.nbd_port(site)}"
 
 
-def client_certs(c, pki="pki"):
-    made, folder = c.path(pki, ""), c.path(f"{pki}-client", "")
-    c.sh([c.bin("twinshore"), "pki", "client", made, "db1"])
-    for have, want in (("ca.pem", "ca-cert.pem"), ("db1.pem", "client-cert.pem"), ("db1.key", "client-key.pem")):
+def client_certs(c, pki="pki", name="db1"):
+    made, folder = c.path(pki, ""), c.path(f"{pki}-client" if name == "db1" else name, "")
+    c.sh([c.bin("twinshore"), "pki", "client", made, name])
+    for have, want in ("ca.pem", "ca-cert.pem"), (f"{name}.pem", "client-cert.pem"), (f"{name}.key", "client-key.pem"):
         shutil.copy(made + have, folder + want)
     return folder
 
@@ -142,7 +142,7 @@ def test_commands_follow_the_primary():
         expect("--no-follow stays", code(west, "--no-follow", "volume", "delete", "pg/a") == "not_primary")
         expect("a Unix socket stays local", code(c.path("west", "admin"), "volume", "delete", "pg/a") == "not_primary")
 
-        c.ctl("east", "group", "create", "local")
+        c.ctl("east", "group", "create", "local", "--copies", "off")
         wait_for("a site without a replica names the primary", 30,
                  lambda: code(west, "volume", "create", "local/db", "--size", "1M") is None)
         expect("a missing group is still missing", code(west, "snapshot", "create", "absent") == "not_found")

@@ -88,7 +88,7 @@ def test_a_refusal_never_shows_the_required_silence(cluster):
 def test_neither_a_stall_nor_a_failover_counts_as_silence(cluster):
     c = cluster(timers=PATIENT)
     c.create("8MiB")
-    c.ctl("east", "group", "create", "alone")
+    c.ctl("east", "group", "create", "alone", "--copies", "off")
     c.ctl("east", "volume", "create", "alone/db", "--size", "1MiB")
     hold(c)
     wait_for("it is silent", 60, lambda: silence(c) >= REQUIRED_S)

@@ -92,7 +92,7 @@ def test_a_stream_writes_nothing_after_it_has_lost_its_access(cluster, cause):
         elif cause == "fenced":
             c.ctl("east", "holder", "release", "pg/db")
         else:
-            c.ctl("east", "pki", "revoke", c.path("pki", ""), "db1")
+            c.ctl("east", "pki", "revoke", c.path("pki", ""), "db1", "--offline")
             c.ctl("east", "pki", "publish", c.path("pki", ""))
             wait_for("the client is disconnected", 60, lambda: not clients(c))
         frozen = content(c)

@@ -142,7 +142,7 @@ def test_a_mistake_in_an_allow_list_is_a_pause_even_after_a_fence(c):
         other_client_writes(c)
     with helper(c) as a:
         with cut_off(c, a.start()) as site:
-            c.ctl(site, "group", "set", "pg", "--allow", "db2")
+            c.ctl(site, "group", "set", "pg", "--allow", "db2", "--force")
         wait_for("the helper is refused", 30, lambda: "access denied" in a.listed()["reason"])
         other_client_writes(c)
         c.ctl(site, "group", "set", "pg", "--allow", "off")

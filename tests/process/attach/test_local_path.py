@@ -103,7 +103,7 @@ def test_network_bytes_per_byte(cluster, path, per_read, per_write):
 
 
 def test_a_site_in_another_network_namespace_is_reached_over_tls(cluster):
-    c = cluster(netns=True, timers=PATIENT, config={"nbd.listen": ["0.0.0.0:10809"]})
+    c = cluster(netns=True, timers=PATIENT, config={"nbd.listen": ["0.0.0.0:10809"], "nbd.client_certs": "required"})
     c.create("8MiB")
     hosts = {site: c.address(site, 0).partition(":")[0] for site in c.sites}
     for site, host in hosts.items():
@@ -140,7 +140,7 @@ def test_allow_lists_see_the_certificate_and_the_address(cluster, path):
     c.create_local()
     for allow, writes in (("db2", None), ("10.0.0.0/8", None), (f"uid:{os.getuid()}", None), ("db1:ro", False),
                           ("127.0.0.1:ro", False), ("127.0.0.0/8", True), ("db1,uid:54321", True)):
-        c.ctl("east", "group", "set", "pg", "--allow", allow)
+        c.ctl("east", "group", "set", "pg", "--allow", allow, "--force")
         with helper(c, path) as a:
             if writes is None:
                 assert "access denied" in a.attach("--timeout", "2s")[1]["error"]["message"], allow
@@ -172,7 +172,7 @@ def test_a_deny_list_a_revocation_and_a_released_hold_disconnect(cluster, path):
         expect_shut_out("fenced")
     with helper(c, path) as a:
         expect_path(c, a.start(), path)
-        c.ctl("east", "pki", "revoke", c.path("pki", ""), "db1")
+        c.ctl("east", "pki", "revoke", c.path("pki", ""), "db1", "--offline")
         c.ctl("east", "pki", "publish", c.path("pki", ""))
         expect_shut_out("revoked")
 
@@ -223,7 +223,7 @@ def test_an_excluded_attachment_keeps_working_for_its_next_client_too(cluster, p
     c.create_local()
     with helper(c, path) as a:
         write(a.start().client, OLD)
-        c.ctl("east", "group", "set", "pg", "--allow", allow)
+        c.allow_by_reload("east", allow)
         write(a.client, NEW)
         with contextlib.closing(type(a.client)(a.socket, "pg/db")) as client:
             write(client, OLD)
@@ -235,7 +235,7 @@ def test_a_helper_leaves_a_site_whose_certificate_is_revoked(cluster, path):
     c.create_local()
     with helper(c, path) as a:
         expect_path(c, a.start(), path)
-        c.ctl("east", "pki", "revoke", c.path("pki", ""), "east")
+        c.ctl("east", "pki", "revoke", c.path("pki", ""), "east", "--offline")
         shutil.copy(c.path("pki", "ca-crl.pem"), c.path("pki-client", ""))
         wait_for("the helper says why", 60, lambda: "revoked" in a.listed()["reason"])
         wait_for("no client is left", 30, lambda: not clients(c))

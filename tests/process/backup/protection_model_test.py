@@ -91,7 +91,7 @@ class Run:
     def define(self, p):
         counts = [word for period, n in p.counts.items() for word in (f"--keep-backups-{period}", str(n))]
         self.ctl("policy", "set", "pg", p.name, "--every", "366d", "--keep", str(p.keep), "--backup", p.name,
-                 "--keep-backups", str(p.keep_backups), *counts)
+                 "--keep-backups", str(p.keep_backups), *counts, "--yes")
 
     def run_policy(self, p):
         size = self.rng.choice((4096, 65536, MIB))
@@ -105,7 +105,7 @@ class Run:
     def expect_restore(self, p, point, by_id=True):
         self.ctl("backup", "restore", f"pg@{point.id}" if by_id else "pg", "--target", p.name, "--as", "copy")
         expect(f"{point.id} restores to its content", self.c.content(self.primary, "copy") == point.content)
-        self.ctl("group", "delete", "copy", "--force")
+        self.ctl("group", "delete", "copy", "--purge", "--force")
         self.restored += 1
 
     def stored(self, p, prefix):

@@ -80,7 +80,7 @@ class Run:
 
     def set_default(self, side, selector="tier=gold"):
         return side.notes(side.head(), "policy", "default", "set", "nightly", "--every", "300d", "--keep", "1",
-                          "--backup", "t", "--keep-backups", str(KEEP[side.name]), "--selector", selector)
+                          "--backup", "t", "--keep-backups", str(KEEP[side.name]), "--selector", selector, "--yes")
 
     def pair(self, side, verb):
         return side.run(side.head(), "standby", verb, "pg", "--target", "t", "--as", side.name, "--interval", "1h")[0]
@@ -104,7 +104,7 @@ class Run:
         copy = self.name("copy")
         side.do("backup", "restore", source, "--as", copy)
         expect(f"restoring {source} in {side.name} gives {point.name}", read_group(side, copy) == point.volumes)
-        side.do("group", "delete", copy, "--force")
+        side.do("group", "delete", copy, "--purge", "--force")
 
     def expect_app_restore(self, side, point):
         """The model's backups have no objects, so the dry run names its choice in an error."""

@@ -97,7 +97,7 @@ class Test(Checks):
         wait_for("its snapshot at south", 20, lambda: f"after-{how}" in self.c.snapshots("south"))
         self.same_at_south(f"after-{how}")
         self.same_at_south("one")
-        e = self.ctl("east", "snapshot", "export", "pg@one", self.path("again"))
+        e = self.ctl("east", "snapshot", "export", "pg@one", self.path("again"), "--force")
         self.check("exported again", e["bytes"])
         return f"{sum(sent.values()) >> 10} KiB were sent"
 
@@ -119,7 +119,7 @@ class Test(Checks):
                  all(p["site"] != "south" for p in g["peers"]))
         wait_for("south knows it, too", 30, lambda: (s := self.c.status("south")) and all(
             g["role"] == "none" for g in s["groups"]))
-        self.ctl("west", "snapshot", "export", "pg@one", self.path("one"))
+        self.ctl("west", "snapshot", "export", "pg@one", self.path("one"), "--force")
         self.ctl("south", "snapshot", "import", self.path("one"))
         return self.seeds("compared")
 

@@ -201,7 +201,7 @@ def test_one_volume_is_restored_beside_or_in_place_of_the_original():
         content = c.content("east")
         c.refuses("east", "already exists", "backup", "restore", "pg/db")
         c.ctl("east", "backup", "restore", "pg/db@b", "--as", "pg/old")
-        c.ctl("east", "volume", "delete", "pg/log")
+        c.ctl("east", "volume", "delete", "pg/log", "--purge")
         c.ctl("east", "backup", "restore", "pg/log")
         expect("both have their content", c.content("east") == {**content, "old": content["db"]})
         c.refuses("east", "already exists", "backup", "restore", "pg/db@b", "--as", "pg/old")

@@ -102,7 +102,7 @@ def test_interrupted_restores_resume(minio):
         expect("no partial group appears", c.groups("west") == [])
         finish(*restore, "pg")
         expect("the group has its content", c.content("west") == content)
-        c.ctl("west", "group", "delete", "pg", "--force")
+        c.ctl("west", "group", "delete", "pg", "--purge", "--force")
 
         interrupt(*restore, "pg/db", "--image", str(image))
         expect("no partial image appears", not image.exists())

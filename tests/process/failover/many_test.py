@@ -178,7 +178,7 @@ class Many:
         """Also what sites remember of them is gone: no quorum is told of a group that was deleted."""
         def act():
             with concurrent.futures.ThreadPoolExecutor(WORKERS) as pool:
-                for _ in pool.map(lambda name: self.c.ctl(site, "group", "delete", name, "--force"), self.names):
+                for _ in pool.map(lambda name: self.c.ctl(site, "group", "delete", name, "--purge", "--force"), self.names):
                     pass
         self.timed("deleted in", act)
         time.sleep(3)  # what must not happen: a site gives back what a quorum has forgotten, once a second

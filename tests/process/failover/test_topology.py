@@ -145,7 +145,7 @@ class Life:
         self.replicates("east")
 
     def set_up(self):
-        self.ctl("east", "group", "create", "pg")
+        self.ctl("east", "group", "create", "pg", "--copies", "off")
         self.ctl("east", "volume", "create", "pg/db", "--size", "4MiB")
         self.serves("east")
         self.add_replicas()
@@ -197,7 +197,7 @@ class Life:
         self.drain("east")
         self.restart("east")
         self.holds(self.replica, "drill/db", image)
-        self.ctl(self.replica, "group", "delete", "drill", "--force")
+        self.ctl(self.replica, "group", "delete", "drill", "--purge", "--force")
 
     def new_branch(self, old):
         return wait_for("a branch", PATIENCE_S, lambda: set(self.c.branches("east")) - set(old)).pop()
@@ -359,10 +359,10 @@ class Life:
         self.ctl("south", "clone", "pg@last", "copy")
         self.ctl("south", "switchover", "copy", "--to", "east")
         self.holds("east", "copy/db", self.image)
-        self.ctl("east", "group", "delete", "copy", "--force")
+        self.ctl("east", "group", "delete", "copy", "--purge", "--force")
         self.c.stop("east")
         for name in ("new", "pg"):
-            self.ctl("south", "group", "delete", name, "--force")
+            self.ctl("south", "group", "delete", name, "--purge", "--force")
         self.c.stop_all()
         self.c.start_all()
         for site in self.c.sites:
@@ -375,12 +375,12 @@ class Life:
         self.ctl("east", "group", "create", "reused", "--async", "south")
         wait_for("south has the group", PATIENCE_S, lambda: self.c.group("south", "reused"))
         self.c.stop("south")
-        self.ctl("east", "group", "delete", "reused", "--force")
+        self.ctl("east", "group", "delete", "reused", "--purge", "--force")
         self.c.start("south")
         self.c.wait_admin("south")
         self.ctl("south", "group", "create", "reused", "--async", "east")
         expect("the new group is served at south", self.c.group("south", "reused")["role"] == "primary")
-        self.ctl("south", "group", "delete", "reused", "--force")
+        self.ctl("south", "group", "delete", "reused", "--purge", "--force")
 
     def archives(self):
         for name, since in (("monday", ()), ("tuesday", ("--since", "monday"))):

@@ -82,7 +82,7 @@ def replace_stores(c, *sites):
 
 def delete_and_create_again(c, site):
     c.refuses(site, "--force", "--timeout", "10s", "group", "delete", "pg")
-    c.ctl(site, "--timeout", "10s", "group", "delete", "pg", "--force")
+    c.ctl(site, "--timeout", "10s", "group", "delete", "pg", "--purge", "--force")
     wait_for("the name is free", 30, lambda: c.run("east", "group", "create", "pg")[0] == 0)
     c.ctl("east", "volume", "create", "pg/db", "--size", "1MiB")
 
@@ -120,7 +120,7 @@ def test_undoing_a_rollback_restores_holder_and_limits():
             return {key: value for key, value in volume.items() if key not in ("clients", "used")}
         before = settings("east")
         for site, target in (("east", None), ("west", "unlimited")):
-            undo = c.ctl("east", "rollback", "pg@early")["name"]
+            undo = c.ctl("east", "rollback", "pg@early", "--force")["name"]
             c.restart("west")
             c.in_sync()
             c.ctl("east", "rollback", f"pg@{target or undo}")
@@ -138,7 +138,7 @@ def test_a_rollback_needs_space_for_the_reservations_that_it_restores():
         size = str(c.ctl("east", "df")["writable"] * 2 // 3 >> 20 << 20)
         c.ctl("east", "volume", "create", "pg/thick", "--size", size, "--reserve")
         c.snapshot("east", "s")
-        c.ctl("east", "volume", "delete", "pg/thick")
+        c.ctl("east", "volume", "delete", "pg/thick", "--purge")
         c.ctl("east", "group", "create", "other")
         c.ctl("east", "volume", "create", "other/thick", "--size", size, "--reserve")
         c.refuses("east", "writable space", "--timeout", "4s", "rollback", "pg@s")

@@ -407,6 +407,11 @@ class Cluster:
         with open(self.path(m, "config"), "w", encoding="utf-8") as f:
             f.write(to_yaml({**member_keys(self, m), **(keys or {})}))
 
+    def allow_by_reload(self, site, *entries):
+        """Set nbd.allow. Unlike the commands, this leaves the clients that it excludes connected."""
+        self.write_config(site, {"nbd.allow": list(entries) or None})
+        self.sh([self.bin("twinshored"), "--reload", str(self.procs[site].pid)])
+
     def _make_netns(self):
         hub = f"tsh{self.tag}"
         self.sh(["ip", "netns", "add", hub])
@@ -657,7 +662,7 @@ class Cluster:
 
     def create_local(self, size="8MiB"):
         """Group pg with volume db at east only."""
-        wait_for("a group can be created", 60, lambda: self.run("east", "group", "create", "pg")[0] == 0)
+        wait_for("a group can be created", 60, lambda: self.run("east", "group", "create", "pg", "--copies", "off")[0] == 0)
         self.ctl("east", "volume", "create", "pg/db", "--size", size)
 
     def in_sync(self):

@@ -40,6 +40,8 @@ def _site_keys(c, site):
     tcp = [f"tcp:{host}:{c.nbd_port(site)}"] if c.tls or c.nbd_tcp else []
     keys.update({"admin": c.path(site, "admin"), "nbd.listen": [f"unix:{c.path(site, 'nbd')}", *tcp],
                  "nbd.tls": "required" if c.tls and not c.nbd_tcp else None})
+    if c.nbd_tcp and c.netns:
+        keys["nbd.allow"] = ["10.99.0.0/24"]
     if site in c.joining:
         keys.update({"replication.listen": c.address(site, 0), "join": True})
     elif len(c.sites) > 1:

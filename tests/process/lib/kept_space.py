@@ -72,7 +72,8 @@ class Bed(Side):
     def new_group(self, site: str, *options: str, prefix: str = "g") -> str:
         group = self.new_name(prefix)
         period = "1d" if self.keeps else "off"
-        self.retry(site, "group", "create", group, "--primary", site, "--keep-deleted", period, *options)
+        self.retry(site, "group", "create", group, "--primary", site, "--keep-deleted", period,
+                   *(options or ("--copies", "off")))
         self.settle(site, group)
         return group
 

@@ -141,7 +141,7 @@ class Protected(Sites):
         result = self.ctl(site, "backup", "restore", point, "--as", "copy", timeout=120)
         expect(f"{point} has its content", self.content(site, "copy") == content)
         self.write(site, bytes(4096), volume="copy/db")
-        self.ctl(site, "group", "delete", "copy", "--force")
+        self.ctl(site, "group", "delete", "copy", "--purge", "--force")
         return result
 
 

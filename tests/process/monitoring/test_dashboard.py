@@ -237,7 +237,7 @@ def test_the_page_shows_the_cluster():
         page.shows("#totals", r"2 of 2\s*served[\s\S]*Zone one: 2 of 2")
         page.shows("#sites", r"north\s+two\s+up")
         page.shows("#groups", r"pg\s+\S+\s+east\s+west\s+2 of 2.*move from west to north[\s\S]*placed")
-        c.ctl("north", "group", "create", "logs")
+        c.ctl("north", "group", "create", "logs", "--copies", "off")
         c.ctl("north", "volume", "create", "logs/app", "--size", "1MiB")
         c.kill("north")
         page.shows("#summary.error", "logs: no site with a copy is reachable")

@@ -69,7 +69,7 @@ def test_rules_and_panels_use_metrics_that_exist():
 
         c.populate()
         wait_for("south has a recovery point", 60, lambda: "twinshore_recovery_point_age_seconds{" in c.metrics("east"))
-        c.ctl("east", "group", "create", "limited", "--quota", "1MiB")
+        c.ctl("east", "group", "create", "limited", "--copies", "1", "--primary", "east", "--quota", "1MiB")
         c.ctl("east", "volume", "create", "limited/db", "--size", "4MiB")
         writer = nbd.NBD()
         writer.connect_uri(c.uri("east", "limited/db"))
@@ -90,7 +90,7 @@ def test_the_page_data_is_complete_and_has_no_secrets():
         c.create_local()
         names = [f"g{i}" for i in range(9)]
         for name in names:
-            c.ctl("east", "group", "create", name)
+            c.ctl("east", "group", "create", name, "--copies", "1", "--primary", "east")
         c.do_io("east", "write 0 4k", "write 4k 4k")
         token = c.ctl("east", "holder", "set", "pg/db", "node1")["holder"]["token"]
         c.ctl("east", "label", "set", "pg", "note=confidential")

@@ -60,13 +60,13 @@ def test_the_problems_of_another_site_are_shown(cluster):
 
 def test_the_page_lists_the_volumes_and_backups_of_other_sites(cluster, tmp_path):
     c, w = with_pages(cluster)
-    w.ok("group", "create", "far", "--primary", "west")
+    w.ok("group", "create", "far", "--copies", "off", "--primary", "west")
     for number in range(190):  # more than one window of the transfer
         c.ctl("west", "volume", "create", f"far/{'v' * 50}{number}", "--size", "4KiB")
     wait_for("the volumes", 30, lambda: len(reports(c)["volumes"]) == 190)
     assert {(v["group"], v["primary"], v["size"], v["last_backup_s"]) for v in reports(c)["volumes"]} == {
         ("far", "west", 4096, 0)}
-    w.ok("group", "create", "saved", "--primary", "west")
+    w.ok("group", "create", "saved", "--copies", "off", "--primary", "west")
     w.ok("volume", "create", "saved/db", "--size", "1MiB")
     w.ok("backup", "target", "add", "nas", tmp_path / "nas", "--key-file", tmp_path / "key", "--generate-key")
     w.ok("backup", "create", "saved")
@@ -76,7 +76,7 @@ def test_the_page_lists_the_volumes_and_backups_of_other_sites(cluster, tmp_path
 def test_the_page_keeps_the_volumes_of_a_dead_site(cluster):
     c, w = with_pages(cluster)
     for group in ("far", "gone"):
-        w.ok("group", "create", group, "--primary", "west")
+        w.ok("group", "create", group, "--copies", "off", "--primary", "west")
         w.ok("volume", "create", f"{group}/db", "--size", "1MiB")
     wait_for("the volumes", 30, lambda: [v["stale"] for v in reports(c)["volumes"]] == [False, False])
     c.kill("west")

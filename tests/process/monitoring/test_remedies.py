@@ -71,7 +71,7 @@ STORIES = [
      " south: group create twin --async east; start east", PAIR),
     ("unregistered-conflict", "east", "failover",
      f"{REMOVED}; west: group delete pg --force; kill east; outlived west; west: group delete pg --lost --force;"
-     " west: group create pg; recorded west; forget witness west east; start witness west east", {}),
+     " west: group create pg --copies off; recorded west; forget witness west east; start witness west east", {}),
     ("orphan", "east", "group adopt", "forget witness west east; unlearn east west; start witness west east", {}),
     ("state-unknown", "east", "group adopt", "forget witness west east; unlearn east; start east", {}),
     ("starting-alone", "south", "failover",
@@ -80,8 +80,8 @@ STORIES = [
     ("lost-by-etcd", "east", "failover", "unregister pg", ETCD),
     ("suspended-by-etcd", "east", "failover", "unregister pg; kill west", ETCD),
     ("all-sites-fenced", "west --cluster", "group delete",
-     "east: switchover pg --to west; east: group create single; kill east; degraded west; kill witness; recover west",
-     {}),
+     "east: switchover pg --to west; east: group create single --copies off; kill east; degraded west;"
+     " kill witness; recover west", {}),
 ]
 
 
@@ -128,7 +128,7 @@ class Story:
         self.c.try_io(site, "write -P 3 0 80M", volume=f"{group}/filler")
 
     def crowd(self, site):
-        self.c.ctl(site, "group", "create", "neighbor")
+        self.c.ctl(site, "group", "create", "neighbor", "--copies", "off")
         self.fill(site, "neighbor")
 
     def unregister(self, _):

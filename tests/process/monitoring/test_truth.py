@@ -104,7 +104,7 @@ def test_commands_on_all_groups_name_those_left_out():
     with Sites(timers=BACK_SOON, size="128MiB") as c:
         c.create("8MiB")
         for name, *options in (("second", "--sync", "west"), ("distant", "--async", "west"), ("local",), ("scratch",)):
-            c.ctl("east", "group", "create", name, *options)
+            c.ctl("east", "group", "create", name, *(options or ("--copies", "1", "--primary", "east")))
         wait_for("second is in sync", 30, lambda: c.group("east", "second")["state"] == "in-sync")
         wait_for("distant has arrived", 30, lambda: (c.group("west", "distant") or {}).get("head_lsn"))
         doc = c.ctl("east", "switchover", "--all", "--to", "west")

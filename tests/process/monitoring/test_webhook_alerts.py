@@ -30,7 +30,7 @@ def active_alerts(url):
 def test_alertmanager_gets_and_resolves_alerts(cluster):
     c = cluster()
     c.create("8MiB")
-    c.ctl("east", "group", "create", "logs")
+    c.ctl("east", "group", "create", "logs", "--copies", "1", "--primary", "east")
     url = f"http://127.0.0.1:{c.port}/api/v2/alerts"
     config = pathlib.Path(c.dir, "alertmanager.yml")
     config.write_text("{route: {receiver: none}, receivers: [{name: none}]}", encoding="utf-8")

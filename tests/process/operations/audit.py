@@ -7,7 +7,7 @@ from alone import Alone
 from cluster import Failed, wait_for
 
 from .client import read_export
-from .commands import group_delete, grow
+from .commands import group_delete, grow, purge_entries
 from .model import expect_equal
 from .objects import check_labels
 from .protection import check_backups, check_policies
@@ -100,7 +100,7 @@ def check_space_returns(run):
     for _ in run.attempts("the deletion of all groups"):
         for group in reversed(list(run.groups.values())):
             group_delete(run, group)
-        if not run.groups:
+        if purge_entries(run) and not run.groups:
             break
     for site in run.cluster.sites:
         for _ in run.attempts(f"all space at {site}"):

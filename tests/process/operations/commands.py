@@ -62,8 +62,8 @@ def mode_between(*sites):
 def group_create(run, _group):
     site = pick(run, run.cluster.sites[:2])
     name = unused_group_name(run, site)
-    if name and run.command(site, "group", "create", name, *replicas(run, site), refusals={"full"},
-                            done_before="exists"):
+    options = () if "south" not in run.cluster.sites and run.rng.random() < 0.5 else replicas(run, site)
+    if name and run.command(site, "group", "create", name, *options, refusals={"full"}, done_before="exists"):
         run.add_group(Group(name))
         volume_create(run, run.groups[name])
 
@@ -71,9 +71,9 @@ def group_create(run, _group):
 @operation(2)
 def group_delete(run, group):
     group.load.stop()
-    site, missing = run.primary(group), set()
+    site, missing, purge = run.primary(group), set(), ()
     for _ in run.attempts(f"the deletion of {group.name}"):
-        code, _ = run.ask(site, "group", "delete", group.name, "--force")
+        code, _ = run.ask(site, "group", "delete", group.name, "--force", *purge)
         missing |= {site} if code == "not_found" else set()
         if code is None or missing == set(run.cluster.sites):
             run.counts["group delete"] += 1
@@ -82,7 +82,9 @@ def group_delete(run, group):
         if code == "in_use":
             group.load.start()
             return
-        if code not in TRANSIENT | {"not_found"}:
+        if code == "full" and not purge:  # it cannot be kept
+            purge = ("--purge",)
+        elif code not in TRANSIENT | {"not_found"}:
             raise Failed(f"group delete {group.name}: {run.last}")
         site = pick(run, run.cluster.sites)
 
@@ -138,7 +140,7 @@ def volume_delete(run, group):
     name = pick(run, group.image)
     if name:
         with group.load.paused():
-            if run.command(group, "volume", "delete", f"{group.name}/{name}", refusals={"in_use"},
+            if run.command(group, "volume", "delete", f"{group.name}/{name}", refusals={"in_use", "full"},
                            done_before="not_found"):
                 del group.image[name]
 
@@ -188,11 +190,25 @@ def snapshot_of_the_past(run, group):
         run.command(group, "snapshot", "delete", f"{group.name}@{name}", done_before="not_found")
 
 
+def purge_entries(run):
+    """One attempt at each deleted volume and group. True if no site has listed any."""
+    answers = [(site, *run.ask(site, "deleted", "list")) for site in run.cluster.sites]
+    for site, code, document in answers:
+        for entry in [] if code else document["deleted"]:
+            name = entry["name"] if entry["kind"] == "group" else f"{entry['group']}/{entry['name']}"
+            run.ask(site, "deleted", "purge", name, "--uuid", entry["uuid"])
+    return not any(code or document["deleted"] for _, code, document in answers)
+
+
 @operation(6)
 def snapshot_delete(run, group):
     name = pick_snapshot(run, group)
     if name and run.command(group, "snapshot", "delete", f"{group.name}@{name}", refusals={"in_use", "not_found"}):
         del group.snapshots[name]
+        for _ in run.attempts(f"the end of {group.name}@{name}"):
+            if name not in listed(run, group):
+                break
+            purge_entries(run)  # a kept clone has deferred the deletion
     elif name and name not in listed(run, group):
         group.snapshots[name].maybe_deleted = True
 

@@ -169,7 +169,8 @@ def was_purged_for_space(run, name):
 def delete_and_undelete_volume(run, group):
     name = pick(run, group.image)
     volume = f"{group.name}/{name}"
-    if not name or not run.command(group, "group", "set", group.name, "--keep-deleted", "1h", refusals={"full"}):
+    period = run.rng.choice(("1h", "default"))
+    if not name or not run.command(group, "group", "set", group.name, "--keep-deleted", period, refusals={"full"}):
         return
     with group.load.paused():
         if run.command(group, "volume", "delete", volume, refusals={"in_use", "full"}, done_before="not_found"):

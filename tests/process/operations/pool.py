@@ -107,7 +107,7 @@ class PoolRun(PoolData):
 
     def destroy(self):
         site = self.site()
-        self.fleet.ctl(site, "group", "create", f"only-{site}")
+        self.fleet.ctl(site, "group", "create", f"only-{site}", "--copies", "off")
         self.fleet.destroy(site)
         wait_for("the group that had its only copy there is deleted", PATIENCE_S, lambda: self.fleet.run(
             *self.fleet.admin(self.fleet.running()[0]), "group", "delete", f"only-{site}", "--lost", "--force")[0] == 0)

@@ -171,4 +171,4 @@ class PoolData:
         readmit(fleet, site, other, single, lambda where, *args: fleet.run(*fleet.admin(where), *args))
         expect("the moved group has its last write",
                self.read(self.sites_of(single)[0], f"{single}/db") == self.content.pop(single))
-        fleet.at_primary(single, "group", "delete", single, "--force")
+        fleet.at_primary(single, "group", "delete", single, "--force", "--purge")

@@ -31,7 +31,7 @@ def back_up(run, group):
 @operation(2)
 def toggle_policy(run, group):
     if not run.command(group, "policy", "delete", group.name, "auto", refusals={"not_found"}):
-        run.command(group, "policy", "set", group.name, "auto", "--every", "2s", "--keep", "2",
+        run.command(group, "policy", "set", group.name, "auto", "--yes", "--every", "2s", "--keep", "2",
                     refusals={"full", "stale"})
 
 
@@ -61,7 +61,7 @@ def check_backups(run):
         for n, ((group, uuid), image) in enumerate(run.backups.items()):
             site.ctl("backup", "restore", f"{group}@{uuid}", "--as", f"copy{n}")
             expect_equal(f"backup {uuid}", image, {v: read_export(site.path("nbd"), f"copy{n}/{v}") for v in image})
-            site.ctl("group", "delete", f"copy{n}", "--force")
+            site.ctl("group", "delete", f"copy{n}", "--purge", "--force")
             run.counts["backup restore"] += 1
     finally:
         site.end()

@@ -17,7 +17,7 @@ def fill(c, volume, mib):
 
 
 def create_clones(c):
-    c.ctl("east", "group", "create", "pg")
+    c.ctl("east", "group", "create", "pg", "--copies", "off")
     fill(c, "pg/db", 12)
     c.do_io("east", "write -P 7 0 64k")
     c.snapshot("east", "image")
@@ -29,7 +29,7 @@ def create_clones(c):
 
 def test_clones_move_to_a_site_that_holds_their_data_once():
     with Pool(2, tls=True, sizes={"east": "512MiB"}) as c:
-        c.ctl("east", "group", "create", "neighbor")
+        c.ctl("east", "group", "create", "neighbor", "--copies", "off")
         fill(c, "neighbor/db", 100)
         create_clones(c)
         c.stop("east")  # moves the neighbor's data out of the journal
@@ -51,19 +51,19 @@ def test_clones_move_to_a_store_that_holds_their_data_once():
 @pytest.mark.parametrize("site", ["west", "east"], ids=["site", "store"])
 def test_a_target_must_keep_room_to_copy_snapshots(site):
     with Pool(2, size="512MiB", stores={"east": ["a", "b"]}) as c:
-        c.ctl("east", "group", "create", "pg")
+        c.ctl("east", "group", "create", "pg", "--copies", "off")
         fill(c, "pg/db", 8)
         c.snapshot("east", "old")
         store = ("--store", other_store(c, "east", "pg")) if site == "east" else ()
         command = ("group", "move", "pg", *(store or ("--from", "east", "--to", "west")))
-        c.ctl(site, "group", "create", "filler", *store)
+        c.ctl(site, "group", "create", "filler", "--copies", "off", *store)
         writable = c.ctl(site, "df", "filler")["groups"][0]["writable"] // MIB
         c.ctl(site, "volume", "create", "filler/db", "--size", f"{writable - 60}MiB", "--reserve")
         wait_for("the move is refused", 20, lambda: c.run("east", *command, "--dry-run")[0] != 0)
         c.refuses("east", "need", *command)
-        c.ctl(site, "group", "create", "empty", *store)
+        c.ctl(site, "group", "create", "empty", "--copies", "off", *store)
 
-        c.ctl(site, "volume", "delete", "filler/db")
+        c.ctl(site, "volume", "delete", "filler/db", "--purge")
         c.ctl(site, "volume", "create", "filler/less", "--size", f"{writable - 84}MiB", "--reserve")
         wait_for("the move is admitted", 30, lambda: c.run("east", *command, "--dry-run")[0] == 0)
         c.ctl("east", *command, "--wait", timeout=120)

@@ -42,7 +42,8 @@ def bytes_per_byte(c, client, value):
 
 def separate_hosts(cluster, **more):
     """A pair, and the options with which a client attaches to it."""
-    c = cluster(netns=True, timers=PATIENT, config={"nbd.listen": ["0.0.0.0:10809"]}, **more)
+    c = cluster(netns=True, timers=PATIENT, **more,
+                config={"nbd.listen": ["0.0.0.0:10809"], "nbd.client_certs": "required"})
     c.create(str(SIZE))
     hosts = {site: c.address(site, 0).partition(":")[0] for site in c.sites}
     for site, host in hosts.items():
@@ -55,13 +56,14 @@ def test_the_role_does_not_leave_a_client_behind(cluster):
     """West's own list refuses the client of pg.  The other could not return to any site."""
     c, options = separate_hosts(cluster, member_config={"west": {"nbd.allow": ["db2"]}})
     with inside(c.ns("west")), contextlib.ExitStack() as stack:
-        c.ctl("east", "group", "create", "excluded", "--sync", "west", "--allow", "db1")
+        c.ctl("east", "group", "create", "excluded", "--sync", "west")
         c.ctl("east", "volume", "create", "excluded/v", "--size", "1MiB")
         c.wait("east", "in-sync", "excluded")
         state = "--state", c.path("excluded", "state")
-        c.sh([c.bin("twinshore"), "attach", "excluded/v", "--socket", c.path("excluded", "socket"), *options, *state])
+        c.sh([c.bin("twinshore"), "attach", "excluded/v", "--socket", c.path("excluded", "socket"), *options[:-1],
+              client_certs(c, name="db2"), *state])
         stack.callback(c.sh, [c.bin("twinshore"), "detach", "excluded/v", *state])
-        c.ctl("east", "group", "set", "excluded", "--allow", "db2")
+        c.allow_by_reload("east", "db1")
         client = stack.enter_context(contextlib.closing(Attachment(c, *options))).start().client
         for group in "excluded", "pg":
             c.ctl("east", "group", "set", group, "--locality", "client")

@@ -107,7 +107,7 @@ def test_groups_are_spread_and_refusals_name_each_site():
         rc, doc = c.run("east", "site", "safe-to-stop", alone[0])
         blocking = [g["name"] for g in doc["groups"] if g["blocked"]]
         expect("the only copy blocks a stop", rc == 1 and blocking == ["alone"], doc)
-        c.at_primary("alone", "group", "delete", "alone", "--force")
+        c.at_primary("alone", "group", "delete", "alone", "--purge", "--force")
         c.settled()
         wait_for("north can be stopped", 60, lambda: c.run("north", "site", "safe-to-stop")[0] == 0)
         c.stop("north")
@@ -221,7 +221,7 @@ def test_replica_with_unique_writes_is_kept():
         c.ctl("west", "group", "move", "pg", "--from", "east", "--to", "north", "--wait", timeout=120)
         c.wait_reason("east", "pg", "it has a branch")
         c.do_io("east", "read -P 1 0 64k", volume=f"pg/db@{branch}")
-        c.ctl("east", "group", "delete", "pg", "--force")
+        c.ctl("east", "group", "delete", "pg", "--purge", "--force")
         c.wait_released("east", "pg")
 
 

@@ -258,11 +258,11 @@ def cluster_takes_the_most_groups(etcd):
         def create(i):
             wait_for(f"g{i} is created", 120,
                      lambda: (lambda rc, doc: rc == 0 or doc["error"]["code"] == "exists")(
-                         *c.run(sites[i % len(sites)], "group", "create", f"g{i}")))
+                         *c.run(sites[i % len(sites)], "group", "create", f"g{i}", "--copies", "off")))
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             list(pool.map(create, range(GROUPS_MAX)))
         wait_for("east knows all groups", 60, lambda: len(c.placement()) == GROUPS_MAX)
-        c.refuses("east", "limit on groups, 4096", "group", "create", "more")
+        c.refuses("east", "limit on groups, 4096", "group", "create", "more", "--copies", "off")
         for m in c.all:
             c.kill(m)
         for m in c.all:

@@ -43,7 +43,7 @@ def test_a_copy_leaves_a_target_that_has_filled_up():
         add_slow_group(c, "pg")
         c.ctl("west", "site", "drain")
         first = wait_target(c, "pg")
-        c.ctl(first, "group", "create", "filler", "--on-full", "enospc")
+        c.ctl(first, "group", "create", "filler", "--copies", "off", "--on-full", "enospc")
         c.ctl(first, "volume", "create", "filler/db", "--size", "256MiB")
         assert not c.try_io(first, *(f"write -P 1 {i}M 1M" for i in range(128)), volume="filler/db")
         c.ctl("east", "group", "set", "pg", "--bandwidth", "1GiB/s")

@@ -131,8 +131,8 @@ class Law(Checks):
         self.w.some()
         report = self.w.join()
         self.writes.verify(new)
-        self.ctl(new, "volume", "delete", "pg/db")
-        self.ctl(new, "group", "delete", "pg")
+        self.ctl(new, "volume", "delete", "pg/db", "--purge")
+        self.ctl(new, "group", "delete", "pg", "--purge")
         wait_for("it is gone at both", 30, lambda: not self.c.group(old) and not self.c.group(new))
         return f"gap {report['longest_gap_seconds']:.2f} s"
 

@@ -72,7 +72,8 @@ def test_a_recovery_at_a_lagging_site_serves_no_deleted_group(cluster, witness_r
     let_positions_be_noted()
     c.kill("west")
     for name in "pg", "gone":
-        wait_for(f"{name} is deleted", 60, lambda name=name: c.run("east", "group", "delete", name, "--force")[0] == 0)
+        wait_for(f"{name} is deleted", 60,
+                 lambda name=name: c.run("east", "group", "delete", name, "--purge", "--force")[0] == 0)
     c.create_local()
     c.kill("east")
     if witness_restarts:  # it then cannot tell whether the deletions were committed
@@ -244,7 +245,7 @@ def test_a_group_that_was_created_just_before_a_crash_resumes(cluster, keep):
     c.ctl("east", "group", "set", "pg", "--keep-deleted", keep)
     let_positions_be_noted()
     c.ctl("east", "group", "delete", "pg", "--force")
-    c.ctl("east", "group", "create", "pg")
+    c.ctl("east", "group", "create", "pg", "--copies", "off")
     for machine in "east", "witness":
         c.kill(machine)
     shutil.rmtree(c.path("east", "quorum"))
@@ -266,7 +267,7 @@ def test_a_lagging_copy_resumes_with_the_newest_name_and_allow_list(cluster):
     c.kill("west")
     c.wait("east", "degraded", "logs")
     c.ctl("east", "group", "set", "logs", "--allow", "10.1.0.0/16")
-    c.ctl("east", "group", "delete", "pg", "--force")
+    c.ctl("east", "group", "delete", "pg", "--purge", "--force")
     c.kill("east")
     shutil.rmtree(c.path("west", "quorum"))
     resume(c, "west")

@@ -145,7 +145,7 @@ def test_a_group_deleted_as_lost_is_not_served_after_the_quorum_has_forgotten_th
         c.kill("east")
         wait_for("pg is deleted", 60, lambda: c.run("west", "group", "delete", "pg", "--lost", "--force")[0] == 0)
         for _ in range(140 if etcd else 290):  # until the log is compacted, or etcd's record is removed
-            c.ctl("west", "group", "create", "other")
+            c.ctl("west", "group", "create", "other", "--copies", "off")
             c.ctl("west", "group", "delete", "other")
         for site in ("west", "north"):
             c.restart(site)

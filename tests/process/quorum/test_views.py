@@ -51,7 +51,7 @@ class Views(Checks):
         c.stop("west")
         self.ctl("south", "switchover", "pg", "--to", "east")
         wait_for("the quorum has the group again", 60, lambda: "quorum controls" in str(c.ctl("east", "events")))
-        self.ctl("east", "group", "delete", "pg", "--force")
+        self.ctl("east", "group", "delete", "pg", "--purge", "--force")
         wait_for("south has deleted it", 60, lambda: not c.status("south")["groups"])
         c.start("west")
         c.wait_admin("west")
@@ -73,7 +73,7 @@ class Views(Checks):
         c.wait_state("west", "in-sync")
 
     def log_entries(self, group):
-        self.c.ctl("east", "group", "create", group)
+        self.c.ctl("east", "group", "create", group, "--copies", "off")
         for hours in range(1, 32):
             self.c.ctl("east", "group", "set", group, "--keep-branches", f"{hours}h")
 
@@ -90,12 +90,12 @@ class Views(Checks):
         self.ctl("east", "snapshot", "export", "archived@s", self.path("archive"))
         with ThreadPoolExecutor(16) as pool:  # the quorum takes a snapshot, which a restarted member sees first
             list(pool.map(self.log_entries, (f"filler{i}" for i in range(16))))
-        self.ctl("east", "group", "delete", "archived", "--force")
+        self.ctl("east", "group", "delete", "archived", "--purge", "--force")
         wait_for("west deletes its replica", 60, lambda: not c.group("west", "archived"))
         self.ctl("west", "snapshot", "import", self.path("archive"))
         self.create("later")  # rewrites the floors without the deleted group
         c.kill("west")
-        self.ctl("east", "group", "delete", "missed", "--force")
+        self.ctl("east", "group", "delete", "missed", "--purge", "--force")
         c.start("west")
         for _ in range(2):
             c.wait_state("west", "in-sync", 30)
@@ -126,7 +126,7 @@ class Views(Checks):
     def imported_group(self):
         self.snapshot("pg")
         self.ctl("east", "group", "set", "pg", "--allow", "alice")
-        self.ctl("east", "snapshot", "export", "pg@s", self.path("archive"))
+        self.ctl("east", "snapshot", "export", "pg@s", self.path("archive"), "--force")
         self.ctl("south", "snapshot", "import", self.path("archive"))
         self.check("an import is not readable over TCP", not self.readable_over_tcp("south"))
         listing = self.c.sh(["qemu-nbd", "--list", "-b", "127.0.0.1", "-p", str(self.c.nbd_port("south"))])
@@ -136,7 +136,7 @@ class Views(Checks):
         """A secondary's copy of the allow list may be out of date."""
         c = self.c
         self.snapshot("pg")
-        self.ctl("east", "snapshot", "export", "pg@s", self.path("archive"))
+        self.ctl("east", "snapshot", "export", "pg@s", self.path("archive"), "--force")
         c.kill("witness")
         c.kill("east")
         self.ctl("south", "snapshot", "import", self.path("archive"))
@@ -155,7 +155,7 @@ class Views(Checks):
         export = self.background("west", "snapshot", "export", "pg@s", self.path("pipe"))
         with open(self.path("pipe"), "rb") as pipe:
             self.check("the export has begun", pipe.read(1))
-            delete = self.background("west", "group", "delete", "pg", "--force")
+            delete = self.background("west", "group", "delete", "pg", "--purge", "--force")
             wait_for("the deletion begins", 30, lambda: not self.readable_over_tcp("west"))
             self.ctl("east", "group", "set", "pg", "--sync", "west")
             wait_for("west hears of it", 30, lambda: c.status("west")["quorum"]["applied"] >=

@@ -103,7 +103,7 @@ def removed_site(life):
     life.runbook("Planned move")
     life.ctl("south", "group", "set", "pg", "--remove", "east")
     says(life, "east", "no longer part of the group")
-    life.ctl("east", "group", "delete", "pg", "--force")
+    life.ctl("east", "group", "delete", "pg", "--purge", "--force")
     life.c.stop_all()
     life.c.start_all()
     life.serves("south")

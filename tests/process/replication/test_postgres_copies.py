@@ -131,7 +131,7 @@ def export_and_restore(c, rounds, other):
 def test_postgresql_is_intact_after_each_kind_of_copy(cluster, tmp_path, first, second):
     c = cluster(south="distant", size="512MiB", config={"journal_max": "64MiB"}, crc32c=first == "crc32c")
     rounds = Rounds(c, tmp_path)
-    wait_for("a group can be created", 60, lambda: c.run("east", "group", "create", "pg")[0] == 0)
+    wait_for("a group can be created", 60, lambda: c.run("east", "group", "create", "pg", "--copies", "off")[0] == 0)
     assert c.wait_serving("east")["checksum"] == first
     c.ctl("east", "volume", "create", "pg/db", "--size", "96MiB", "--block-size", "512")
     replicate(c, rounds)

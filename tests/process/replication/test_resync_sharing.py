@@ -74,7 +74,7 @@ class Pair(Sites):
         """Write more than the journal holds, so that south cannot follow from it."""
         self.ctl("east", "volume", "create", "pg/scratch", "--size", "4MiB")
         self.do_io("east", *["write -P 9 0 4M"] * 24, volume="pg/scratch")
-        self.ctl("east", "volume", "delete", "pg/scratch")
+        self.ctl("east", "volume", "delete", "pg/scratch", "--purge")
 
 
 def test_full_copy_of_cloned_volumes():
@@ -194,7 +194,7 @@ def test_snapshots_that_a_replica_has_no_space_for_are_reported(remedy):
             wait_for(f"{site} says so", 90,
                      lambda site=site: "south lacks snapshots" in (c.group(site) or {}).get("reason", ""))
         if remedy == "delete":
-            c.ctl("south", "volume", "delete", "filler/v")
+            c.ctl("south", "volume", "delete", "filler/v", "--purge")
         else:
             follow(c, "east", "snapshots-missing", "store grow")
         wait_for("the snapshot arrives, and the warnings end", 90, lambda: "image" in c.snapshots("south") and not any(

@@ -46,7 +46,7 @@ def share_a_leaf_and_resync(c):
     stop_when_current(c, "south")
     write_blocks(c, "east", 0, SECOND)
     c.snapshot("east", "image")
-    c.ctl("east", "group", "create", "other")
+    c.ctl("east", "group", "create", "other", "--copies", "off")
     c.ctl("east", "volume", "clone", "pg/db@image", "other/db")
     c.ctl("east", "group", "set", "other", "--sync", "west")
     wait_caught_up(c, "west", "east", "other")

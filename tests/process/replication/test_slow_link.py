@@ -171,7 +171,7 @@ def test_an_unfinished_copy_goes_with_its_group():
         c.ctl("east", "pause", "pg", "south")
         c.restart("south")
         expect("south keeps what it has", c.ctl("south", "df")["snapshots"] >= 8 * MIB, c.ctl("south", "df"))
-        c.ctl("east", "group", "delete", "pg", "--force")
+        c.ctl("east", "group", "delete", "pg", "--purge", "--force")
         wait_for("south frees it", 60, lambda: c.ctl("south", "df")["snapshots"] == 0)
 
 

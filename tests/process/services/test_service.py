@@ -197,7 +197,7 @@ def test_a_machine_with_a_revoked_certificate_stops_it():
         bed.ok("pki", "admin", ca, "guest", "--role", "viewer")
         refused(bed.ctl("--admin-ca", ca / "ca.pem", "--admin-cert", ca / "guest.pem", "--admin-key", ca / "guest.key",
                         "service", "stop", "pg/db"), "it requires the role operator")
-        bed.ok("pki", "revoke", ca, "client")
+        bed.ok("pki", "revoke", ca, "client", "--offline")
         bed.ok("pki", "publish", ca)
         wait_for("it has stopped", 90, lambda: not bed["witness"].is_active())
         assert "no longer admitted" in bed["witness"].journal()

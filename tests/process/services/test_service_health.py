@@ -367,5 +367,5 @@ def test_commands_warn_before_the_service_is_left_without_a_machine(bed):
     bed.await_state("east", "unfit", f"{UNIT} is missing")
     bed.ok("allow", "add", "10.78.0.2")
     said = bed["witness"].run(bed.twinshore, "--client-config", bed.work / "cluster/admin/client.yaml",
-                              "allow", "remove", "client").stderr
+                              "allow", "remove", "client", "--force").stderr
     assert "excludes east, which can no longer run service pg/db" in said and "db1" not in said

@@ -53,7 +53,8 @@ def test_a_policy_and_its_backups_continue_after_a_failover():
         expect("the chain continues", [b["name"] for b in backups if not b["incremental"]] == before[:1], backups)
         expect("metrics show it", 'policy_last_success_seconds{group="pg",policy="p"} 1' in c.metrics("west"))
 
-        c.ctl("west", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "2")
+        c.ctl("west", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "2",
+              "--yes")
         last = run(c, "west")
         wait_for("retention", 60, lambda: own(c, "west") == [last] and len(os.listdir(c.repo / "points/pg")) == 2)
         c.ctl("west", "backup", "restore", "pg", "--as", "copy")
@@ -79,7 +80,8 @@ def test_snapshots_wait_for_an_unavailable_target():
     with Protected(alone=True) as c:
         c.create_local()
         c.add_target("east")
-        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "9")
+        c.ctl("east", "policy", "set", "pg", "p", *ON_REQUEST, "--keep", "1", "--backup", "t", "--keep-backups", "9",
+              "--yes")
         c.repo.rename(c.root / "away")
         names = [run(c) for _ in range(3)]
         (c.root / "away").rename(c.repo)
@@ -98,7 +100,7 @@ def test_a_failing_backup_is_loud_and_keeps_its_base():
         c.wait_task("east", "backup", "ok")
         c.key.rename(c.root / "away")
         pending, held = run(c), run(c)
-        c.ctl("east", "snapshot", "hold", f"pg@{held}", "--until", "2100-01-01T00:00:00Z")
+        c.ctl("east", "snapshot", "hold", f"pg@{held}", "--until", "2100-01-01T00:00:00Z", "--yes")
         skipped, last = run(c), run(c)
         wait_for("retention", 60, lambda: own(c, "east") == ["p-20200101T000000Z", base, pending, held, last])
         c.wait_task("east", "backup", "failing", "key file")

@@ -27,7 +27,7 @@ def delete_volume(c, *options, megabytes=1):
         c.put(os.urandom(MIB), i * MIB, "claim")
     c.do("policy", "set", "pg", "p", "--every", "300d", "--keep", "1", *options)
     last, content = run_policy(c), c.data()
-    c.do("volume", "delete", "pg/claim")
+    c.do("volume", "delete", "pg/claim", "--purge")
     return last, content
 
 

@@ -200,7 +200,8 @@ def test_a_change_that_deletes_is_confirmed_and_a_pause_deletes_nothing():
         expect("a harmless change is not questioned", code == 0 and "warning" not in text, text)
         expect("yes is accepted", typed(c, "y\n", *POLICY, "--keep", "2", "--backup", "t")[0] == 0)
         code, text = typed(c, None, *change)
-        expect("a script is warned", code == 0 and "1 of 3 backups" in text, text)
+        expect("a script is refused", code == 3 and "1 of 3 backups" in text, text)
+        c.ctl("east", *change, "--yes")
 
         c.ctl("east", "policy", "pause", "pg", "p")
         c.ctl("east", "policy", "set", "pg", "p", "--every", "1s", "--keep", "1", "--backup", "t")

@@ -256,11 +256,11 @@ class Test(Checks):
         self.c.start("east")
         for group in ("pg", "test", "late"):
             wait_for(f"{group} is in-sync", 60, lambda: (self.c.group("west", group) or {}).get("state") == "in-sync")
-        self.ctl("west", "group", "delete", "late", "--force")
+        self.ctl("west", "group", "delete", "late", "--purge", "--force")
 
     def frees(self):
         used = self.c.status("west")["store"]["used"]
-        self.ctl("west", "group", "delete", "test", "--force")
+        self.ctl("west", "group", "delete", "test", "--purge", "--force")
         # one whose deletion was not yet told as committed when west went away for a full copy is there still
         for name in self.c.snapshots("west"):
             self.check("known", name in ("a", "b") or name.startswith("before-rollback-"), name)

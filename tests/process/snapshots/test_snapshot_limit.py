@@ -48,7 +48,7 @@ def test_a_million_volume_snapshots():
         c.wait_serving("east", seconds=120)
         expect("a restart keeps them", count() == LIMIT + VOLUMES + 1, count())
         c.do_io("east", "read -P 0xcd 0 4k", volume="pg/v7@s2000")
-        c.ctl("east", "group", "delete", "pg", "--force", "--timeout", "600s", timeout=600)
+        c.ctl("east", "group", "delete", "pg", "--purge", "--force", "--timeout", "600s", timeout=600)
         wait_for("deleting the group frees them", 600, lambda: count() == 1)
         c.snapshot("east", "again", "other")
         expect_memory_is_kept(c)

@@ -43,13 +43,14 @@ class OnDevices(Sites):
         return os.stat(self.path(site, "store.backing")).st_blocks * 512 / MIB
 
     def write_and_delete(self, site="east", group="pg"):
-        wait_for("a group can be created", 60, lambda: self.run(site, "group", "create", group)[0] == 0)
+        wait_for("a group can be created", 60,
+                 lambda: self.run(site, "group", "create", group, "--copies", "off")[0] == 0)
         for volume, mib in ((f"{group}/old", DELETED_MIB), (f"{group}/db", KEPT_MIB)):
             self.ctl(site, "volume", "create", volume, "--size", f"{mib}MiB")
             self.do_io(site, f"write -P 2 0 {mib}M", volume=volume)
         expect("the device holds the data", self.allocated_mib(site) >= KEPT_MIB + DELETED_MIB,
                self.allocated_mib(site))
-        self.ctl(site, "volume", "delete", f"{group}/old")
+        self.ctl(site, "volume", "delete", f"{group}/old", "--purge")
 
 
 def test_freed_space_is_discarded_and_data_is_not():

@@ -90,7 +90,7 @@ def delete_huge_volume(c):
     c.create_local("64TiB")
     c.write_blocks("east", scattered(64 * TIB, 3000))
     c.wait_destaged("east")
-    c.ctl("east", "volume", "delete", "pg/db")
+    c.ctl("east", "volume", "delete", "pg/db", "--purge")
 
 
 def expect_empty(c):
@@ -229,6 +229,6 @@ def test_stalled_destaging_is_reported_and_spares_other_groups():
         c.ctl("east", "group", "create", "other")
         c.ctl("east", "volume", "create", "other/db", "--size", "8MiB")
         c.write_blocks("east", [n % 2048 for n in range(48 * MIB // BLOCK)], "other/db")
-        c.ctl("east", "volume", "delete", "pg/db")
+        c.ctl("east", "volume", "delete", "pg/db", "--purge")
         wait_for("destaging resumes", 120, lambda: stalled() == 0)
         expect("the store is ok", c.status("east")["store"]["state"] == "ok")

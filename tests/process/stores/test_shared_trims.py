@@ -25,7 +25,8 @@ def populate(c: Cluster, *options: str) -> None:
     """An image with its clones, and a thick volume in another group."""
     for group in ("vms", "pg"):
         wait_for("a group can be created", 60,
-                 lambda group=group: c.run("east", "group", "create", group, "--on-full", "enospc", *options)[0] == 0)
+                 lambda group=group: c.run("east", "group", "create", group, "--on-full", "enospc",
+                                           *(options or ("--copies", "off")))[0] == 0)
     c.ctl("east", "volume", "create", "pg/db", "--size", "4MiB", "--reserve")
     c.ctl("east", "volume", "create", "vms/image", "--size", str(LEAVES.stop))
     c.do_io("east", *[f"write -P 1 {at} 8k" for at in LEAVES], volume="vms/image")
@@ -35,7 +36,7 @@ def populate(c: Cluster, *options: str) -> None:
 
 
 def fill(c: Cluster, site: str) -> None:
-    c.ctl(site, "group", "create", "local", "--on-full", "enospc")
+    c.ctl(site, "group", "create", "local", "--copies", "off", "--on-full", "enospc")
     c.ctl(site, "volume", "create", "local/filler", "--size", "1GiB")
     error = c.io_error(site, [f"write -P 2 {at}k 256k" for at in range(0, 64 << 10, 256)], "local/filler")
     expect("the store fills", "No space left" in str(error), error)
@@ -54,7 +55,7 @@ def wait_destaged(c: Cluster, site: str) -> None:
 
 def delete_clones(c: Cluster) -> None:
     for clone in CLONES:
-        c.ctl("east", "volume", "delete", clone)
+        c.ctl("east", "volume", "delete", clone, "--purge")
 
 
 def wait_clones_deleted(c: Cluster) -> None:
@@ -73,7 +74,7 @@ def test_full_primary_refuses_trims_that_copy_pages() -> None:
         c.do_io("east", f"discard 0 {LEAVES.stop}", f"read -P 0 0 {MIB}", volume=CLONES[-1])  # whole pages
         c.do_io("east", "write -P 3 0 4M", "read -P 3 0 4M")
         delete_clones(c)
-        c.ctl("east", "volume", "delete", "local/filler")
+        c.ctl("east", "volume", "delete", "local/filler", "--purge")
         wait_for("the space returns", 30, lambda: c.ctl("east", "df")["writable"] > 16 * MIB)
         c.do_io("east", "discard 0 4k", "read -P 0 0 4k", "read -P 1 4k 4k", volume="vms/image")
         c.stop("east")
@@ -125,7 +126,7 @@ def test_store_that_trims_have_overdrawn_recovers(tmp_path: pathlib.Path) -> Non
         wait_for("the groups serve", 60, lambda: sum(map(serves, (site.status() or {}).get("groups", []))) == 3)
         qemu_io(site, CLONES[0], *[f"discard {at + MIB} 4k" for at in LEAVES] * 2)  # its client resends them
         for clone in CLONES:
-            site.ctl("volume", "delete", clone)
+            site.ctl("volume", "delete", clone, "--purge")
         wait_for("all journals are destaged", 60,
                  lambda: all(g["fold_lsn"] == g["head_lsn"] for g in site.status()["groups"]))
         assert qemu_io(site, "pg/db", "write -P 3 0 4M", "read -P 3 0 4M") == 0

@@ -189,11 +189,11 @@ def test_clone_is_not_refused_after_it_was_proposed():
         clone = pool.submit(c.run, "east", "clone", "pg@base", "copy", "--local", "--timeout", "60s")
         c.fill("east")
         concurrent.futures.wait([clone], 0.5)  # it sees the full store
-        wait_for("the filler is deleted", 30, lambda: c.run("east", "volume", "delete", "pg/filler")[0] == 0)
+        wait_for("the filler is deleted", 30, lambda: c.run("east", "volume", "delete", "pg/filler", "--purge")[0] == 0)
         for member in ("west", "witness"):
             c.thaw(member)
         rc, answer = clone.result()
-        wait_for("the quorum works", 60, lambda: c.run("east", "group", "create", "later")[0] == 0)
+        wait_for("the quorum works", 60, lambda: c.run("east", "group", "create", "later", "--copies", "off")[0] == 0)
         expect("a refused clone leaves no group", rc == 0 or not c.group("east", "copy"), answer)
 
 
@@ -220,7 +220,7 @@ def test_resync_after_a_shortage_keeps_sharing_blocks_with_snapshots():
         c.fio("east", size)
         c.snapshot("east", "kept")
         c.rejoins()
-        c.ctl("west", "group", "create", "local")
+        c.ctl("west", "group", "create", "local", "--copies", "off")
         c.fill("west", "local")
         expect("a full secondary does not claim that writes fail", "fall behind" in c.group("west")["reason"])
         c.stop("west")
@@ -230,7 +230,7 @@ def test_resync_after_a_shortage_keeps_sharing_blocks_with_snapshots():
         attempts = c.logged("west", "storing a resync block")
         c.fio("west", size // 8, "--rw=trim", volume="local/filler")
         wait_for("west is full again", PATIENCE, lambda: c.logged("west", "storing a resync block") > attempts)
-        c.ctl("west", "group", "delete", "local", "--force")
+        c.ctl("west", "group", "delete", "local", "--purge", "--force")
         c.rejoins()
         wait_for("the snapshot holds only what changed", 30, lambda: c.df("west")["snapshots"] <= size // 2)
 
@@ -259,7 +259,7 @@ def test_full_store_takes_overwrites_trims_and_restarts():
         c.ctl(site, "snapshot", "delete", "pg@one")
         c.move("thin", site)
         c.do_io(site, f"discard 0 {size}", f"write -P 7 256G {size // 2}", volume="thin/filler")
-        c.ctl(site, "volume", "delete", "thin/filler")
+        c.ctl(site, "volume", "delete", "thin/filler", "--purge")
         c.fio(site, size)
         c.in_sync()
         c.ends_clean("west", "east")
@@ -377,7 +377,7 @@ def test_thick_volume_is_always_writable():
         c.fill("west")
         c.scatter("west", size, 100)
         c.refuses("west", "thick", "snapshot", "create", "pg")
-        c.ctl("west", "volume", "delete", "pg/filler")
+        c.ctl("west", "volume", "delete", "pg/filler", "--purge")
         c.snapshot("west", "two")
         c.ctl("west", "snapshot", "delete", "pg@two")
         wait_for("the reservation ends with the snapshot", 60, lambda: c.df("west")["groups"][1]["reserved"] == 0)

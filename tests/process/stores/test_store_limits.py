@@ -65,7 +65,7 @@ def test_largest_volume_is_usable_to_its_last_block():
         c.do_io("west", *each("read", 2), *[f"discard {at} 4k" for at in places[2:]])
         c.snapshot("west", "two")
         c.ctl("west", "snapshot", "export", "pg@two", c.path("west", "two"))
-        c.ctl("south", "group", "delete", "pg", "--force")
+        c.ctl("south", "group", "delete", "pg", "--purge", "--force")
         c.ctl("south", "snapshot", "import", c.path("west", "two"))  # the same digest from a lower tree
         c.do_io("west", *each("write", 3))
         for site in ("west", "east"):
@@ -131,9 +131,12 @@ def test_two_groups_never_share_a_name():
         c.snapshot("east", "one")
         c.ctl("east", "snapshot", "export", "pg@one", archive)
         c.ctl("east", "group", "delete", "pg", "--force")
+        c.refuses("east", "it is deleted, but still kept", "snapshot", "import", archive)
+        c.ctl("east", "deleted", "purge", "pg")
         c.create_local()
+        wait_for("it is purged", 60, lambda: "still kept" not in str(c.run("east", "snapshot", "import", archive)))
         c.refuses("east", "a different group", "snapshot", "import", archive)
-        c.ctl("east", "group", "delete", "pg", "--force")
+        c.ctl("east", "group", "delete", "pg", "--purge", "--force")
         c.ctl("east", "snapshot", "import", archive)
         c.create_local()
         c.do_io("east", "write -P 1 0 4k")
@@ -142,7 +145,7 @@ def test_two_groups_never_share_a_name():
         names = [g["name"] for g in c.status("east")["groups"]]
         expect("the import has a name of its own", len(set(names)) == 2 and names[0] == "pg", names)
         expect("it keeps its snapshot", "one" in c.snapshots("east", names[1]))
-        c.ctl("east", "group", "delete", names[1], "--force")
+        c.ctl("east", "group", "delete", names[1], "--purge", "--force")
         c.do_io("east", "read -P 1 0 4k")
 
 
@@ -153,12 +156,12 @@ def test_export_never_overwrites_a_store_or_its_state():
         c.stop("south")
         os.symlink(c.path("south", "store"), c.path("east", "link.part"))
         for path in glob.glob(c.path("east", "store*")) + [c.path("south", "store"), c.path("east", "link")]:
-            c.refuses("east", "Twinshore", "snapshot", "export", "pg@one", path)
+            c.refuses("east", "Twinshore", "snapshot", "export", "pg@one", path, "--force")
         os.link(c.path("east", "store.authority"), c.path("east", "device.authority"))
         for name in "store.settings", "store.sites", "store.crl", "device.settings":
             c.refuses("east", "Twinshore", "snapshot", "export", "pg@one", c.path("east", name))
         for _ in range(2):
-            c.ctl("east", "snapshot", "export", "pg@one", c.path("east", "archive"))
+            c.ctl("east", "snapshot", "export", "pg@one", c.path("east", "archive"), "--force")
         c.stop("east")
         expect("both stores are intact", c.checks_clean("east") and c.checks_clean("south"))
 

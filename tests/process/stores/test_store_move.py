@@ -141,7 +141,7 @@ def test_blocked_moves_say_why_and_can_be_cancelled() -> None:
         a, b = c.store_paths("east")
         c.add("single", "--store", a)
         c.do_io("east", "write -P 7 0 1M", volume="single/db")
-        c.ctl("east", "group", "create", "thick", "--store", b)
+        c.ctl("east", "group", "create", "thick", "--copies", "off", "--store", b)
         c.stop("west")
         c.stop("north")
         wait_for("east has no quorum", 60, lambda: c.status("east")["quorum"]["state"] != "ok")
@@ -202,7 +202,7 @@ def test_deleting_a_group_that_has_moved_does_not_abandon_the_move() -> None:
             move(c, "west", "pg")
             wait_for("the reader holds the old copy", 60,
                      lambda: any("still reading" in (m["note"] or "") for m in c.status("west")["store_moves"]))
-            c.ctl("east", "group", "delete", "pg", "--force")
+            c.ctl("east", "group", "delete", "pg", "--purge", "--force")
             moves_are_over(c, "west")
         assert not [e for e in c.events("west", "pg") if e["to"] == "abandoned"]
         wait_for("neither copy is left", 60, lambda: not any(s["groups"] for s in c.status("west")["stores"]))

@@ -203,7 +203,8 @@ def test_the_later_of_two_copies_wins():
         restart_east("ab")
         c.start("west")
         wait_for("the stale copy has a view", 60, lambda: c.group("east", "g")["role"] == "secondary")
-        wait_for("the quorum is complete", 60, lambda: c.run("east", "group", "create", "other")[0] == 0)
+        wait_for("the quorum is complete", 60,
+                 lambda: c.run("east", "group", "create", "other", "--copies", "off")[0] == 0)
         os.rename(path + "-away", path)
         restart_east("ab")
         expect("the current copy is used", c.placement("east")["g"] == "b", c.placement("east"))

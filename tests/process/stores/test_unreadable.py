@@ -154,7 +154,7 @@ def test_groups_with_lost_map_pages_do_not_hold_up_other_rebuilds(cluster):
     wait_for("the intact group has two copies", 30, lambda: c.group("east", "c")["state"] == "in-sync")
     wait_for("status names the cause", 30, lambda: "keeps failing on corrupt data" in c.group("east", "a")["reason"])
     assert "in progress" not in c.group("east", "a")["reason"]
-    c.ctl("east", "volume", "delete", "a/db")
+    c.ctl("east", "volume", "delete", "a/db", "--purge")
     wait_for("the copy completes", 60, lambda: c.group("east", "a")["state"] == "in-sync")
 
 

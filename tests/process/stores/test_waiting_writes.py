@@ -112,7 +112,7 @@ def test_killed_clients_that_have_filled_their_share_of_memory_release_their_vol
     c = cluster(stores=1)
     c.create("1GiB")
     c.ctl("east", "group", "set", "pg", "--quota", "2MiB")
-    c.ctl("east", "group", "create", "other")
+    c.ctl("east", "group", "create", "other", "--copies", "off")
     c.ctl("east", "volume", "create", "other/db", "--size", "32MiB")
     writers = [subprocess.Popen(["qemu-img", "bench", "-w", "-f", "raw", "--pattern=7", "-s", "1M", "-c", "64",
                                  "-d", "64", "-o", f"{64 * i}M", c.uri("east")]) for i in range(12)]
@@ -125,7 +125,7 @@ def test_killed_clients_that_have_filled_their_share_of_memory_release_their_vol
         for writer in writers:
             writer.kill()
             writer.wait()
-    wait_for("the volume can be deleted", 30, lambda: c.run("east", "volume", "delete", "pg/db")[0] == 0)
+    wait_for("the volume can be deleted", 30, lambda: c.run("east", "volume", "delete", "pg/db", "--purge")[0] == 0)
 
 
 def test_the_rest_of_a_large_waiting_write_cannot_follow_a_later_one(cluster):
@@ -188,7 +188,7 @@ def test_an_upgrade_makes_writes_wait_unless_enospc_is_set_again(cluster):
 def test_only_the_copy_of_a_drill_fails_at_once(cluster, group, waits):
     c = cluster(stores=1)
     c.create_local()
-    c.ctl("east", "group", "create", group, "--quota", "1MiB")
+    c.ctl("east", "group", "create", group, "--copies", "off", "--quota", "1MiB")
     c.ctl("east", "volume", "create", f"{group}/db", "--size", "8MiB")
     writer = connect(c, volume=f"{group}/db")
     cookie = writer.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"x" * 4 * MIB)), 0)

@@ -54,7 +54,7 @@ def make_leader(c, site):
 def fill_log(c, site):
     """Makes more entries than the log keeps, so that an absent member needs a snapshot."""
     def change(group):
-        c.ctl(site, "group", "create", group)
+        c.ctl(site, "group", "create", group, "--copies", "off")
         for hours in range(1, 32):
             c.ctl(site, "group", "set", group, "--keep-branches", f"{hours}h")
     with ThreadPoolExecutor(16) as pool:
