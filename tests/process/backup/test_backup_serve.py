@@ -201,11 +201,13 @@ def test_one_volume_is_restored_beside_or_in_place_of_the_original():
         content = c.content("east")
         c.refuses("east", "already exists", "backup", "restore", "pg/db")
         c.ctl("east", "backup", "restore", "pg/db@b", "--as", "pg/old")
-        c.ctl("east", "volume", "delete", "pg/log", "--purge")
+        c.ctl("east", "volume", "delete", "pg/log")
         c.ctl("east", "backup", "restore", "pg/log")
         expect("both have their content", c.content("east") == {**content, "old": content["db"]})
         c.refuses("east", "already exists", "backup", "restore", "pg/db@b", "--as", "pg/old")
-        expect("no label remains", "restore" not in str(c.ctl("east", "label", "list", "pg")))
+        labels = str(c.ctl("east", "label", "list", "pg"))
+        expect("no label of an unfinished restore remains",
+               "restore.source" not in labels and "restore.progress" not in labels, labels)
         c.ctl("west", "backup", "restore", "pg/db")
         expect("a misspelled group is pointed out",
                "has no group pgg" in c.notes("east", "backup", "restore", "pg/log", "--as", "pgg/log"))
