@@ -95,10 +95,20 @@ static bool unit_is_used(const struct space *sp, const struct segment *g, uint32
 	return g->kind == SEGMENT_HOME && bit_get(g->chunks, unit);
 }
 
+/* Earlier releases could free a page that was still shared.  An audit finds out who has it. */
+static int stray_count_settle(struct space *sp, uint32_t segment, uint32_t unit, uint32_t entry)
+{
+	sp->audit.is_inconsistent = true;
+	if (sp->segments[segment].kind != SEGMENT_META)
+		return refs_set(&sp->refs, segment, entry, 0);
+	(void)space_page_mark(sp, sp->segments[segment].slot, unit);
+	return 0;
+}
+
 /* Only what is in use is counted.  Segments and bitmaps are known to fit together. */
 int space_refs_decoded(struct space *sp)
 {
-	uint32_t segment, first;
+	uint32_t segment, first, entry;
 	uint16_t counts[REFS_PER_SLOT];
 
 	for (uint32_t n = 0; sp->pass.refs_slot < sp->refs.slot_count; n++) {
@@ -108,6 +118,7 @@ int space_refs_decoded(struct space *sp)
 			return 1;
 		if (!refs_slot_at(&sp->refs, sp->pass.refs_slot++, &segment, &first, counts))
 			continue;
+		entry = first;
 		unit = sp->segments[segment].kind == SEGMENT_HOME ? CHUNK_BYTES : PAGE_BYTES;
 		if (unit == CHUNK_BYTES) { /* slots after the first are bit planes */
 			sp->segments[segment].planes = (uint8_t)max_u64(
@@ -115,11 +126,14 @@ int space_refs_decoded(struct space *sp)
 			first = 0;
 		}
 		first %= REFS_HIGH_UNIT;
-		for (uint32_t k = 0; k < REFS_PER_SLOT; k++)
-			if (counts[k] != 0 &&
-			    ((first + k) * unit >= sp->segment_bytes ||
-			     !unit_is_used(sp, &sp->segments[segment], first + k)))
+		for (uint32_t k = 0; k < REFS_PER_SLOT; k++) {
+			if (counts[k] != 0 && (first + k) * unit >= sp->segment_bytes)
 				return -ERR_CORRUPT;
+			if (counts[k] != 0 &&
+			    !unit_is_used(sp, &sp->segments[segment], first + k) &&
+			    stray_count_settle(sp, segment, first + k, entry + k) < 0)
+				return -ERR_NOMEM;
+		}
 	}
 	sp->pass = (struct space_pass){0};
 	return 0;

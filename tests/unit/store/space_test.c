@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/store/space/space_audit.h"
 #include "engine/store/space/space_blocks.h"
 #include "engine/store/space/space_tables.h"
 #include "tests/lib/test_main.h"
@@ -464,7 +465,8 @@ START_TEST(counts_that_cannot_be_are_refused)
 	space_close(&back);
 	back = opened(128 * MIB);
 	ck_assert_int_eq(space_refs_decode(back, 0, &d), 0);
-	ck_assert_int_eq(space_decoded(back), -ERR_CORRUPT); /* of a chunk that is free */
+	ck_assert_int_eq(space_decoded(back), 0);
+	ck_assert(space_take_inconsistency(back)); /* a count of a chunk that is free */
 	space_close(&sp);
 	space_close(&back);
 }
