@@ -42,6 +42,7 @@
 	X(grow, "add N MiB to the store")                                          \
 	X(reopen, "close the store, reset the counts and open it")                 \
 	X(scrub, "scrub the group, for at most N seconds if given")                \
+	X(audit, "recount the references, at the pace of an automatic scrub")      \
 	X(delta, "walk the changes between the last two snapshots, like a backup") \
 	X(compare, "read the checksums of the first N MiB, like a comparison")     \
 	X(usage, "compute status, df and the space of the oldest snapshot")        \

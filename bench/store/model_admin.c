@@ -14,6 +14,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/store/audit.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/scrub.h"
 #include "engine/store/snapshot.h"
@@ -301,6 +302,18 @@ void model_scrub(struct model *m, uint64_t n)
 	}
 	model_check(q.done.rc == -ERR_CLOSED ? 0 : q.done.rc, "scrub");
 	model_check(q.result.bad > 0 ? -ERR_CORRUPT : 0, "scrub");
+}
+
+void model_audit(struct model *m, uint64_t n)
+{
+	struct store_audit_status audit;
+
+	store_audit_request(m->store);
+	do {
+		model_disk_turn(&m->disk, m->disk.now_ns + MS_NS);
+		store_audit_status(m->store, &audit);
+	} while (audit.is_running);
+	model_check(audit.corrected > 0 ? -ERR_CORRUPT : 0, "audit");
 }
 
 static struct snapshot *snapshot_open(struct model *m, uint64_t number)

@@ -34,7 +34,7 @@ from releases import release_build  # noqa: E402
 from replication import test_resync_stamps as stamps, test_verify_deep as deep  # noqa: E402
 from snapshots import test_new_replicas as replicas  # noqa: E402
 from stores import test_journal_damage as journal, test_large_volume as large  # noqa: E402
-from upgrade import test_upgrade_store as first  # noqa: E402
+from upgrade import test_damaged_stores as damaged, test_upgrade_store as first  # noqa: E402
 from upgrade.release_set import (DB_BLOCKS, FEATURES, LOAD_BEGIN, RELEASES, SETS, WRITTEN, block,  # noqa: E402
                                  digest, has, shape)
 from volume_data import BLOCK, write_blocks  # noqa: E402
@@ -218,6 +218,9 @@ CASES: dict[str, tuple[str, Any, dict[str, Any], Callable[[Any], None]]] = {
     "damaged_segment_header": ("0.4.0", Cluster, journal.SHAPE, damaged_segment_header),
     "differing_replicas": ("0.4.0", Cluster, deep.FROZEN, differing_replicas),
     "shared_leaf": ("0.4.0", Cluster, stamps.FROZEN, stamps.share_a_leaf_and_resync),
+    "low_counts": ("0.7.0", Cluster, damaged.FROZEN, damaged.low_counts),
+    "deleted_clones": ("0.7.0", Cluster, {**damaged.FROZEN, "image": "cases/low_counts"}, damaged.deleted_clones),
+    "lost_page": ("0.7.0", Cluster, {**damaged.FROZEN, "image": "cases/low_counts"}, damaged.lost_page),
     "unmaintained_writer": ("0.8.0", Cluster, {**writers.FROZEN, "config": {"xxh3": "false"}}, unmaintained_writer),
     "stranded_snapshots": ("0.8.0", Pool, replicas.FROZEN, stranded_snapshots),
 }

@@ -170,3 +170,45 @@ def test_store_is_clean_after_a_lost_page_was_replaced():
                report["bad"] == 0 and report["reclaimable_bytes"] == 2 << 20, report)
         c.sh(check + ["--repair"])
         expect("a repair frees it", json.loads(c.sh(check))["reclaimable_bytes"] == 0)
+
+
+def lose_live_page(c, site, leaf):
+    c.stop(site)
+    corrupt(c, site, lambda page: page.startswith(LEAF) and struct.unpack_from("<Q", page, 48) == (leaf,))
+    c.start(site)
+    c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
+    c.in_sync()
+
+
+def test_primary_with_a_lost_page_hands_over_and_is_copied_again():
+    with Sites(stores=1) as c:
+        c.create("8MiB")
+        c.do_io("east", "write -P 1 0 6M")
+        c.ctl("east", "verify", "pg")
+        lose_live_page(c, "east", 1)
+        c.run("east", "scrub")
+        c.wait_serving("west")
+        wait_for("east is repaired", 60, lambda: c.status("east")["store"]["repairs"] == 0)
+        c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
+        c.stop("west")
+        c.do_io("east", "read -P 1 0 6M")
+
+
+def test_two_damaged_replicas_keep_what_each_can_read():
+    with Sites(stores=1) as c:
+        c.create("8MiB")
+        c.do_io("east", "write -P 1 0 6M")
+        c.ctl("east", "verify", "pg")
+        lose_live_page(c, "east", 1)
+        lose_live_page(c, "west", 2)
+        for site in c.sites:
+            c.run(site, "scrub")
+        for site, offset in ("east", 2 << 20), ("west", 4 << 20):
+            wait_for(f"{site} cannot be repaired", 60,
+                     lambda: "no other site has a good copy" in c.status(site)["store"]["repair_obstacle"])
+            assert [(r["offset"], r["bytes"]) for r in c.group(site)["unreadable"]] == [(offset, 2 << 20)]
+            wait_for(f"{site} is needed", 30, lambda: "has lost data" in str(c.run(site, "site", "safe-to-stop", site)))
+        for site, offset in ("east", "4M"), ("west", "2M"):
+            wait_for(f"{site} is the primary", 60,
+                     lambda: c.run(c.in_sync(), "switchover", "pg", "--to", site)[0] == 0)
+            c.do_io(site, "read -P 1 0 2M", f"read -P 1 {offset} 2M")

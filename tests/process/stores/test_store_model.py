@@ -84,6 +84,13 @@ def test_idle_groups_do_not_slow_a_later_one(model):
     assert late["rate"] >= 0.8 * first["rate"]
 
 
+def test_an_audit_reads_only_the_maps_and_shared_pages_once(model):
+    plain, shared = model("volume_mib=8192 make fill zero audit show:a snap snap snap drain zero audit show:b")
+    for audit in plain, shared:
+        assert "read_data" not in audit and audit["read_kib"] <= 1.2 * 4 * 4096  # a leaf for each 2 MiB
+        assert audit["seconds"] <= 1
+
+
 def test_snapshots_add_little_to_a_scrub(model):
     snapshots = "snap write:6500 " * 3
     plain, shared = model(f"volume_mib=512 make fill zero scrub show:a {snapshots} drain zero scrub show:b")
