@@ -3,7 +3,8 @@
 
 The image `low_counts` has reference counts that are too low. The others continue from it, with west as the primary: the
 clones were deleted, which freed map pages that pg/db still uses. In `deleted_clones`, west aborted
-when new clones were written, leaving a count on a free page. In `lost_page`, another volume has overwritten those pages.
+when new clones were written, leaving a count on a free page.
+In `lost_page`, another volume has overwritten those pages.
 """
 import contextlib
 import hashlib
