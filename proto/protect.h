@@ -26,6 +26,7 @@
 #define PROTECT_HAS_POD_HOOKS "protect/has-pod-hooks" /* set by the Kubernetes agent */
 /* When the CSI driver deleted the last volume.  No policy runs while the group has none. */
 #define PROTECT_EMPTIED "protect/emptied"
+#define PROTECT_KEEP_DELETED_S_DEFAULT (7U * 86400) /* of a policy */
 /* Of a snapshot: */
 #define PROTECT_OWNER "protect/owner"		/* the policy that created it and will delete it */
 #define PROTECT_EPOCH "protect/epoch"		/* of the primary at its creation */

@@ -11,6 +11,7 @@ import os
 import secrets
 import signal
 import subprocess
+import threading
 
 import pytest
 
@@ -18,6 +19,7 @@ from app_bed import item, until
 from app_shop import settings, template, workload
 from cluster import BUILD
 from deployment import claim
+from fake_kubelet import NODE, fake_kubelet
 from paired_bed import PairedBed, ctl, fill, holds, io, new_application
 from stand_in import VOLUMES
 
@@ -144,6 +146,58 @@ def test_a_drill_follows_a_standby_that_replaces_its_snapshot(bed):
     assert "error" not in report and report["passed"]
 
 
+def test_a_schedule_runs_the_hooks_at_most_hourly(bed):
+    def backups():
+        return [b["name"] for b in ctl(a, "backup", "list", group, "--target=dr")["backups"]]
+
+    def snapshots(policy):
+        return [s["name"] for s in ctl(a, "snapshot", "list", group)["snapshots"] if s["name"].startswith(policy)]
+
+    def schedule(policy, *options):
+        calls.clear()
+        ctl(a, "policy", "set", group, policy, "--every=3s", "--keep=1", *options)
+
+    def fails(policy, cause):
+        until(cause, lambda: any(t["kind"] == "pod-hook" and "only crash-consistent" in t["error"] and
+                                 cause in t["error"] for t in a.pool.group(site, group)["protection"]))
+        until("a snapshot all the same", lambda: snapshots(policy))
+
+    def hang(_, command):
+        calls.append(command[-1])
+        if command[-1] == "freeze":
+            released.wait(300)
+
+    a, calls, released = bed.a, [], threading.Event()
+    name, group = new_application(a, "single")
+    a.app("protect", name)
+    site = a.status(name)["site"]
+    hooks = {"app.twinshore/pre-snapshot": "freeze", "app.twinshore/post-snapshot": "thaw"}
+    pod = f"/api/v1/namespaces/{name}/pods/db"
+    with fake_kubelet(a, lambda _, command: calls.append((command[-1], len(snapshots("good"))))) as kubelet:
+        a.create(name, item("v1", "Pod", "db", {"annotations": hooks}, spec=template("db", nodeName=NODE)["spec"]))
+        a.patch(f"{pod}/status", status={"phase": "Running"})
+        with a.agent():
+            until("the agent finds them", lambda: "has-pod-hooks" in str(ctl(a, "label", "list", group)))
+            schedule("good", "--backup=dr", "--keep-backups=1")
+            consistent, seen = until("a backup", backups)[0], set()
+            until("later backups", lambda: seen.update(backups()) or len(seen) > 3)
+            assert calls == [("freeze", 0), ("thaw", 1)] and consistent in backups()
+            ctl(a, "policy", "pause", group, "good")
+
+            kubelet.run = hang
+            a.patch(pod, metadata={"annotations": {"app.twinshore/hook-timeout": "2s"}})
+            schedule("slow")
+            fails("slow", "timed out")
+            assert calls == ["freeze", "thaw"]
+            released.set()
+            until("the post hook is repeated", lambda: calls == ["freeze", "thaw", "thaw"])
+            ctl(a, "policy", "pause", group, "slow")
+        schedule("alone")
+        fails("alone", "agent has not answered")
+        ctl(a, "policy", "pause", group, "alone")
+        a.request("DELETE", pod, {"gracePeriodSeconds": 0})
+
+
 def back_up(side, group):
     primary = next(g["primary"] for g in ctl(side, "status", "--cluster")["groups"] if g["name"] == group)
     side.pool.ctl(primary, "backup", "create", group, "--target=dr", timeout=180)
@@ -202,6 +256,20 @@ def test_the_dry_run_of_a_restore_checks_the_objects_in_the_backup(bed):
     assert "PersistentVolumeClaim/data" in b.app(*dry_run)["changes"]["create"]
     b.create(name, settings("version", "2"))
     b.refuses("conflict", "ConfigMap/version", *dry_run)
+
+
+def test_a_copy_does_not_enter_another_application(bed):
+    a, b = bed.a, bed.b
+    name, group = new_application(a, "single")
+    a.app("protect", name)
+    back_up(a, group)
+    b.create(f"blog-{name}", item("v1", "Secret", "theirs"))
+    b.refuses("conflict", "holds another application: Secret/theirs", "restore", name, "--backup=dr",
+              f"--as=blog-{name}", *bed.as_admin("b"))
+    assert not b.read(f"blog-{name}", "configmap/version")
+    b.kubectl("delete", "-n", f"blog-{name}", "secret/theirs")
+    restore(bed, b, name, f"--as=blog-{name}")
+    assert holds(b, f"blog-{name}", "data", 1)
 
 
 def test_a_restore_skips_the_backup_between_the_deletions_of_two_claims(bed):

@@ -91,7 +91,7 @@ static unsigned queue_of(const char *kind)
 {
 	if (equal(kind, "publish"))
 		return QUEUE_PUBLISH;
-	return is_among(kind, "failover hooks") ? QUEUE_URGENT : QUEUE_ROUTINE;
+	return is_among(kind, "failover hooks schedule") ? QUEUE_URGENT : QUEUE_ROUTINE;
 }
 
 static void want(struct agent *a, const char *kind, const char *namespace, const char *group,
@@ -121,6 +121,8 @@ static void tend_own(struct agent *a, struct app_group *g, const char *name,
 		complain(a);
 	if (hooks_are_abandoned(g))
 		want(a, "hooks", name, g->name, group_label(g, APP_HOOKS));
+	if (hooks_request(g) != NULL)
+		want(a, "schedule", name, g->name, group_label(g, hooks_request(g)));
 	if (has_key(g->labels, APP_AUTOMATIC))
 		want(a, "failover", name, g->name, "resume");
 	if (has_key(g->labels, APP_PHASE))

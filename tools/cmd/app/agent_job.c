@@ -27,6 +27,9 @@ static int capture(struct app_group *g, const json_t *namespace)
 	}
 	if (group_runs_in(g, namespace) && protection_begin(g, namespace) < 0)
 		return -1;
+	if (group_runs_in(g, namespace) && hooks_advertise(g) < 0)
+		ctl_note("%s: cannot look for hooks: %s", group_label(g, APP_NAMESPACE),
+			 failure.message);
 	result = capture_update(g);
 	if (result != NULL && !equal(before, text_at(result, "id")))
 		ctl_note("%s: captured %zu objects", text_at(result, "namespace"),
@@ -119,6 +122,12 @@ int run_agent_job(struct invocation *v, const json_t *job)
 	if (equal(kind, "hooks"))
 		return group_is_ours(g) && hooks_recover(g) < 0
 			       ? group_report(g, APP_SNAPSHOT_ERROR, -1)
+			       : 0;
+	if (equal(kind, "schedule"))
+		return hooks_request(g) != NULL
+			       ? hooks_serve(g, hooks_request(g),
+					     group_runs_in(g, namespace) &&
+						     !has_key(g->labels, APP_PHASE))
 			       : 0;
 	settings = settings_read(namespace);
 	if (equal(kind, "snapshot"))

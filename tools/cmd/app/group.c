@@ -9,6 +9,7 @@
 
 #include "engine/base/utf8.h"
 #include "proto/deleted.h"
+#include "proto/protect.h"
 #include "tools/lib/backup/standby.h"
 #include "tools/lib/client/holder_list.h"
 
@@ -537,6 +538,7 @@ int group_snapshot(struct app_group *g, const char *name, const char *volume, js
 	m.volumes = (char **)&volume;
 	m.n_volumes = volume != NULL;
 	m.must_be_new = true;
+	m.scheduled = has_key(labels, PROTECT_OWNER);
 	return site_ask(g->site, REQUEST(SNAPSHOT_ENSURE, snapshot_ensure, &m)) != NULL ? 0 : -1;
 }
 

@@ -6,9 +6,15 @@
  * pre hooks or to this process, so the group first gets a lease, which we renew while we work.  If it
  * expires, the agent or the next snapshot takes it over and runs them.  A snapshot counts only if the
  * lease is still ours afterwards, since otherwise the application may have been resumed too early.
+ *
+ * A policy asks for its snapshot in a label (tools/cmd/protect/pod_hooks.c).  It takes a crash-consistent one itself
+ * if any pre hook fails.  Nobody watches such a run, so we also wait for pre hooks that have timed out: one that
+ * pauses the application after its post hook would leave it paused.
  */
 #include "tools/cmd/app/hooks.h"
 
+#include "engine/base/utf8.h"
+#include "proto/protect.h"
 #include "tools/cmd/app/pod_exec.h"
 #include "tools/cmd/app/settings.h"
 #include "tools/lib/common/hooked_snapshot.h"
@@ -19,6 +25,8 @@
 #define RENEW_S 5
 #define TIMEOUT_DEFAULT_S 30
 #define POLL_NS (5 * MS_NS)
+#define LATE_MS 3600000U /* how long we wait for a pre hook that has timed out */
+#define ERROR_BYTES 300
 
 struct hook {
 	const json_t *pod;
@@ -27,6 +35,8 @@ struct hook {
 	int64_t timeout_s;
 	bool optional;
 	struct pod_exec *exec; /* while it runs */
+	struct pod_exec *late; /* after it has timed out */
+	bool failed;
 	uint64_t deadline_ns;
 };
 
@@ -114,20 +124,22 @@ static void keep_lease(struct app_group *g, int64_t *renewed_s)
 	*renewed_s = wall_s();
 }
 
-static void note_failure(const struct hook *h, const char *phase, json_t *failures)
+static void note_failure(struct hook *h, const char *phase, json_t *failures)
 {
 	const char *text =
 		format("the %s hook of %s failed: %s", phase, key_of(h->pod), failure.message);
 
+	h->failed = true;
 	if (h->optional && equal(phase, PRE))
 		ctl_note("%s", text);
 	else
 		append_text(failures, text);
 }
 
-static void run_phase(struct app_group *g, const json_t *pods, const char *phase, json_t *failures)
+/* Returns the hook of each pod. */
+static struct hook *run_phase(struct app_group *g, const json_t *pods, const char *phase,
+			      json_t *failures)
 {
-	SCOPE;
 	size_t count = json_array_size(pods), running = 0;
 	struct hook *hooks = scope_allocate(count * sizeof(*hooks));
 	int64_t renewed_s = wall_s();
@@ -149,10 +161,12 @@ static void run_phase(struct app_group *g, const json_t *pods, const char *phase
 		for (struct hook *h = hooks; h < hooks + count; h++) {
 			int rc = h->exec != NULL ? pod_exec_poll(h->exec) : 0;
 
-			if (rc == 0 && h->exec != NULL && monotonic_ns() > h->deadline_ns)
+			if (rc == 0 && h->exec != NULL && monotonic_ns() > h->deadline_ns) {
+				h->late = h->exec;
 				rc = fail("timeout",
 					  "it timed out after %d s and may still be running",
 					  (int)h->timeout_s);
+			}
 			if (rc < 0)
 				note_failure(h, phase, failures);
 			if (rc != 0) {
@@ -161,6 +175,7 @@ static void run_phase(struct app_group *g, const json_t *pods, const char *phase
 			}
 		}
 	}
+	return hooks;
 }
 
 /* The lease stays if the hooks could not be reached at all, so that they are tried again. */
@@ -181,13 +196,19 @@ struct attempt {
 	struct app_group *group;
 	const json_t *pods;
 	json_t *labels, *failures; /* of all steps */
+	bool is_strict;		   /* a pre hook may not fail even with on-hook-failure: continue */
+	struct hook *pre_hooks;
 };
 
 static int run_pre_hooks(struct hooked_snapshot *s, struct ts_error *error)
 {
 	struct attempt *a = container_of(s, struct attempt, steps);
 
-	run_phase(a->group, a->pods, PRE, a->failures);
+	a->pre_hooks = run_phase(a->group, a->pods, PRE, a->failures);
+	for (size_t i = 0; a->is_strict && i < json_array_size(a->pods); i++)
+		if (a->pre_hooks[i].failed && a->pre_hooks[i].optional)
+			append_text(a->failures, format("the " PRE " hook of %s failed",
+							key_of(a->pre_hooks[i].pod)));
 	return json_array_size(a->failures) == 0 ? 0 : -1;
 }
 
@@ -262,4 +283,97 @@ int hooks_recover(struct app_group *g)
 	if (pods == NULL || set_lease(g, true) < 0)
 		return -1;
 	return resume(g, pods, PACK("[]"));
+}
+
+int hooks_advertise(struct app_group *g)
+{
+	SCOPE;
+	const json_t *pods = hooks_find(g);
+	bool has_hooks =
+		pods == NULL || json_array_size(pods) > 0; /* invalid ones must be reported */
+
+	if (pods == NULL && !failed_with("config"))
+		return -1;
+	if (has_hooks == has_key(g->labels, PROTECT_HAS_POD_HOOKS))
+		return 0;
+	return group_change(g, PACK("{ss}", PROTECT_HAS_POD_HOOKS, has_hooks ? "true" : ""), "");
+}
+
+const char *hooks_request(const struct app_group *g)
+{
+	FOR_KEYS(key, g->labels)
+		if (starts_with(key, PROTECT_POD_HOOKS) &&
+		    equal(text_at(group_record(g, key), "state"), "requested"))
+			return format("%s", key);
+	return NULL;
+}
+
+/* This fails once the policy has stopped waiting. */
+static int answer(struct app_group *g, const char *key, json_t *request, json_t *changes)
+{
+	json_object_update(request, changes);
+	return group_change(g, PACK("{ss}", key, serialize(request)), key);
+}
+
+static int64_t needed_s(const json_t *pods)
+{
+	int64_t longest_s = 0;
+	struct hook h;
+
+	FOR_ITEMS(pod, pods)
+		if (hook_parse(pod, PRE, &h) == 0)
+			longest_s = MAX(longest_s, h.timeout_s);
+	return 2 * (longest_s + LEASE_S);
+}
+
+static int repeat_post_hooks(const struct attempt *a)
+{
+	struct backoff backoff = {deadline_after(LATE_MS)};
+	json_t *pods = PACK("[]");
+	int64_t renewed_s = 0;
+
+	for (size_t i = 0; a->pre_hooks != NULL && i < json_array_size(a->pods); i++) {
+		if (a->pre_hooks[i].late == NULL)
+			continue;
+		json_array_append(pods, json_array_get(a->pods, i));
+		do
+			keep_lease(a->group, &renewed_s);
+		while (pod_exec_poll(a->pre_hooks[i].late) == 0 && backoff_wait(&backoff));
+	}
+	return json_array_size(pods) > 0 ? resume(a->group, pods, PACK("[]")) : 0;
+}
+
+int hooks_serve(struct app_group *g, const char *key, bool runs)
+{
+	json_t *request = group_record(g, key);
+	struct attempt a = {
+		{run_pre_hooks, create_under_lease, run_post_hooks,
+		 format("%s", text_at(request, "snapshot"))},
+		g,
+		runs ? hooks_find(g) : PACK("[]"),
+		PACK("{ss ss ss ss}", PROTECT_OWNER, key + strlen(PROTECT_POD_HOOKS), PROTECT_EPOCH,
+		     format("%lld", (long long)number_at(request, "epoch")), PROTECT_SHIP,
+		     text_at(request, "ship"), PROTECT_CONSISTENT, "true"),
+		PACK("[]"),
+		true};
+	char error[ERROR_BYTES];
+	bool created = false;
+	int rc;
+
+	if (a.pods == NULL)
+		append_text(a.failures, failure.message);
+	if (json_array_size(a.pods) > 0) {
+		if (answer(g, key, request,
+			   PACK("{ss sI}", "state", "running", "needs",
+				(json_int_t)needed_s(a.pods))) < 0)
+			return -1;
+		if (hooks_recover(g) < 0 || set_lease(g, true) < 0)
+			append_text(a.failures, failure.message);
+		else
+			created = hooked_snapshot_take(&a.steps, &failure) == 0;
+	}
+	utf8_escape(summarize(a.failures), error, sizeof(error));
+	rc = answer(g, key, request,
+		    PACK("{ss sb ss}", "state", "done", "created", created, "error", error));
+	return repeat_post_hooks(&a) < 0 ? group_report(g, APP_SNAPSHOT_ERROR, -1) : rc;
 }

@@ -6,6 +6,7 @@
  * The first ties captures to this incarnation of the namespace.  The second tells an agent that the
  * namespace is a former home of the application once the group has moved away.
  */
+#include "proto/protect.h"
 #include "tools/cmd/app/capture.h"
 #include "tools/cmd/app/once.h"
 
@@ -112,7 +113,7 @@ static int delete_if_empty(struct app_group *g)
 
 int protection_end(struct app_group *g)
 {
-	json_t *labels = PACK("{}");
+	json_t *labels = PACK("{ss}", PROTECT_HAS_POD_HOOKS, "");
 
 	if (group_change(g,
 			 PACK("{ss ss ss ss}", APP_MOVE, group_next_move(g), APP_INSTANCE, "",

@@ -132,6 +132,8 @@ static int add_views(void *arg, const Adm__Response *response, struct ts_error *
 				json_object_set_new(g->replicated, o->labels[k]->key,
 						    json_string(o->labels[k]->value));
 		g->labels = json_copy(g->replicated);
+		g->is_idle =
+			o->volume_count == 0 && member_text(g->labels, PROTECT_EMPTIED)[0] != '\0';
 	}
 	return 0;
 }
@@ -214,9 +216,9 @@ int view_store_policy(const struct context *c, const struct group_view *g, struc
 int view_remove_policy(const struct context *c, const struct group_view *g, const char *name,
 		       const char *ended_value, struct ts_error *error)
 {
-	static const char *const prefixes[] = {PROTECT_POLICY, PROTECT_REQUEST, PROTECT_SNAPSHOT,
-					       PROTECT_UPLOAD, PROTECT_PAUSED,	PROTECT_HORIZON,
-					       PROTECT_ENDED};
+	static const char *const prefixes[] = {PROTECT_POLICY,	  PROTECT_REQUEST, PROTECT_SNAPSHOT,
+					       PROTECT_UPLOAD,	  PROTECT_PAUSED,  PROTECT_HORIZON,
+					       PROTECT_POD_HOOKS, PROTECT_ENDED};
 	char keys[ARRAY_COUNT(prefixes)][2 * NAME_BYTES], *pointers[ARRAY_COUNT(prefixes)];
 	bool ends_backups = ended_value != NULL;
 	Adm__Label *ended = LABEL_OF(keys[ARRAY_COUNT(prefixes) - 1], ended_value);

@@ -21,6 +21,7 @@ struct context {
 struct group_view {
 	char name[NAME_BYTES], id[UUID_TEXT_BYTES];
 	bool current;	    /* this site is the primary and holds its lease */
+	bool is_idle;	    /* it only keeps the last snapshots of deleted claims */
 	json_t *labels;	    /* with this site's results in place of their replicated copies */
 	json_t *replicated; /* the labels as the daemon has them */
 };

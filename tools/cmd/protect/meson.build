@@ -7,7 +7,7 @@ scheduler_dep = declare_dependency(link_with: scheduler_lib, dependencies: repos
 protect_exe = executable('twinshore-protect',
   files('agent.c', 'assess.c', 'cmd_assess.c', 'cmd_backup.c', 'cmd_drill.c', 'cmd_plan.c', 'cmd_policy.c', 'cmd_target.c',
         'command.c', 'context.c', 'dr_plan.c', 'drill.c', 'event_hooks.c', 'hook.c', 'main.c', 'failback_base.c', 'policy_jobs.c',
-        'policy_change.c', 'post_hook.c', 'results.c', 'site_health.c', 'space_relief.c', 'target_check.c', 'tasks.c'),
+        'policy_change.c', 'pod_hooks.c', 'post_hook.c', 'results.c', 'site_health.c', 'space_relief.c', 'target_check.c', 'tasks.c'),
   files('cmd_key.c', 'cmd_mount.c', 'cmd_restore.c', 'cmd_serve.c', 'mount_filesystem.c', 'mount_overlay.c', 'mount_snapshot.c',
         'repository.c', 'restore_image.c', 'restore_volume.c', 'cmd_default.c', 'default_policy.c', 'shared_target.c', 'sites.c'),
   files('cmd_standby.c', 'standby_discovery.c', 'standby_jobs.c', 'target_review.c'),

@@ -10,6 +10,7 @@
 #include "engine/base/size.h"
 #include "tools/cmd/protect/drill.h"
 #include "tools/cmd/protect/failback_base.h"
+#include "tools/cmd/protect/pod_hooks.h"
 #include "tools/cmd/protect/post_hook.h"
 #include "tools/cmd/protect/target_check.h"
 #include "tools/cmd/protect/target_review.h"
@@ -104,11 +105,16 @@ static int host_create(struct hooked_snapshot *s, struct ts_error *error)
 			   .name = (char *)s->name, .labels = labels,
 			   .n_labels = h->policy->ship[0] != '\0' ? 3 : 2, .scheduled = true);
 	Adm__Response *status = site_status(c->client, group, error);
+	bool created;
 
 	if (status == NULL)
 		return -1;
 	FORMAT(epoch, "%llu", (unsigned long long)status->status->groups[0]->epoch);
+	created = pod_hooks_snapshot(c, host_of(h)->group, h->policy, s->name,
+				     status->status->groups[0]);
 	ts_response_free(status);
+	if (created)
+		return 0;
 	if (h->policy->pre[0] != '\0') /* the application may be frozen */
 		request->timeout_ms = c->hook_timeout_ms;
 	return ts_call(c->client, request, 0, NULL, error);
@@ -396,6 +402,6 @@ void policy_offer_jobs(struct jobs *j, const struct group_view *g, const struct 
 		return;
 	jobs_keep(j, &job);
 	post_hook_offer_inherited(j, g, p);
-	if (slot_s != 0 && !policy_is_paused(g->labels, p))
+	if (slot_s != 0 && !g->is_idle && !policy_is_paused(g->labels, p))
 		jobs_offer(j, &job);
 }

@@ -14,6 +14,7 @@
 #include "engine/base/crc.h"
 #include "engine/base/size.h"
 #include "tools/cmd/protect/hook.h"
+#include "tools/cmd/protect/pod_hooks.h"
 #include "tools/cmd/protect/post_hook.h"
 #include "tools/cmd/protect/site_health.h"
 #include "tools/cmd/protect/standby_jobs.h"
@@ -213,6 +214,11 @@ static void add_policy(struct collector *x, const char *name)
 		add_shipment(x, &p, &last);
 	if (p.backup[0] != '\0')
 		add_backup(x, &p);
+	pod_hooks_outcome(x->group->labels, &p, &last);
+	if (last.error[0] != '\0')
+		add_task(x, "pod-hook", p.name, "")->outcome = last;
+	for (size_t i = first; x->group->is_idle && i < x->tasks.count; i++)
+		x->tasks.items[i].next_run_s = x->tasks.items[i].overdue_s = 0;
 	for (size_t i = first; policy_is_paused(x->group->labels, &p) && i < x->tasks.count; i++) {
 		x->tasks.items[i].paused = true;
 		x->tasks.items[i].next_run_s = x->tasks.items[i].overdue_s = 0;

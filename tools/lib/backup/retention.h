@@ -8,7 +8,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define RETAIN_DELETED_S_DEFAULT (7U * 86400)
+#include "proto/protect.h"
+
+#define RETAIN_DELETED_S_DEFAULT PROTECT_KEEP_DELETED_S_DEFAULT
 
 enum retention_period {
 	RETAIN_HOURLY,
