@@ -188,6 +188,7 @@ def bad_input_is_rejected(_, second):
             ("a key", {**PLAN, "mapImage": {"a=b": "c"}}, None), ("timeout", {**PLAN, "timeout": "soon"}, None),
             ("snapshot applies only", {**PLAN, "snapshot": "monday"}, None),
             ("fenced applies only", {"action": "drill"}, CONSENT), ("a release needs", {"action": "release"}, None),
+            ("an undelete needs", {"action": "undelete"}, None),
             ("a restore needs", {"action": "restore", **one}, None),
             ("backup", {"action": "restore", **one, "backup": "/etc"}, None),
             ("exactly one", {"action": "drill", "as": "a"}, None),
@@ -243,7 +244,8 @@ def a_plan_names_its_obstacles(first, second):
         second.plane.apply(recovery("wrong", PLAN, {**CONSENT, "until": in_seconds(seconds)}))
         second.wait_phase("wrong", phase)
     second.delete("wrong")
-    expect("nothing has moved", not second.read("namespace/shop") and first.checksum())
+    expect("the plan has created only the namespace", second.read("namespace/shop") and
+           not second.plane.kubectl("get", "-nshop", "statefulsets,pvc", "-oname") and first.checksum())
 
 
 def a_refused_run_stays_refused(_, second):
@@ -329,7 +331,7 @@ def a_backup_is_restored_as_a_copy(first, second):
 
 
 def claims_from_git_stay_pending(_, second):
-    second.plane.kubectl("create", "namespace", "shop")
+    second.plane.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
     second.plane.apply({**database("paired"), "metadata": {"name": "db", "namespace": "shop"}},
                        {**claim("other", storageClassName="twinshore-sync"), "metadata": {"name": "other"}})
     wait("the claim", lambda: second.read("-nshop", "pvc/data-db-0"), 120)

@@ -2,6 +2,7 @@
 """A plan finds what would stop its run, or says that it could not look. The bed is that of test_app_answers.py."""
 import contextlib
 import json
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -72,17 +73,43 @@ def test_a_plan_is_blocked_by_an_admission_policy(bed: PlanBed) -> None:
 
     a, b = bed.a, bed.b
     name, group = protect(bed, PUBLIC, workload("Deployment", "web", replicas=2))
+    a.kubectl("label", f"namespace/{name}", "team=sales")
+    captured = a.app("protect", name)["captured"]
+    until("the label arrives", lambda: b.app("failover", name, "--dry-run")["captured"] >= captured)
     assert "does not exist yet" in b.app("failover", name, "--dry-run")["unchecked"][0]
+    b.app("drill", name, "--dry-run", "--exclude=svc/public")
+    assert not b.read("default", f"namespace/{name}") and not b.read("default", f"namespace/{name}-drill")
     b.apply(item("app.twinshore/v1alpha1", "Recovery", name, spec={"action": "failover", "namespaces": [name]}))
     with b.service("recovery", "controller", "--interval=5s", *bed.as_admin("b")):
-        assert "does not exist yet" in until("a ready plan", lambda: message("Ready"))
-        b.create(name)
         assert "no node ports" in until("a blocked plan", lambda: message("Blocked"))
+    created = b.read("default", f"namespace/{name}")["metadata"]
+    assert created["labels"]["team"] == "sales" and "app.twinshore/protect" not in created["annotations"]
+    b.kubectl("delete", f"recovery/{name}")
     b.refuses("rejected", "Service/public", "relocate", name, "--from-context=a")
     assert a.read(name, "deployment/web")["spec"]["replicas"] == 2
     assert "unchecked" not in b.app("failover", name, "--dry-run", "--exclude=svc/public")
     assert not b.kubectl("get", "-n", name, "deployments,pvc", "-oname")
     ctl(a, "policy", "pause", group, "often")
+
+
+@pytest.mark.parametrize("protected", [True, False])
+def test_a_recovery_undeletes_a_namespace(bed: PlanBed, protected: bool) -> None:
+    a = bed.a
+    name, _ = new_application(a, "twinshore-sync")
+    if protected:
+        a.app("protect", name)
+    a.kubectl("delete", "namespace", name)
+    until("its volume is deleted", lambda: name not in a.kubectl("get", "pv"))
+    plan = item("app.twinshore/v1alpha1", "Recovery", name, spec={"action": "undelete", "namespaces": [name]})
+    with a.service("recovery", "controller", "--interval=5s", *bed.as_admin("a")):
+        a.apply(plan)
+        a.kubectl("wait", f"recovery/{name}", "--for=condition=Ready", "--timeout=5m")
+        assert not a.read("default", f"namespace/{name}")
+        plan["spec"]["run"] = {"until": time.strftime("%FT%TZ", time.gmtime(time.time() + 3600))}
+        a.apply(plan)
+        a.kubectl("wait", f"recovery/{name}", "--for=condition=Succeeded", "--timeout=5m")
+    assert holds(a, name, "data", 1) and bool(a.read(name, "configmap/version")) == protected
+    a.kubectl("delete", f"recovery/{name}")
 
 
 def test_the_first_relocation_checks_the_target_before_it_stops_the_source(bed: PlanBed) -> None:

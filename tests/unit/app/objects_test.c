@@ -190,7 +190,7 @@ START_TEST(fields_become_options)
 		       spec_run_id(object)));
 	ck_assert(!has_item(spec_command(object, item, STEP_WAIT), PACK("s", "--no-wait")));
 	assert_json(spec_command(recovery(FAILOVER), item, STEP_PLAN),
-		    "['failover','shop','--json','--group=s','--dry-run']");
+		    "['failover','shop','--json','--group=s','--dry-run','--create-namespace']");
 	assert_json(spec_command(recovery("'action':'drill','check':{}," RUN), item, STEP_START),
 		    "['drill','shop','--json','--check-job={}','--group=s','--progress']");
 	ck_assert_str_eq(spec_translate("pass --overwrite, --fenced or --other"),

@@ -191,3 +191,14 @@ int class_replicas_provide(struct app_group *g, const struct storage_class *clas
 			 failure.message);
 	return fail_hint(cause.code, cause.hint, "%s", cause.message);
 }
+
+int class_parse(json_t *parameters, struct storage_class *ret)
+{
+	const struct class_reader r = {ret, &scope_region, &failure};
+
+	storage_class_begin(ret);
+	FOR_KEYS(key, parameters)
+		if (storage_class_add(&r, key, member_text(parameters, key), false) < 0)
+			return -1;
+	return storage_class_end(&r);
+}

@@ -8,5 +8,7 @@
 
 /* Can be repeated.  It does not wait for the new replicas to be filled. */
 MUST_CHECK int class_replicas_provide(struct app_group *g, const struct storage_class *class);
+/* From the parameters of a StorageClass, which it borrows. */
+MUST_CHECK int class_parse(json_t *parameters, struct storage_class *ret);
 
 #endif

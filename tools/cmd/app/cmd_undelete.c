@@ -24,6 +24,9 @@ int run_undelete(struct invocation *v)
 		print_claim(claim);
 	if (r->dry_run)
 		puts("dry run: nothing was changed");
+	else if (has_key(r->report, "superseded"))
+		printf("request %s has already run for %s, and is not repeated\n", r->once.id,
+		       r->namespace);
 	else if (has_key(r->report, "unchanged"))
 		printf("%s already runs in cluster %s\n", r->namespace, v->cluster->name);
 	else if (has_key(r->report, "group"))

@@ -94,6 +94,7 @@ int command_parse(struct invocation *v, const struct opt *own, uint32_t args_min
 		{"--once", &once},
 		{"--until", &until},
 		{"--dry-run", NULL, &r->dry_run},
+		{"--create-namespace", NULL, &r->creates_namespace},
 		{"--no-wait", NULL, &r->no_wait},
 		{"--allow-partial", NULL, &r->allow_partial},
 		{"--overwrite", NULL, &r->plan.overwrite},

@@ -15,7 +15,8 @@
 #define STATE ANNOTATION "state"      /* on a Namespace whose workloads we have stopped */
 #define ARRIVAL ANNOTATION "move"     /* on a Namespace: the move that last started it */
 #define NUDGE ANNOTATION "bind-retry" /* on a claim that was slow to bind */
-#define CREATED ANNOTATION "created"  /* on an object that a move has created: which one */
+#define CREATED_EMPTY "empty" /* as the value of CREATED: a Namespace that a check has needed */
+#define CREATED ANNOTATION "created" /* on an object that a move has created: which one */
 /* On a PersistentVolume that an undelete has reserved: the reclaim policy that it gets once it is bound, or "done". */
 #define UNDELETED ANNOTATION "undeleted"
 

@@ -212,6 +212,7 @@ int preflight_create_namespace(struct plan *p)
 	FOR_KEYS(setting, captured)
 		if (!starts_with(setting, ANNOTATION))
 			json_object_set(annotations, setting, json_object_get(captured, setting));
+	json_object_set_new(annotations, CREATED, json_string(CREATED_EMPTY));
 	json_object_set(namespace, "metadata",
 			PACK("{ss sO* sO}", "name", name, "labels",
 			     at(namespace, "metadata.labels"), "annotations", annotations));

@@ -96,6 +96,10 @@ int recovery_plan(struct recovery *r, json_t *capture, json_t *volumes)
 	late_claims_add(capture, volumes, p->cluster->driver);
 	if (plan_load(p, capture) < 0)
 		return -1;
+	/* What controllers add to a new namespace may conflict, so the plan is loaded again. */
+	if (r->creates_namespace && plan_namespace(p) == NULL &&
+	    (preflight_create_namespace(p) < 0 || plan_load(p, capture) < 0))
+		return -1;
 	plan_match_volumes(p, volumes);
 	report_capture(r);
 	if (capture_check(capture, "Pass --allow-partial to continue without these objects.") < 0) {
@@ -205,16 +209,10 @@ static int read_class_of(const struct plan *p, const json_t *volume, struct stor
 	const char *name = text_at(volume, "spec.storageClassName");
 	const json_t *class =
 		inventory_get(&p->existing, format("StorageClass.storage.k8s.io/%s", name));
-	const struct class_reader r = {ret, &scope_region, &failure};
-	json_t *parameters = at(class, "parameters");
 
 	if (!equal(text_at(class, "provisioner"), p->cluster->driver))
 		return fail("not_found", "its volumes have no StorageClass of this driver");
-	storage_class_begin(ret);
-	FOR_KEYS(key, parameters)
-		if (storage_class_add(&r, key, member_text(parameters, key), false) < 0)
-			return -1;
-	return storage_class_end(&r);
+	return class_parse(at(class, "parameters"), ret);
 }
 
 /* The volumes' classes agree in what concerns the group. */

@@ -24,7 +24,8 @@ struct recovery {
 	struct once once;
 	const json_t *check_job; /* drill: a template for check_job_run, or NULL */
 	bool dry_run, no_wait, allow_partial;
-	bool without_target; /* failover: end the pairing instead of recording the new owner */
+	bool creates_namespace; /* even in a dry run, which can then check the objects */
+	bool without_target;	/* failover: end the pairing instead of recording the new owner */
 	struct plan plan;
 	struct progress transfer; /* of a backup */
 	uint64_t begun_ns;

@@ -50,7 +50,8 @@ bool spec_is_for_cluster(const json_t *object, const char *cluster)
 
 bool spec_waits(const json_t *object)
 {
-	return is_action(object, "failover restore") && !json_is_true(at(object, "spec.noWait"));
+	return is_action(object, "failover restore undelete") &&
+	       !json_is_true(at(object, "spec.noWait"));
 }
 
 static bool is_source(const json_t *object, const char *cluster, const json_t *application)
@@ -143,7 +144,7 @@ json_t *spec_select(const json_t *object, const char *cluster, const json_t *app
 		const char *target = or_else(text_at(object, "spec.as"), text_of(name));
 		json_t *item = PACK("{sO}", "name", name);
 
-		if (at(object, "spec.backup") == NULL)
+		if (at(object, "spec.backup") == NULL && !is_action(object, "undelete"))
 			choose_group(object, cluster, applications, item);
 		FOR_ITEMS(a, applications)
 			if (equal(text_at(a, "namespace"), target) &&
@@ -191,6 +192,8 @@ json_t *spec_command(const json_t *object, const json_t *item, enum recovery_ste
 	if (!has_key(spec, "group") && has_key(item, "group"))
 		add_option(words, "--group", text_at(item, "group"));
 	append_text(words, step == STEP_PLAN ? "--dry-run" : "--progress");
+	if (step == STEP_PLAN && is_action(object, "failover restore"))
+		append_text(words, "--create-namespace");
 	if (step == STEP_START && spec_waits(object))
 		append_text(words, "--no-wait");
 	/* A drill moves nothing, and its copy does not outlive it. */

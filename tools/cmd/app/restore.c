@@ -69,7 +69,9 @@ static int revert(struct recovery *r, struct app_group *g, const struct origin *
 
 	if (admitted <= 0)
 		return admitted;
-	if (has_key(namespace, "metadata") && !resumed && !r->plan.overwrite)
+	if (has_key(namespace, "metadata") && !resumed && !r->plan.overwrite &&
+	    (!equal(annotation(namespace, CREATED), CREATED_EMPTY) ||
+	     is_set(annotation(namespace, MARK))))
 		return fail_hint(
 			"refused",
 			"Pass --as to restore a copy next to it, or --overwrite to revert it.",

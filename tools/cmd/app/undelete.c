@@ -223,10 +223,26 @@ static void report_claims(const struct undelete *u)
 	json_object_set(u->request->report, "claims", claims);
 }
 
+/* An unprotected namespace has no group that records the request, so only its deadline keeps it from running again. */
+static int admit(struct recovery *r)
+{
+	struct app_group *g = NULL;
+
+	if (r->once.id != NULL && groups_survey(r->plan.cluster, r->namespace, &g) < 0)
+		return -1;
+	while (g != NULL && !group_is_ours(g))
+		g = g->next;
+	r->keys = g != NULL ? cluster_keys(g->cluster) : NULL;
+	return g == NULL || r->keys != NULL ? recovery_admit(r, g, PHASE_RESTORING, g != NULL) : -1;
+}
+
 int recovery_undelete(struct recovery *r)
 {
 	struct undelete u = {r};
+	int admitted = admit(r);
 
+	if (admitted <= 0)
+		return admitted;
 	if (load(&u) < 0 || choose(&u) < 0 || check(&u) < 0 || (!r->dry_run && bring_back(&u) < 0))
 		return -1;
 	report_claims(&u);

@@ -74,7 +74,7 @@ properties:
   action:
     description: The command of `twinshore app` to run in this cluster.
     type: string
-    enum: [failover, release, restore, drill]
+    enum: [failover, release, restore, drill, undelete]
   from: {{ merge (dict "description" "Only this cluster's applications. A release acts only in that cluster, and the other actions only elsewhere.") $types.name | toJson }}
   namespaces:
     description: The applications, in the order in which they are started. The default is all.
@@ -99,6 +99,8 @@ x-kubernetes-validations:
     message: the spec cannot change during a run; remove run, or set a new one with the change
   - rule: "self.action != 'restore' || (has(self.namespaces) && (has(self.snapshot) || has(self.backup)))"
     message: a restore needs namespaces, and a snapshot or a backup
+  - rule: "self.action != 'undelete' || (has(self.namespaces) && !has(self.from))"
+    message: an undelete needs namespaces, and no from
   - rule: "self.action != 'release' || has(self.namespaces) || has(self.from)"
     message: a release needs namespaces or from
   - rule: "!(has(self.__as__) || has(self.group)) || (has(self.namespaces) && size(self.namespaces) == 1)"
@@ -124,7 +126,7 @@ x-kubernetes-validations:
     {{- $schema := merge (dict "description" (last $row)) (get $types (index $row 2)) }}
     {{- $_ := set (ternary $spec.properties.run $spec $inRun).properties (trimPrefix "run." $path) $schema }}
     {{- $actions := index $row 3 | splitList " " }}
-    {{- if lt (len $actions) 4 }}
+    {{- if lt (len $actions) 5 }}
       {{- $absent := printf "%s!has(self.%s)" (ternary "!has(self.run) || " "" $inRun) (eq $path "as" | ternary "__as__" $path) }}
       {{- $rules = append $rules (dict "rule" (printf "%s || self.action in %s" $absent (toJson $actions)) "message" (printf "%s applies only to: %s" $path (join ", " $actions))) }}
     {{- end }}
