@@ -2,6 +2,7 @@
 """Pools of real sites, and a controller process for them on this machine."""
 import contextlib
 import json
+import os
 import shutil
 import socket
 import subprocess
@@ -73,11 +74,11 @@ class Pool(Cluster):
         for site in self.sites:
             wait_for(f"no group is left at {site}", 30, lambda site=site: not self.groups(site))
 
-    def try_io(self, export, *commands, site="east"):
+    def try_io(self, export, *commands, site="east", options=()):
         """Whether all qemu-io commands succeed."""
         words = [word for command in commands for word in ("-c", command)]
-        p = subprocess.run(["qemu-io", "-f", "raw", *words, self.uri(site, export)], capture_output=True, text=True,
-                           timeout=120, check=False)
+        p = subprocess.run(["qemu-io", "-f", "raw", *options, *words, self.uri(site, export)], capture_output=True,
+                           text=True, timeout=120, check=False)
         return p.returncode == 0 and "failed" not in p.stdout + p.stderr
 
 
@@ -89,7 +90,8 @@ def write_config(path, pools, **settings):
 class Controller(Client):
     """`twinshore-csi --controller` and a client of it. `pools` are results of Pool.entry."""
 
-    def __init__(self, build, *pools, options=(), **settings):
+    def __init__(self, build, *pools, options=(), kubeconfig="", **settings):
+        self.env = {**os.environ, "KUBECONFIG": kubeconfig, "KUBERNETES_SERVICE_HOST": ""}
         self.dir, self.process = tempfile.mkdtemp(prefix="ts-csi-"), None
         super().__init__(f"unix://{self.dir}/csi.sock")
         self.addons = Client(f"unix://{self.dir}/addons.sock", *ADDONS)
@@ -98,7 +100,7 @@ class Controller(Client):
                         "--addons", self.addons.target, *options]
 
     def __enter__(self):
-        self.process = Daemon(self.command, f"{self.dir}/log")
+        self.process = Daemon(self.command, f"{self.dir}/log", env=self.env)
         self.wait_ready()
         self.addons.reconnect()
         return self

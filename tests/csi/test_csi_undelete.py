@@ -50,3 +50,33 @@ def test_kept_data_counts_as_capacity_and_yields_to_a_thick_claim():
         wait_for("the capacity is back", 60, lambda: csi.GetCapacity().available_capacity > size * MIB)
         assert pool.ctl(site, "deleted", "list")["deleted"]
         csi.create("new", size * MIB, parameters={"reserve": "true"})
+
+
+def test_the_snapshots_of_an_only_claim_stay_for_the_period_of_their_policy():
+    def snapshots():
+        return pool.ctl(site, "label", "list", group, "--kind", "snapshot")["objects"]
+
+    with Pool(BUILD, size="128MiB") as pool, Controller(BUILD, pool.entry()) as csi:
+        volume = csi.create("only")
+        group = volume.split("/")[0]
+        site = pool.group("east", group)["primary"]
+        assert pool.try_io(volume, "write -P 7 0 4k", site=site)
+        pool.ctl(site, "policy", "set", group, "p", "--every", "1d", "--keep", "1")
+        pool.ctl(site, "policy", "set", group, "longer", "--every", "1d", "--keep", "1", "--keep-deleted", "8d")
+        pool.ctl(site, "policy", "run", group, "p")
+        last = wait_for("a snapshot", 60, snapshots)[0]["name"]
+        csi.DeleteVolume(volume_id=volume)
+        csi.restart()
+        assert pool.try_io(f"{volume}@{last}", "read -P 7 0 4k", site=site, options=["-r"])
+        until, since = map(int, snapshots()[0]["labels"]["protect/last-copy"].split())
+        assert until - since == 8 * 86400
+
+        pool.ctl(site, "label", "set", group, f"protect/emptied={since - 8 * 86400}")
+        again = csi.create("again")
+        csi.restart()
+        wait_for("the period ends", 60, lambda: "protect/emptied" not in str(pool.ctl(site, "label", "list", group)))
+        csi.DeleteVolume(volume_id=again)
+        assert group in pool.groups(site)
+        pool.ctl(site, "label", "set", group, f"protect/emptied={since - 8 * 86400}")
+        csi.restart()
+        pool.expect_empty()

@@ -40,6 +40,7 @@ def chart_values(node, cluster):
     relay = {"name": "relay", "image": RELAY, "imagePullPolicy": "Never",
              "command": ["socat", f"TCP-LISTEN:{node.spare_port},fork,reuseaddr", "UNIX:/dev/shm/csi.sock"]}
     return {"cluster": cluster, "image": IMAGE, "snapshots": {"enabled": True},
+            "nodeFailover": {"enabled": False},  # a second controller would need the relay's port
             "livenessProbe": {"periodSeconds": 300, "timeoutSeconds": 200},
             "node": {"supervisorResources": {"requests": {"cpu": "100m"}}},  # a node has one CPU
             "sidecars": {name: {"image": ""} for name in ("provisioner", "attacher", "resizer", "snapshotter",
@@ -52,9 +53,8 @@ def host_controller(pool, plane, cluster, entry=None, options=(), url=None):
     """A controller with node failover and the chart's service account, which outlives the nodes."""
     config = plane.config(url or plane.url)
     config["users"][0]["user"]["token"] = plane.as_account(SYSTEM, f"{SYSTEM}-controller").token
-    controller = Controller(pool.build, entry or pool.entry(local=True), options=options, cluster=cluster)
-    controller.command[:0] = "env", "KUBECONFIG=" + write(f"{plane.dir}/controller.kubeconfig", config)
-    return controller
+    return Controller(pool.build, entry or pool.entry(local=True), options=options, cluster=cluster,
+                      kubeconfig=write(f"{plane.dir}/controller.kubeconfig", config))
 
 
 @contextlib.contextmanager
@@ -69,7 +69,7 @@ def deployed(pool, node_count, values=None, cluster="test", home=None, images=()
     programs = [program(pool.build), *map(pool.bin, ("twinshore", "twinshored", "twinshore-witness")),
                 f"{pool.build}/tools/cmd/operator/twinshore-operator",
                 "mkfs.ext4", "e2fsck", "resize2fs", "mkfs.xfs", "xfs_growfs"]
-    if "agent" in (values or {}):
+    if {"agent", "sites"} & set(values or {}):
         programs.append(f"{pool.build}/tools/cmd/app/twinshore-app")
     files = {}
     if any("encryption" in c.get("parameters", {}) for c in (values or {}).get("storageClasses", {}).values()):

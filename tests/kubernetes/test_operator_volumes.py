@@ -90,7 +90,8 @@ def test_a_claim_that_was_created_again_gets_its_last_volume(data):
 
 @pytest.mark.pool
 def test_the_administrator_chooses_among_retained_volumes(data):
-    handles = []
+    handles, uid = [], data.plane.get("/api/v1/namespaces/default")["metadata"]["uid"]
+    data.plane.kubectl("annotate", "namespace/default", f"app.twinshore/restore={uid[:8]}:none")
     for byte in 1, 2:
         handles.append(data.create())
         data.io(handles[-1], f"write -P {byte}")

@@ -159,8 +159,8 @@ int catalog_find_ours(struct call *call, const char *id, enum id_kind kind, stru
 }
 
 /* Holds one page at a time in memory. */
-static int list_at(struct call *call, const struct pool *pool, const struct site *site,
-		   Adm__ObjectList query, catalog_visitor *visit, void *arg)
+int catalog_list_at(struct call *call, const struct pool *pool, const struct site *site,
+		    Adm__ObjectList query, catalog_visitor *visit, void *arg)
 {
 	query.limit = PAGE_OBJECTS;
 	do {
@@ -240,7 +240,7 @@ static bool survey_pool(struct call *call, const struct pool *pool, struct surve
 	for (size_t i = 0; i < pool->n_sites; i++) {
 		struct scan scan = {survey, pool, pool->sites[i]};
 
-		if (list_at(call, pool, scan.site, groups, note_group, &scan) == 0)
+		if (catalog_list_at(call, pool, scan.site, groups, note_group, &scan) == 0)
 			answered[count++] = scan.site;
 	}
 	for (size_t g = first; g < survey->n_groups; g++) {
@@ -286,8 +286,8 @@ int catalog_search(struct call *call, const struct survey *survey, Adm__ObjectKi
 		while (survey->groups[first]->site != group->site)
 			first++;
 		if (first == i) /* each site is asked once */
-			rc = list_at(call, group->pool, group->site, query, visit_if_best_source,
-				     &scan);
+			rc = catalog_list_at(call, group->pool, group->site, query,
+					     visit_if_best_source, &scan);
 	}
 	return rc;
 }
@@ -309,8 +309,8 @@ int catalog_list(struct call *call, const struct surveyed_group *group, Adm__Obj
 		 catalog_visitor *visit, void *arg)
 {
 	Adm__ObjectList query = *OBJECT_QUERY(.kind = kind, .group = group->object->name);
-	int rc =
-		list_at(call, group->pool, group->disowned ? NULL : group->site, query, visit, arg);
+	int rc = catalog_list_at(call, group->pool, group->disowned ? NULL : group->site, query,
+				 visit, arg);
 
 	return rc == GRPC_NOT_FOUND ? 0 : rc; /* it was deleted after the survey */
 }

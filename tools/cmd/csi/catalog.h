@@ -84,6 +84,9 @@ MUST_CHECK int catalog_search(struct call *call, const struct survey *survey, Ad
 /* The group in which the driver has created an object of this name, or NULL. */
 MUST_CHECK int catalog_locate(struct call *call, const struct survey *survey, Adm__ObjectKind kind,
 			      char *name, char **ret_group);
+/* Visit what one site lists, or for NULL the primary of the query's group. */
+MUST_CHECK int catalog_list_at(struct call *call, const struct pool *pool, const struct site *site,
+			       Adm__ObjectList query, catalog_visitor *visit, void *arg);
 /* Visit the objects of one group. */
 MUST_CHECK int catalog_list(struct call *call, const struct surveyed_group *group,
 			    Adm__ObjectKind kind, catalog_visitor *visit, void *arg);

@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Claims whose data is in another cluster's group.
+ * Claims that have data elsewhere, and so must not get an empty volume.
  *
  * GitOps often creates an application in the recovery cluster before the disaster.  With empty volumes
  * it would look healthy, and its bound claims would block the failover.  So such a claim stays pending,
  * and the error, which Kubernetes shows as its event, names the Recovery that would bind it.
+ *
+ * GitOps also applies the old claims to a rebuilt cluster.  claim_survey.c decides whether those wait.
  */
 #include "tools/cmd/csi/claim_guard.h"
 
+#include <stdlib.h>
+
 #include "proto/standby.h"
+#include "tools/cmd/csi/claim_survey.h"
 
 struct search {
 	const char *claim;
@@ -65,4 +70,47 @@ int claim_guard_check(struct call *call, const struct survey *survey, const char
 				namespace, namespace);
 	}
 	return 0;
+}
+
+static void note_namesake(struct call *call, const Adm__Object *volume, void *arg)
+{
+	struct new_claim *claim = arg;
+
+	if (streq(label_of(volume, LABEL_CLAIM), claim->name))
+		APPEND(call, claim, namesakes,
+		       call_printf(call, "%s/%s", volume->group, volume->name));
+}
+
+/* Other orchestrators have no PersistentVolumes.  A kubeconfig in the home directory proves nothing. */
+static bool serves_kubernetes(const struct csi_config *config)
+{
+	const char *host = getenv("KUBERNETES_SERVICE_HOST"), *file = getenv("KUBECONFIG");
+
+	return config->hosted_pool != NULL || (host != NULL && host[0] != '\0') ||
+	       (file != NULL && file[0] != '\0');
+}
+
+int claim_guard_check_waiting(struct call *call, const struct survey *survey,
+			      const struct storage_class *class)
+{
+	const char *hosted = call->config->hosted_pool, *pool = class->pool.text;
+	struct new_claim claim = {class->namespace, class->claim,
+				  hosted != NULL && (pool[0] == '\0' || streq(pool, hosted))};
+	char refusal[CLAIM_REFUSAL_BYTES];
+	int rc = 0;
+
+	if (class->claim[0] == '\0' || !serves_kubernetes(call->config))
+		return 0;
+	for (size_t i = 0; rc == 0 && i < survey->n_groups; i++) {
+		const Adm__Object *group = survey->groups[i]->object;
+
+		if (streq(label_of(group, LABEL_NAMESPACE), class->namespace) &&
+		    group_is_ours(call, group) && !is_elsewhere(call, group))
+			rc = catalog_list(call, survey->groups[i], ADM__OBJECT_KIND__VOLUME,
+					  note_namesake, &claim);
+	}
+	if (rc != 0 || (!claim.is_hosted && claim.n_namesakes == 0) ||
+	    claim_may_start_empty(call->config, &claim, refusal))
+		return rc;
+	return call_fail(call, GRPC_UNAVAILABLE, "%s", refusal);
 }

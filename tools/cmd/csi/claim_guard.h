@@ -4,10 +4,14 @@
 #define TS_CSI_CLAIM_GUARD_H
 
 #include "tools/cmd/csi/catalog.h"
+#include "tools/lib/common/storage_class.h"
 
 /* GRPC_FAILED_PRECONDITION if --guard-claims is set, and a standby or another cluster's group has
  * a volume for this claim. */
 MUST_CHECK int claim_guard_check(struct call *call, const struct survey *survey,
 				 const char *namespace, const char *claim);
+/* GRPC_UNAVAILABLE if the claim may have data from before its cluster was rebuilt. */
+MUST_CHECK int claim_guard_check_waiting(struct call *call, const struct survey *survey,
+					 const struct storage_class *class);
 
 #endif

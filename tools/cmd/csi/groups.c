@@ -13,6 +13,7 @@
 #include "tools/cmd/csi/groups.h"
 
 #include "engine/base/types.h"
+#include "tools/cmd/csi/emptied.h"
 #include "tools/cmd/csi/network_fence.h"
 
 #define LOCK_WAIT_MS 30000u
@@ -33,7 +34,7 @@ int groups_lock(struct call *call, const char *namespace, const char *class_key)
 			 LOCK_WAIT_MS);
 }
 
-/* Snapshots that the engine took for shipping do not keep a group alive. */
+/* Scheduled snapshots keep a group alive only for a time (emptied.c). */
 static bool is_disposable(const Adm__Snapshot *snapshot)
 {
 	return snapshot->scheduled || (snapshot->deferred && snapshot->readers == 0 &&
@@ -85,6 +86,8 @@ int groups_prune(struct call *call, const struct pool *pool, Adm__Object *group)
 		rc = catalog_get(call, pool, ADM__OBJECT_KIND__GROUP, group->name, "", &group);
 	if (rc == 0)
 		rc = check_empty(call, pool, group);
+	if (rc == 0 && label_of(group, LABEL_CLOSED)[0] == '\0')
+		rc = emptied_check_expired(call, pool, &group);
 	if (rc == 0)
 		rc = pool_object(call, pool, REQUEST(LABEL_CHANGE, label_change, &closing), &group);
 	if (rc == 0)

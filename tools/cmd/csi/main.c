@@ -6,6 +6,7 @@
  * table names the role that provides a service and the socket on which it is served.  Every call
  * can be interrupted at any point, so the program exits at once when it is asked to stop.
  */
+#include <curl/curl.h>
 #include <getopt.h>
 #include <limits.h>
 #include <malloc.h>
@@ -20,6 +21,7 @@
 #include "engine/base/quantity.h"
 #include "engine/base/size.h"
 #include "tools/cmd/csi/discovery.h"
+#include "tools/cmd/csi/emptied.h"
 #include "tools/cmd/csi/failover_holds.h"
 #include "tools/cmd/csi/id.h"
 #include "tools/cmd/csi/metrics.h"
@@ -96,6 +98,11 @@ static const struct {
 	 "Refuse claims whose data another cluster has"},
 	{"unguarded", "NAMESPACES", AT(config.unguarded_namespaces),
 	 "Exempt these from --guard-claims"},
+	{"hosted-pool", "NAME", AT(config.hosted_pool), "The pool that the operator runs"},
+	{"survey", "NS/NAME", AT(config.survey), "The ConfigMap of its waiting claims"},
+	{"await-survey", NULL, AT(config.await_survey), "Refuse its claims until that is complete"},
+	{"default-overcommit", NULL, AT(config.default_overcommit),
+	 "Limit it to 100 % if it is a new pool"},
 	{"temporary-clones", "NAMESPACES", AT(config.temporary_clones),
 	 "Keep no deleted clones of backup tools here"},
 	{"check", NULL, AT(check), "Validate the configuration and exit"},
@@ -240,6 +247,10 @@ static int configure(struct call *call, struct arguments *args)
 		return call_fail(call, GRPC_INVALID_ARGUMENT,
 				 "invalid zone '%s': use 1 to 32 lowercase letters, digits or '-'",
 				 config->zone);
+	if ((config->survey == NULL) != (config->hosted_pool == NULL) ||
+	    (config->survey != NULL && strchr(config->survey, '/') == NULL))
+		return call_fail(call, GRPC_INVALID_ARGUMENT,
+				 "--hosted-pool and --survey NAMESPACE/NAME need each other");
 	config->is_controller = args->controller;
 	config->is_node = args->node;
 	gethostname(host, sizeof(host) - 1);
@@ -290,6 +301,8 @@ static int serve(struct call *call, const struct arguments *args)
 	stop_fd = signalfd(-1, &signals, SFD_CLOEXEC);
 	if (stop_fd < 0)
 		return system_fail(call, "watch", "signals");
+	if (args->controller) /* before 7.84, two threads must not do this at once */
+		curl_global_init(CURL_GLOBAL_DEFAULT);
 	if (args->metrics != NULL)
 		rc = metrics_serve(call, args->metrics);
 	if (rc == 0 && args->controller)
@@ -298,6 +311,8 @@ static int serve(struct call *call, const struct arguments *args)
 	    !failover_start(call->config, call->config->driver, args->failover_ms,
 			    args->fast_failover))
 		rc = call_fail(call, GRPC_INTERNAL, "cannot start node failover");
+	if (rc == 0 && args->controller && !emptied_start(call->config))
+		rc = call_fail(call, GRPC_INTERNAL, "cannot watch the groups without volumes");
 	if (rc == 0 && args->space_wait_ms != 0 &&
 	    !space_wait_start(call->config, call->config->driver, args->space_wait_ms))
 		rc = call_fail(call, GRPC_INTERNAL, "cannot watch for writes that wait for space");

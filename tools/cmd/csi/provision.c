@@ -8,10 +8,12 @@
  */
 #include <inttypes.h>
 
+#include "proto/protect.h"
 #include "tools/cmd/csi/capability.h"
 #include "tools/cmd/csi/claim_guard.h"
 #include "tools/cmd/csi/encryption.h"
 #include "tools/cmd/csi/groups.h"
+#include "tools/cmd/csi/overcommit.h"
 #include "tools/cmd/csi/ownership.h"
 #include "tools/cmd/csi/placement.h"
 #include "tools/cmd/csi/purge_event.h"
@@ -189,7 +191,9 @@ static int create_in_group(struct call *call, const struct survey *survey,
 			       "cannot clone %s into group %s: their primaries differ. "
 			       "Restore from a snapshot instead.",
 			       order->source_id, create->group);
-	else
+	else if (source == NULL || order->source_kind == ID_VOLUME) /* a snapshot's is a restore */
+		rc = overcommit_check(call, ret->pool, create->group, create->bytes);
+	if (rc == 0)
 		rc = pool_object(
 			call, ret->pool,
 			create->n_options != 0
@@ -264,6 +268,8 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 				   &create.bytes);
 	if (rc == 0)
 		rc = claim_guard_check(call, survey, class->namespace, class->claim);
+	if (rc == 0 && !clones)
+		rc = claim_guard_check_waiting(call, survey, class);
 	if (rc != 0)
 		return rc;
 	rc = create_in_group(call, survey, order, clones ? &source : NULL, &create, ret);
@@ -308,9 +314,13 @@ static int delete_volume(struct call *call, const void *in, void *out)
 	struct found found;
 	int rc = catalog_find(call, request->volume_id, ID_VOLUME, &found);
 
-	if (rc == 0 && catalog_may_delete(call, &found))
-		rc = remove_volume(call, &found,
-				   label_of(found.object, LABEL_TEMPORARY)[0] != '\0');
+	if (rc == 0 && catalog_may_delete(call, &found)) {
+		/* If the group has been empty before, its time starts again. */
+		rc = catalog_label(call, found.pool, &found.group, PROTECT_EMPTIED, "");
+		if (rc == 0)
+			rc = remove_volume(call, &found,
+					   label_of(found.object, LABEL_TEMPORARY)[0] != '\0');
+	}
 	return rc == 0 || rc == GRPC_NOT_FOUND ? groups_prune(call, found.pool, found.group) : rc;
 }
 

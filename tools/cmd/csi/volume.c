@@ -16,6 +16,7 @@
 #include "tools/cmd/csi/health.h"
 #include "tools/cmd/csi/listing.h"
 #include "tools/cmd/csi/network_fence.h"
+#include "tools/cmd/csi/overcommit.h"
 #include "tools/cmd/csi/ownership.h"
 #include "tools/cmd/csi/roles.h"
 #include "tools/cmd/csi/services.h"
@@ -293,6 +294,9 @@ static int expand(struct call *call, const void *in, void *out)
 	if (rc == 0)
 		rc = range_choose(call, range, found.volume->size, found.volume->size,
 				  &resize.bytes);
+	if (rc == 0 && resize.bytes > found.volume->size)
+		rc = overcommit_check(call, found.pool, found.id.group,
+				      resize.bytes - found.volume->size);
 	if (rc != 0)
 		return rc;
 	resize.group = found.id.group;

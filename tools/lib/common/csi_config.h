@@ -40,6 +40,9 @@ struct csi_config {
 	char *path, *node_id, *zone, *state_dir, *endpoint;
 	char *unguarded_namespaces; /* separated by commas; may be NULL */
 	char *temporary_clones;	    /* namespaces, separated by commas; NULL: the default */
+	char *hosted_pool,
+		*survey; /* the chart's own pool, and its ConfigMap as NAMESPACE/NAME; may be NULL */
+	bool await_survey, default_overcommit;
 	bool is_controller, is_node, snapshot_metadata, get_snapshot, guard_claims;
 };
 

@@ -1,4 +1,4 @@
-# These rights are for the sidecars. The driver uses the Kubernetes API only for nodeFailover, and while writes wait for space.
+# These rights are for the sidecars. The driver uses the Kubernetes API only for nodeFailover, for claims that may have data, and while writes wait for space.
 {{- $name := printf "%s-controller" .Release.Name }}
 apiVersion: v1
 kind: ServiceAccount
@@ -14,6 +14,7 @@ rules:
   - {apiGroups: [""], resources: [persistentvolumeclaims/status], verbs: [patch]}
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [get]}
   - {apiGroups: [""], resources: [events], verbs: [create, update, patch]}
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses, volumeattributesclasses, csinodes]
@@ -55,6 +56,7 @@ kind: Role
 {{ include "twinshore.metadata" (list . "controller") }}
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ .Release.Name }}-survey], verbs: [get]}
   {{- $topology := (.Values.topology | default dict).enabled }}
   {{- if $topology }}
   - {apiGroups: [storage.k8s.io], resources: [csistoragecapacities], verbs: [get, list, watch, create, update, patch, delete]}

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Whether a new claim may have data from before its cluster was rebuilt.
+ *
+ * It waits if the pool has its volume but Kubernetes does not, or if the operator's survey lists it or is unfinished.  The
+ * operator then binds it (proto/app.md).  An API server that does not answer makes it wait too.
+ */
+#include "tools/cmd/csi/claim_survey.h"
+
+#include "tools/cmd/csi/failover_pods.h"
+#include "tools/lib/kube/waiting.h"
+
+#define API_PATIENCE_MS 10000U
+
+static struct kube *open_api(void)
+{
+	struct kube *k = kube_open(NULL, NULL);
+
+	if (k != NULL)
+		k->patience_ms = API_PATIENCE_MS;
+	return k;
+}
+
+/* The set of its namesakes that no PersistentVolume has, or NULL after a failure. */
+static json_t *find_unbound(struct kube *k, const struct new_claim *claim)
+{
+	json_t *handles = PACK("{}"),
+	       *volumes = claim->n_namesakes > 0
+				  ? kube_request(k, "GET", "/api/v1/persistentvolumes", NULL)
+				  : PACK("{}");
+
+	for (size_t i = 0; i < claim->n_namesakes; i++)
+		json_object_set(handles, claim->namesakes[i], json_true());
+	FOR_ITEMS(volume, at(volumes, "items"))
+	json_object_del(handles, text_at(volume, "spec.csi.volumeHandle"));
+	return volumes != NULL ? handles : NULL;
+}
+
+static int read_survey(const struct csi_config *config, struct kube *k, json_t **ret)
+{
+	char *name = format("%s", config->survey), *namespace = strsep(&name, "/");
+
+	return get_optional(k,
+			    format("/api/v1/namespaces/%s/configmaps/%s", url_escape(namespace),
+				   url_escape(name)),
+			    ret);
+}
+
+static bool api_failed(char refusal[CLAIM_REFUSAL_BYTES])
+{
+	snprintf(refusal, CLAIM_REFUSAL_BYTES,
+		 "cannot tell whether the claim may get a new volume: %.900s", failure.message);
+	return false;
+}
+
+bool claim_limit_read(const struct csi_config *config, bool *ret, char refusal[CLAIM_REFUSAL_BYTES])
+{
+	SCOPE;
+	struct kube *k = open_api();
+	json_t *survey;
+
+	if (k == NULL || read_survey(config, k, &survey) < 0)
+		return api_failed(refusal);
+	*ret = has_key(at(survey, "data"), SURVEY_FOUNDED);
+	return true;
+}
+
+/* `for_all`: the reason holds for ephemeral claims too, whose new group would take the name of the old one. */
+static bool is_exempt(struct kube *k, const struct new_claim *claim, const char *reason,
+		      bool for_all, char refusal[CLAIM_REFUSAL_BYTES])
+{
+	const char *path = format("/api/v1/namespaces/%s", url_escape(claim->namespace));
+	json_t *namespace = kube_request(k, "GET", path, NULL), *object = NULL;
+
+	if (namespace == NULL ||
+	    (!for_all &&
+	     get_optional(k, format("%s/persistentvolumeclaims/%s", path, url_escape(claim->name)),
+			  &object) < 0))
+		return api_failed(refusal);
+	snprintf(
+		refusal, CLAIM_REFUSAL_BYTES,
+		"cannot create a volume for claim %s/%s yet: %.300s. For an empty volume, run %s.%s",
+		claim->namespace, claim->name, reason, waiting_command(namespace, RESTORE_NONE),
+		waiting_choice(namespace) == NULL
+			? " The present annotation is for another Namespace."
+			: "");
+	return claim_is_ephemeral(object) ||
+	       equal(or_else(waiting_choice(namespace), ""), RESTORE_NONE);
+}
+
+bool claim_may_start_empty(const struct csi_config *config, const struct new_claim *claim,
+			   char refusal[CLAIM_REFUSAL_BYTES])
+{
+	SCOPE;
+	struct kube *k = open_api();
+	json_t *unbound = k != NULL ? find_unbound(k, claim) : NULL, *survey = NULL, *record;
+	bool is_restored;
+
+	/* In this order, because the operator lists a claim before it creates the PersistentVolume. */
+	if (unbound == NULL || (claim->is_hosted && read_survey(config, k, &survey) < 0))
+		return api_failed(refusal);
+	record = waiting_record(survey, claim->namespace);
+	is_restored = json_is_true(at(record, "restored"));
+	if (claim->is_hosted && config->await_survey && !has_key(at(survey, "data"), SURVEY_DONE))
+		return is_exempt(
+			k, claim,
+			format("the operator has not finished looking for its data in the backups; it gets that data, or a new volume, once that is done%s%s",
+			       has_key(at(survey, "data"), SURVEY_ERROR) ? ": " : "",
+			       text_at(survey, "data." SURVEY_ERROR)),
+			true, refusal);
+	if (record != NULL && (!is_restored || has_key(at(record, "claims"), claim->name)))
+		return is_exempt(
+			k, claim,
+			"its namespace has data from before the cluster was rebuilt, which the operator restores; see the claim's other events",
+			!is_restored, refusal);
+	return json_object_size(unbound) == 0 ||
+	       is_exempt(k, claim,
+			 format("its volume %s has no PersistentVolume. To use it, %s",
+				json_object_iter_key(json_object_iter(unbound)),
+				claim->is_hosted
+					? "apply the one that 'twinshore-operator volumes' prints"
+					: "create one with that volumeHandle"),
+			 false, refusal);
+}

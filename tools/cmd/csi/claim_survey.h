@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What Kubernetes knows about a new claim.  This header includes neither call.h nor tools/lib/kube, whose macros conflict. */
+#ifndef TS_CSI_CLAIM_SURVEY_H
+#define TS_CSI_CLAIM_SURVEY_H
+
+#include "tools/lib/common/csi_config.h"
+
+#define CLAIM_REFUSAL_BYTES 1024U
+
+struct new_claim {
+	const char *namespace, *name;
+	bool is_hosted;	  /* it is for the pool that the operator runs */
+	char **namesakes; /* the handles of live volumes that were made for a claim of this name */
+	size_t n_namesakes;
+};
+
+/* These return false with a message if the answer is no, or unknown. */
+bool claim_may_start_empty(const struct csi_config *config, const struct new_claim *claim,
+			   char refusal[CLAIM_REFUSAL_BYTES]);
+/* `ret`: whether the hosted pool has the default overcommit limit. */
+bool claim_limit_read(const struct csi_config *config, bool *ret,
+		      char refusal[CLAIM_REFUSAL_BYTES]);
+
+#endif
