@@ -13,6 +13,8 @@
 #define STANDBY_UPLOADS \
 	"protect/standby/uploads"	      /* counts the backups of an owner without replicas */
 #define STANDBY_NEEDS "protect/standby/needs" /* "BACKUP-UUID BYTES" of a copy that did not fit */
+#define STANDBY_FOLLOW \
+	"protect/standby/follow" /* pair it as a standby, even of its own cluster's name */
 /* Of a volume: */
 #define STANDBY_OPTIONS "protect/standby/options" /* JSON: what a promotion has yet to set */
 #define STANDBY_SHARED \

@@ -135,7 +135,11 @@ def check_node_failover():
         expect("only it may delete pods", enabled == any(
             "pods" in rule["resources"] and "delete" in rule["verbs"]
             for rule in found["ClusterRole", "t-controller"]["rules"]))
-    expect("it is off by default", "--node-failover" not in render({}, re.sub("nodeFailover.*", "", MANUAL)).stdout)
+    spec = objects({})["Deployment", "t-controller"]["spec"]
+    spread, = spec["template"]["spec"]["topologySpreadConstraints"]
+    expect("it is on by default", "nodeFailover" not in MANUAL and "--node-failover" in render({}).stdout)
+    expect("the controllers are on different nodes", spread["labelSelector"] == spec["selector"] and
+           (spread["maxSkew"], spread["whenUnsatisfiable"]) == (1, "DoNotSchedule"), spread)
     expect("fast failover is off in the manual's values", "--fast-failover" not in render({}).stdout)
     for values in {}, {"topology.enabled": True}, {"addons.enabled": True, "addons.reclaimSpace": True}:
         chart = render({**values, "nodeFailover.fast": True}).stdout
@@ -191,8 +195,15 @@ def check_backups():
     found = objects(values)
     target, schedule, keep = json.loads(found["ConfigMap", "t-operator"]["data"]["operator.json"])["backup"]
     expect("deleted claims are kept", keep["command"] == ["settings", "set", "--keep-deleted=3d"], keep)
-    expect("keys become options", {"--keep-backups-monthly=12", "--daily=02:00", "--selector=csi/schedule=nightly"}
-           <= set(schedule["command"]), schedule)
+    expect("keys become options", {"--keep-backups-monthly=12", "--daily=02:00"} <= set(schedule["command"]), schedule)
+    expect("the operator chooses the selector", schedule["schedule"] == "nightly", schedule)
+    chosen = objects({**values, "backup.schedules.nightly.selector": "a=b"})["ConfigMap", "t-operator"]["data"]
+    schedule = json.loads(chosen["operator.json"])["backup"][1]
+    expect("unless the values do", "schedule" not in schedule and "--selector=a=b" in schedule["command"], schedule)
+    for config, limited in ({}, True), ({"sites.config.overcommit": "300%"}, False):
+        chart = render({**values, **config}).stdout
+        expect("claims wait for the survey, and have a default limit",
+               "--await-survey" in chart and ("--default-overcommit" in chart) == limited, config)
     expect("the operator can read the Secret",
            any(target["secret"] in rule.get("resourceNames", ()) for rule in found["Role", "t-operator"]["rules"]))
     expect("sites resolve Services",
@@ -419,7 +430,7 @@ def check_notes():
     expect("only the default image gets a warning",
            "Docker Hub" in notes() and "Docker Hub" not in notes("--set=image.repository=example.com/twinshore"))
     expect("they say when node failover is off",
-           "Node failover is off" in notes() and "Node failover" not in notes("--set=nodeFailover.enabled=true"))
+           "Node failover is off" in notes("--set=nodeFailover.enabled=false") and "Node failover" not in notes())
 
 
 def run(arguments):

@@ -478,7 +478,7 @@ class Kubelets:
         """Pods of this image run the programs of that build."""
         directory = self.images[image] = self.dir / f"bin{len(self.images)}"
         directory.mkdir()
-        for suffix in ("", "d", "-witness", "-csi", "-operator", "-protect"):
+        for suffix in ("", "d", "-witness", "-csi", "-operator", "-protect", "-app"):
             shutil.copy(find_bin(build, f"twinshore{suffix}"), directory)
         return directory
 

@@ -11,7 +11,6 @@ import datetime
 import json
 import os
 import secrets
-import shutil
 import subprocess
 import sys
 import time
@@ -38,7 +37,6 @@ def secret(name, data):
 class Side(Scenes):
     def install(self, name, build, s3, key, schedule):
         self.name, self.program, self.s3 = name, find_bin(build, "twinshore"), s3
-        shutil.copy(f"{build}/tools/cmd/app/twinshore-app", self.kubelets.programs)
         for i in 1, 2, 3:
             self.kubelets.add(f"{name}-{i}", STORAGE)
         self.plane.apply(secret("bucket", {"key": key, **s3.environment}), secret("twinshore-app-key", {"key": key}))

@@ -63,7 +63,7 @@ def await_version(s, tag):
 
 
 def install(s):
-    build = release_build(PREVIOUS, "twinshore-csi", "twinshore-operator")
+    build = release_build(PREVIOUS, "twinshore-csi", "twinshore-operator", "twinshore-app")
     s.kubelets.add_image("{repository}:{tag}".format(**OLD_IMAGE), build)
     s.add_nodes(3)
     s.south, address = DistantSite(s), s.kubelets.next_address()

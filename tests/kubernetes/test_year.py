@@ -17,7 +17,7 @@ OLD_IMAGE = {**IMAGE, "tag": "old"}
 
 
 def install_the_previous_release(s):
-    build = release_build(PREVIOUS, "twinshore-csi", "twinshore-operator")
+    build = release_build(PREVIOUS, "twinshore-csi", "twinshore-operator", "twinshore-app")
     s.kubelets.add_image("{repository}:{tag}".format(**OLD_IMAGE), build)
     s.add_nodes(3)
     s.helm_install({**values(), "image": OLD_IMAGE}, Path(build).parent)

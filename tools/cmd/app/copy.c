@@ -12,6 +12,7 @@
 #include "proto/settings.h"
 #include "tools/cmd/app/pairing.h"
 #include "tools/cmd/app/preflight.h"
+#include "tools/cmd/app/waiting.h"
 #include "tools/lib/common/storage_class.h"
 
 #define GROUP_PREFIX "%.13s-" /* the driver's names are NAMESPACE-HASH-POOL */
@@ -280,6 +281,9 @@ int copy_run(struct recovery *r, const struct origin *o, const char *name)
 	recovery_announce(r, NULL);
 	if (r->dry_run)
 		return 0;
+	if (!r->plan.mapping.drill &&
+	    survey_reserve(r->plan.cluster, r->plan.mapping.namespace, true) < 0)
+		return -1;
 	g = provide_group(r, o, name);
 	if (g == NULL)
 		return -1;

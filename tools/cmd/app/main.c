@@ -8,6 +8,7 @@
 #include <signal.h>
 
 #include "tools/cmd/app/command.h"
+#include "tools/cmd/app/waiting.h"
 #include "tools/lib/cli/help.h"
 #include "tools/lib/cli/show.h"
 
@@ -93,11 +94,27 @@ static int invoke(const char *name, int (*run)(struct invocation *v), int argc, 
 	return ctl_exit_status(v.exit_code);
 }
 
+/* The operator's helper, which is no command for users. */
+static int serve_waiting_claims(const char *settings)
+{
+	SCOPE;
+	struct ctl ctl;
+	int rc;
+
+	ctl_init(&ctl);
+	rc = waiting_run(&ctl, scoped(json_loads(settings, 0, NULL)));
+	if (rc < 0)
+		ctl_note("cannot serve the waiting claims: %s", failure.message);
+	return rc != 0;
+}
+
 int main(int argc, char **argv)
 {
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGCHLD, SIG_DFL);
 	curl_global_init(CURL_GLOBAL_DEFAULT);
+	if (argc == 3 && equal(argv[1], "waiting-claims"))
+		return serve_waiting_claims(argv[2]);
 	for (size_t i = 0; argc > 1 && i < ARRAY_COUNT(commands); i++)
 		if (equal(argv[1], commands[i].name) ||
 		    equal(argv[1], commands[i].name + strlen("app ")))

@@ -10,6 +10,7 @@
 #include "tools/cmd/app/pairing.h"
 #include "tools/cmd/app/preflight.h"
 #include "tools/cmd/app/status.h"
+#include "tools/cmd/app/waiting.h"
 
 /* Check what can be checked before the group is promoted. */
 static int preview(struct recovery *r, struct app_group *g)
@@ -114,6 +115,8 @@ int recovery_failover(struct recovery *r)
 		announce_missing_role(r);
 	if (r->dry_run)
 		return 0;
+	if (survey_reserve(g->cluster, r->namespace, false) < 0)
+		return -1;
 	if (pairing_is_standby(g))
 		return pairing_take_over(g, &r->consent, r->without_target) < 0 ? -1 : take_over(r);
 	if (r->heartbeat == NULL && promotion_run(g, r->consent) < 0) {

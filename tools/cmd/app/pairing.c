@@ -47,9 +47,12 @@ const char *pairing_default_target(struct storage_site *site)
 json_t *pairing_loss(const struct app_group *g)
 {
 	struct standby s = open_standby(g);
+	/* The owner of this cluster's name is then the lost one, and has released nothing. */
+	bool is_rebuilt = has_key(g->labels, STANDBY_FOLLOW) && !is_set(s.state.kept);
 
-	return PACK("{sb ss sI ss}", "possible", !equal(s.state.owner, s.state.cluster),
-		    "recovery_point", time_of(s.state.point_s), "age_seconds",
+	return PACK("{sb ss sI ss}", "possible",
+		    !equal(s.state.owner, s.state.cluster) || is_rebuilt, "recovery_point",
+		    time_of(s.state.point_s), "age_seconds",
 		    (json_int_t)MAX(0, wall_s() - s.state.point_s), "snapshot", s.state.snapshot);
 }
 

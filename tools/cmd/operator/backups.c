@@ -8,8 +8,6 @@
  * The ConfigMap RELEASE-backup records a digest of each applied declaration, of its Secret's version and of the
  * setting's version.  A change to any of them repeats the command.  Only recorded settings are ever removed.
  */
-#include <unistd.h>
-
 #include "proto/settings.h"
 #include "proto/standby.h"
 #include "tools/cmd/operator/protection.h"
@@ -19,12 +17,11 @@
 #define OUTPUT_BYTES 8192u
 #define DIGEST_DIGITS 16u
 
-/* The path by which a child process opens one of our memory files. */
 static int add_file(json_t *words, const char *option, const char *path)
 {
 	if (path == NULL)
 		return -1;
-	append_text(words, format("%s=/proc/%d/fd%s", option, getpid(), strrchr(path, '/')));
+	append_text(words, format("%s=%s", option, memory_file_for_child(path)));
 	return 0;
 }
 
@@ -117,12 +114,17 @@ static const char *value_name(const char *setting)
 		      strchrnul(setting, '.'));
 }
 
-static int apply(struct pass *p, const json_t *declared, json_t *applied)
+static int apply(struct pass *p, const json_t *values, json_t *applied)
 {
 	SCOPE;
+	json_t *declared = copy_of(values);
 	const char *name = text_at(declared, "setting"), *digest;
-	json_t *words = copy_of(at(declared, "command")), *secret = NULL;
+	json_t *words, *secret = NULL;
 
+	if (has_key(declared, "schedule") &&
+	    schedule_select(p, text_at(declared, "schedule"), applied, at(declared, "command")) < 0)
+		return -1;
+	words = copy_of(at(declared, "command"));
 	if (has_key(declared, "secret") &&
 	    (secret = kube_request(p->kube, "GET",
 				   object_path(p, "secrets", text_at(declared, "secret")), NULL)) ==
@@ -166,6 +168,9 @@ static void withdraw(struct pass *p, const char *name, json_t *applied)
 		     format("removed %s; %s", value_name(name),
 			    equal(name, SETTING_KEEP_DELETED) ? "the default of 3 days applies"
 							      : "its backups are kept"));
+	if (starts_with(name, SETTING_POLICY))
+		json_object_del(applied,
+				format(SCHEDULE_DECISION "%s", name + strlen(SETTING_POLICY)));
 	json_object_del(applied, name);
 }
 

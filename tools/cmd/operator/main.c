@@ -59,7 +59,7 @@ static void reconcile(struct kube *kube, json_t *settings)
 {
 	struct pass p = {kube, settings};
 
-	if (!step(&p, load(&p)))
+	if (!step(&p, load(&p)) || !step(&p, survey_prepare(&p)))
 		return;
 	if (p.managed) {
 		if (!step(&p, roster_follow_nodes(&p)))
@@ -100,6 +100,24 @@ static void reconcile_protection(struct kube *kube, json_t *settings)
 	step(&p, warnings_report(&p));
 }
 
+/* A third one runs this, because a restore can take hours.  Returns the number of intervals to wait. */
+static unsigned reconcile_claims(struct kube *kube, json_t *settings)
+{
+	struct pass p = {kube, settings};
+	int rc;
+
+	if (load(&p) < 0)
+		return 1;
+	if (!survey_has_work(&p))
+		return PROTECTION_INTERVALS;
+	if (certificates_load_admin(&p) < 0)
+		return 1;
+	admin_survey(&p);
+	rc = has_quorum(&p) ? survey_serve(&p) : 0;
+	step(&p, MIN(rc, 0));
+	return rc != 0 ? PROTECTION_INTERVALS : 2;
+}
+
 /* Process 1 of a container ignores a signal for which it has no handler. */
 static void stop(int signal_number)
 {
@@ -108,11 +126,12 @@ static void stop(int signal_number)
 
 static int run(void)
 {
-	pid_t child = fork();
+	pid_t child = fork(), restorer = child > 0 ? fork() : 1;
 	struct kube *kube;
 
-	if (child < 0 || (child == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) < 0))
-		return FAIL_ERRNO(&failure, "start", "the process that manages backups");
+	if (child < 0 || restorer < 0 ||
+	    ((child == 0 || restorer == 0) && prctl(PR_SET_PDEATHSIG, SIGKILL) < 0))
+		return FAIL_ERRNO(&failure, "start", "the processes that manage backups");
 	kube = kube_open(NULL, NULL);
 	signal(SIGTERM, stop);
 	if (kube != NULL)
@@ -120,15 +139,19 @@ static int run(void)
 	while (kube != NULL) {
 		SCOPE;
 		json_t *settings = scoped(document_load(SETTINGS_FILE, &failure));
+		unsigned intervals = child == 0 ? PROTECTION_INTERVALS : 1;
 
 		if (child == 0)
 			reconcile_protection(kube, settings);
-		else if (waitpid(child, NULL, WNOHANG) == 0)
+		else if (restorer == 0)
+			intervals = reconcile_claims(kube, settings);
+		else if (waitpid(child, NULL, WNOHANG) == 0 &&
+			 waitpid(restorer, NULL, WNOHANG) == 0)
 			reconcile(kube, settings);
 		else
-			return fail("failed", "the process that manages backups has ended");
-		sleep_ns((uint64_t)MAX(number_at(settings, "intervalSeconds"), 1) *
-			 (child == 0 ? PROTECTION_INTERVALS : 1) * SEC_NS);
+			return fail("failed", "a process that manages backups has ended");
+		sleep_ns((uint64_t)MAX(number_at(settings, "intervalSeconds"), 1) * intervals *
+			 SEC_NS);
 	}
 	return -1;
 }

@@ -23,3 +23,8 @@ const char *memory_file_of(const char *data, size_t bytes)
 		return fail_null("io", "", "cannot keep a file in memory: %m");
 	return format("/proc/self/fd/%d", fd);
 }
+
+const char *memory_file_for_child(const char *path)
+{
+	return format("/proc/%d/fd%s", getpid(), strrchr(path, '/'));
+}

@@ -8,6 +8,9 @@
 #define ROSTER_KEY "sites.json"
 #define EXIT_STORE_MISSING 66 /* of a site's container */
 
+/* Of a founder: the pool has the default overcommit limit.  Each disk has a copy of the founders. */
+#define FOUNDER_LIMITED "limited"
+
 static inline bool flag(const json_t *object, const char *path)
 {
 	return json_is_true(at(object, path));

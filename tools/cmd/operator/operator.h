@@ -105,6 +105,7 @@ MUST_CHECK int readiness_check(void);
 
 /* memory_file.c: the path of a file with this text, until the scope ends; NULL after a failure. */
 const char *memory_file(const char *text);
+const char *memory_file_for_child(const char *path); /* by which a child process opens it */
 const char *memory_file_of(const char *data, size_t bytes);
 
 #endif

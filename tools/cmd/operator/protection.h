@@ -10,6 +10,14 @@ MUST_CHECK int backups_reconcile(struct pass *p);
 MUST_CHECK int warnings_report(struct pass *p);
 void distant_join(struct pass *p);
 
+#define SCHEDULE_DECISION "selector." /* + NAME: a key of the ConfigMap RELEASE-backup */
+/* Append the options that select a schedule's groups.  `record` is the data of that ConfigMap. */
+MUST_CHECK int schedule_select(struct pass *p, const char *name, json_t *record, json_t *words);
+
+MUST_CHECK int survey_prepare(struct pass *p); /* before the roster is first saved */
+bool survey_has_work(const struct pass *p);
+MUST_CHECK int survey_serve(struct pass *p); /* 1 if something has to be tried again */
+
 MUST_CHECK int distant_configure(struct pass *p);
 json_t *distant_driver_sites(const struct pass *p); /* as in csi.yaml */
 

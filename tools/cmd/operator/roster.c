@@ -272,9 +272,9 @@ void roster_found(struct pass *p, const json_t *candidates)
 	FOR_ITEMS(site, p->sites)
 	{
 		set_at(site, "joined", json_true());
-		json_array_append(
-			at(p->roster, "founders"),
-			PACK("{sO sO}", "name", at(site, "name"), "address", at(site, "address")));
+		json_array_append(at(p->roster, "founders"),
+				  PACK("{sO sO sb}", "name", at(site, "name"), "address",
+				       at(site, "address"), FOUNDER_LIMITED, true));
 	}
 }
 

@@ -58,7 +58,8 @@ static int pair_group(struct discovery *d, const struct group_view *g, bool has_
 		return 0;
 	if (has_record && ownership_read(d->repo, g->name, &record, error) < 0)
 		return -1;
-	d->wanted.role = has_record && strcmp(record.cluster, d->wanted.cluster) != 0
+	d->wanted.role = has_record && (strcmp(record.cluster, d->wanted.cluster) != 0 ||
+					member_text(g->labels, STANDBY_FOLLOW)[0] != '\0')
 				 ? STANDBY_FOLLOWER
 				 : STANDBY_OWNER;
 	if (d->wanted.role == STANDBY_OWNER && !standby_policy(g, d->wanted.target, &p))

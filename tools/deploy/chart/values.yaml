@@ -54,7 +54,8 @@ sites:
   resources:
     requests: {cpu: 500m, memory: 768Mi}
 
-# For the pool in this cluster; see docs/kubernetes/backups.md. A StorageClass names a schedule in its parameter `schedule`.
+# For the pool in this cluster; see docs/kubernetes/backups.md. A schedule covers the classes that name it in their
+# parameter `schedule`. If none does, it covers every claim whose class names no schedule.
 backup:
   keepDeleted: "" # how long the volumes of deleted claims can be undeleted, or off; the default is 3d; see docs/operate/undelete.md
   targets: {} # each Secret has the keys key, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
@@ -74,14 +75,14 @@ topology:
 
 # Move pods off a node that is not Ready and has been silent at the storage for this long; see docs/kubernetes/node-failover.md.
 nodeFailover:
-  enabled: false
+  enabled: true
   after: 30s
   fast: false # do not wait for NotReady; a node that pauses for 5 s loses its pods
 
 controller:
   replicas: 1 # at least 2 with nodeFailover
   priorityClassName: system-cluster-critical # also of the agent and the operator
-  affinity: {} # default: prefer a different node for each replica
+  affinity: {} # default: spread the replicas over the nodes
   hostNetwork: false
   nodeSelector: {}
   tolerations: # volumes cannot leave a failed node until the controller runs again

@@ -64,12 +64,15 @@ static int load_contents(const struct catalog *c, struct point *p, struct backup
 	for (uint32_t i = 0; rc == 0 && i < content->begin.volume_count; i++) {
 		const struct archive_volume *from = &content->begin.volumes[i];
 		struct backup_volume *to = &ret->volumes[ret->volume_count];
+		const char *claim;
 
 		if (from->deleted)
 			continue;
 		*to = (struct backup_volume){"", from->uuid, from->bytes, from->block_bytes};
 		COPY(to->name, from->name);
 		to->data_bytes = from->used_bytes;
+		claim = label_set_get(&content->labels, &from->uuid, "csi/claim");
+		COPY(to->claim, claim != NULL ? claim : "");
 		to->unfinished = content_has_unfinished_volume(content, &from->uuid);
 		to->is_shared = is_shared(content, &from->uuid);
 		ret->volume_count++;

@@ -12,6 +12,7 @@ struct backup_volume {
 	uint32_t block_bytes;
 	uint64_t data_bytes;
 	bool is_shared;	 /* it had --exclusive off */
+	char claim[256]; /* the label csi/claim, or "" */
 	bool unfinished; /* it was still being restored when the snapshot was taken */
 };
 

@@ -94,8 +94,10 @@ the engine checks: ISO 8601, exponents and underscores.
     {{- fail (printf "backup.schedules.%s.backup is %q, which is not one of backup.targets" $name $schedule.backup) }}
   {{- end }}
   {{- include "twinshore.checkSchedule" (list $name $schedule) }}
-  {{- $options := merge (deepCopy $schedule) (dict "selector" (print "csi/schedule=" $name)) | include "twinshore.options" | fromJsonArray }}
-  {{- $all = append $all (dict "setting" (print "policy." $name) "command" (concat (list "policy" "default" "set" $name "--yes") $options)) }}
+  {{- $options := include "twinshore.options" $schedule | fromJsonArray }}
+  {{- $declared := dict "setting" (print "policy." $name) "command" (concat (list "policy" "default" "set" $name "--yes") $options) }}
+  {{- if not $schedule.selector }}{{ $_ := set $declared "schedule" $name }}{{ end }}{{/* The operator chooses the selector. */}}
+  {{- $all = append $all $declared }}
 {{- end }}
 {{- /* YAML reads an unquoted off as false. */}}
 {{- with kindIs "bool" $backup.keepDeleted | ternary "off" $backup.keepDeleted }}

@@ -8,7 +8,11 @@ apiVersion: apps/v1
 kind: Deployment
 {{ include "twinshore.metadata" (list . "controller") }}
 spec:
-  replicas: {{ if and $failover.enabled (eq (int .Values.controller.replicas) 1) }}2{{ else }}{{ .Values.controller.replicas }}{{ end }}
+  {{- $replicas := and $failover.enabled (eq (int .Values.controller.replicas) 1) | ternary 2 (int .Values.controller.replicas) }}
+  replicas: {{ $replicas }}
+  {{- if gt $replicas 1 }}
+  strategy: {rollingUpdate: {maxUnavailable: 1}} # with host ports, a new pod needs the node of an old one
+  {{- end }}
   selector:
     matchLabels: {{ $labels }}
   template:
@@ -19,6 +23,15 @@ spec:
     spec:
       serviceAccountName: {{ .Release.Name }}-controller
       {{- include "twinshore.controllerPod" . | nindent 6 }}
+      {{- if not .Values.controller.affinity }}
+      topologySpreadConstraints: # never all on one node while another could take one; each revision counts alone
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector: {matchLabels: {{ $labels }}}
+          matchLabelKeys: [pod-template-hash]
+      {{- end }}
       affinity:
         {{- with .Values.controller.affinity }}
         {{- toYaml . | nindent 8 }}
@@ -43,6 +56,15 @@ spec:
           {{- $args = append $args "--guard-claims" }}
           {{- with .Values.recovery.separateNamespaces }}
           {{- $args = append $args (printf "--unguarded=%s" (join "," .)) }}
+          {{- end }}
+          {{- end }}
+          {{- if include "twinshore.runsSites" . }}
+          {{- $args = concat $args (list (print "--hosted-pool=" .Values.sites.pool) (printf "--survey=%s/%s-survey" .Release.Namespace .Release.Name)) }}
+          {{- if (.Values.backup | default dict).targets }}
+          {{- $args = append $args "--await-survey" }}
+          {{- end }}
+          {{- if not (hasKey (.Values.sites.config | default dict) "overcommit") }}
+          {{- $args = append $args "--default-overcommit" }}
           {{- end }}
           {{- end }}
           {{- if $tracking.enabled }}

@@ -15,6 +15,11 @@
 {{- $_ := set $settings "csi" (include "twinshore.config" . | fromYaml) }}
 {{- $_ := set $settings "identity" (include "twinshore.identity" . | fromJson) }}
 {{- $_ := set $settings "backup" (include "twinshore.backup" . | fromJsonArray) }}
+{{- $backup := .Values.backup | default dict }}
+{{- $pairing := $backup.pairing | default dict }}
+{{- $_ := set $settings "survey" (dict "pool" (toString .Values.sites.pool) "targets" (keys ($backup.targets | default dict) | sortAlpha)
+      "pairing" ($pairing.target | default "") "copies" ($pairing.copies | default 2 | toString)
+      "separate" ((.Values.recovery | default dict).separateNamespaces | default list)) }}
 {{- $_ := set $settings "distant" (.Values.sites.distant | default list) }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "operator.json" "{}" | fromJson }}
   {{- $before := get .podLabels "twinshore/pool" | toString }}
@@ -68,8 +73,9 @@ metadata:
   name: {{ $name }}
 rules:
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch]}
-  - {apiGroups: [""], resources: [persistentvolumes], verbs: [list]}
-  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get]}
+  - {apiGroups: [""], resources: [persistentvolumes], verbs: [list, create, patch]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [get]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list]}
   - {apiGroups: [""], resources: [events], verbs: [create, patch]}
 ---
@@ -78,7 +84,7 @@ kind: Role
 {{ include "twinshore.metadata" (list . "operator") }}
 rules:
   - {apiGroups: [""], resources: [pods], verbs: [list, patch, delete{{ if $managed }}, create{{ end }}]}
-  - {apiGroups: [""], resources: [configmaps], verbs: [get, list, create, update, delete]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get, list, create, update, patch, delete]}
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, create, update]}
   {{- if $managed }}
   - {apiGroups: [""], resources: [secrets], verbs: [get, list, create, update, delete]}

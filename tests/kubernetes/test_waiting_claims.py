@@ -1,0 +1,354 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Each claim of a rebuilt cluster gets its data, or stays pending with the reason.
+
+The control plane is real, and has no nodes. The lost cluster is a pool that backs up to a directory. The test runs the
+operator's passes itself, so it chooses their order. Each test has its own namespace, and begins a new survey.
+"""
+import contextlib
+import itertools
+import json
+import os
+import secrets
+import subprocess
+import tempfile
+import time
+
+import pytest
+
+from app_bed import item
+from bed_images import CLUSTER, install, write
+from cluster import BUILD, find_bin
+from csi_client import MIB, NAMESPACE, volume_request
+from csi_driver import Controller, Pool
+from deployment import SYSTEM, claim
+from stand_in import DRIVER, STORAGE, VOLUMES, StandIn, claim_path
+from testbed import ControlPlane, wait
+
+pytestmark = [pytest.mark.applications, pytest.mark.xdist_group("waiting"), pytest.mark.timeout(1800)]
+
+SURVEYS = f"/api/v1/namespaces/{SYSTEM}/configmaps"
+CLASSES = {"two": {"replication": "sync"}, "one": {"replication": "none"},
+           "secret": {"replication": "sync", "encryption": "luks2"}}
+
+
+def until(what, condition):
+    return wait(what, condition, 90)
+
+
+class Storage:
+    """A pool with its driver."""
+
+    def __init__(self, stack, directory, *options, kubeconfig=""):
+        self.pool = stack.enter_context(Pool(BUILD, host="127.0.0.1", size="256MiB", stores=1))
+        self.csi = stack.enter_context(Controller(BUILD, self.pool.entry(local=True), options=options,
+                                                  kubeconfig=kubeconfig))
+        self.config = f"{self.csi.dir}/csi.yaml"
+        self.ctl("backup", "target", "add", "t", f"{directory}/bucket", f"--key-file={directory}/key", "--cluster")
+
+    def ctl(self, *words):
+        sites = ",".join(self.pool.path(site, "admin") for site in self.pool.sites)
+        return json.loads(self.pool.sh([self.pool.bin("twinshore"), "--admin", sites, "--json", *words], timeout=180))
+
+    def io(self, volume, command, byte):
+        return any(self.pool.try_io(volume, f"{command} -P {byte} 0 64k", site=site) for site in self.pool.sites)
+
+    def back_up(self, volume, byte):
+        """Returns the backup's ID."""
+        until("a write", lambda: self.io(volume, "write", byte))
+        return self.ctl("backup", "create", volume.split("/")[0], "--target=t")["backup"]["id"]
+
+
+class Rebuilt:
+    """One namespace of the new cluster."""
+
+    def __init__(self, plane, directory, old, new):
+        self.plane, self.dir, self.old, self.new = plane, directory, old, new
+        self.name, self.settings = f"shop-{secrets.token_hex(3)}", {}
+        self.path = f"/api/v1/namespaces/{self.name}"
+        self.create_namespace()
+        self.forget()
+
+    def create_namespace(self):
+        self.uid = self.plane.request("POST", "/api/v1/namespaces", {"metadata": {"name": self.name}})[
+            "metadata"]["uid"]
+
+    def forget(self):
+        with contextlib.suppress(OSError):
+            self.plane.request("DELETE", f"{SURVEYS}/survey")
+        self.plane.request("POST", SURVEYS, {"metadata": {"name": "survey", "labels": {"twinshore/survey": "true"}}})
+
+    def old_volume(self, name="data", storage_class="two", namespace=None):
+        parameters = {**CLASSES[storage_class], NAMESPACE: namespace or self.name, "csi.storage.k8s.io/pvc/name": name}
+        return self.old.csi.retry("CreateVolume", **volume_request(
+            f"pvc-{secrets.token_hex(8)}", 4 * MIB, parameters=parameters)).volume.volume_id
+
+    def claim(self, name="data", storage_class="two", size="4Mi", meta=None, **spec):
+        body = claim(name, size, storageClassName=storage_class, **spec)
+        self.plane.request("POST", f"{self.path}/persistentvolumeclaims",
+                           {**body, "metadata": {"name": name, **(meta or {})}})
+
+    def start_pass(self):
+        settings = {"survey": f"{SURVEYS}/survey", "driver": DRIVER, "managed": True, "config": self.new.config,
+                    "pool": "main", "targets": ["t"], "copies": "2", **self.settings}
+        return subprocess.Popen([find_bin(BUILD, "twinshore-app"), "waiting-claims", json.dumps(settings)],
+                                env={**os.environ, "KUBECONFIG": self.plane.kubeconfig})
+
+    def run_pass(self):
+        assert self.start_pass().wait(300) in (0, 1)
+
+    def survey(self):
+        self.run_pass()
+        data = self.plane.get(f"{SURVEYS}/survey")["data"]
+        assert "surveyed" in data, data
+
+    def volume(self, name="data"):
+        """Its PersistentVolume, once it is bound."""
+        found = self.plane.get(claim_path(self.name, name))
+        return found["status"]["phase"] == "Bound" and self.plane.get(f"{VOLUMES}/{found['spec']['volumeName']}")
+
+    def holds(self, byte, name="data"):
+        volume = until(f"{name} is bound", lambda: self.run_pass() or self.volume(name))
+        self.run_pass()
+        return self.new.io(volume["spec"]["csi"]["volumeHandle"], "read", byte)
+
+    def events(self, name="data"):
+        return " ".join(e["message"] for e in self.plane.items(f"{self.path}/events")
+                        if e["involvedObject"]["name"] == name)
+
+    def waits(self, *causes, name="data"):
+        self.run_pass()
+        assert all(cause in self.events(name) for cause in causes), self.events(name)
+        time.sleep(2)  # for the provisioner to try
+        assert not self.volume(name)
+
+    def choose(self, choice, uid=None):
+        self.plane.patch(self.path, metadata={"annotations": {
+            "app.twinshore/restore": f"{(uid or self.uid)[:8]}:{choice}"}})
+
+    def delete(self, name="data", retain=False):
+        path = f"{VOLUMES}/{self.volume(name)['metadata']['name']}"
+        if retain:
+            self.plane.patch(path, spec={"persistentVolumeReclaimPolicy": "Retain"})
+        self.plane.kubectl("delete", "-n", self.name, f"pvc/{name}")
+        if retain:
+            self.plane.request("DELETE", path)
+        until("its volume is gone", lambda: not any(path.endswith(v["metadata"]["name"])
+                                                    for v in self.plane.items(VOLUMES)))
+
+    def app(self, storage, *words):
+        return subprocess.run([storage.pool.bin("twinshore"), "app", *words, self.name, f"--config={storage.config}",
+                               f"--kubeconfig={self.plane.kubeconfig}", f"--key-file={self.dir}/key"],
+                              capture_output=True, text=True, timeout=600, check=False)
+
+    def protect_and_lose(self, volume):
+        """The old cluster captures the namespace, which then has neither a claim nor a PersistentVolume."""
+        self.plane.request("POST", VOLUMES, {"metadata": {"name": self.name}, "spec": {
+            "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "4Mi"}, "storageClassName": "two",
+            "csi": {"driver": DRIVER, "volumeHandle": volume}}})
+        self.claim(volumeName=self.name)
+        until("it is bound", self.volume)
+        p = self.app(self.old, "protect")
+        assert p.returncode == 0, p
+        self.plane.kubectl("delete", f"namespace/{self.name}", f"pv/{self.name}")
+        self.create_namespace()
+
+
+@pytest.fixture(scope="module", name="bed")
+def two_pools():
+    install(CLUSTER)
+    with contextlib.ExitStack() as stack:
+        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="ts-"))
+        write(f"{directory}/key", secrets.token_hex(32))
+        plane = stack.enter_context(ControlPlane())
+        plane.request("POST", "/api/v1/namespaces", item("v1", "Namespace", SYSTEM))
+        for name, parameters in CLASSES.items():
+            plane.request("POST", f"{STORAGE}/storageclasses",
+                          {"metadata": {"name": name}, "provisioner": DRIVER, "parameters": parameters})
+        old = Storage(stack, directory)
+        new = Storage(stack, directory, "--hosted-pool=main", f"--survey={SYSTEM}/survey", "--await-survey",
+                      kubeconfig=plane.kubeconfig)
+        stack.enter_context(StandIn(plane, plane, new.csi))
+        yield plane, directory, old, new
+
+
+@pytest.fixture(name="s")
+def namespace(bed):
+    rebuilt = Rebuilt(*bed)
+    yield rebuilt
+    print(rebuilt.events(), rebuilt.plane.get(f"{SURVEYS}/survey").get("data"))
+    rebuilt.plane.request("DELETE", f"{rebuilt.path}/persistentvolumeclaims")
+
+
+@contextlib.contextmanager
+def moved_away(path):
+    os.rename(path, f"{path}.away")
+    try:
+        yield
+    finally:
+        os.rename(f"{path}.away", path)
+
+
+def test_claims_that_precede_the_survey_get_their_data(s):
+    data, later, logs = s.old_volume(), s.old_volume("later"), s.old_volume("logs", "one")
+    group, unwanted = data.split("/")[0], s.old_volume(namespace=f"gone-{s.name}")
+    for byte, volume in enumerate((later, data, logs, unwanted), 1):
+        s.old.back_up(volume, byte)
+    s.claim(size="8Mi")
+    s.claim("logs", "one")
+    s.claim("new")
+    s.survey()
+    assert s.holds(2) and s.holds(3, "logs") and s.holds(0, "new") and "recovery point" in s.events()
+    assert s.volume()["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+    assert s.new.pool.try_io(data, "read -P 0 7M 1M") or s.new.pool.try_io(data, "read -P 0 7M 1M", site="west")
+    copies = {name: 1 + len(g["peers"]) for site in s.new.pool.sites for name, g in s.new.pool.groups(site).items()
+              if g["role"] == "primary"}
+    assert (copies[group], copies[logs.split("/")[0]]) == (2, 1) and unwanted.split("/")[0] not in copies
+
+    newest = s.new.back_up(data, 5)
+    s.new.ctl("backup", "prune", group, "--keep=1")
+    backups = s.new.ctl("backup", "list", group)["backups"]
+    assert [b["history"] for b in backups] == ["current"] * 3 and backups[-1]["id"] == newest
+    s.delete()
+    s.claim()
+    s.claim("later")
+    assert s.holds(0) and s.holds(1, "later")
+
+
+def test_a_pass_can_be_killed_at_any_time(s):
+    s.old.back_up(s.old_volume(), 1)
+    s.claim()
+    for step in itertools.count(1):
+        process = s.start_pass()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(0.02 * 1.15 ** step)
+        process.kill()
+        process.wait()
+        if s.volume():
+            break
+    assert s.holds(1)
+
+
+def test_an_unreadable_target_or_backup_gives_no_empty_volume(s):
+    volume = s.old_volume()
+    s.old.back_up(volume, 1)
+    s.claim()
+    with moved_away(f"{s.dir}/bucket"):
+        s.waits()
+        assert "cannot read backup target t" in s.plane.get(f"{SURVEYS}/survey")["data"]["error"]
+    s.survey()
+    with moved_away(f"{s.dir}/bucket/data/{volume.split('/')[0]}"):
+        s.waits("cannot give the claim its data", f"restore={s.uid[:8]}:none")
+    assert s.holds(1)
+
+
+def test_none_starts_empty(s):
+    s.old.back_up(s.old_volume(), 1)
+    s.survey()
+    s.choose("none")
+    s.claim()
+    assert s.holds(0) and f"ns.{s.name}" not in s.plane.get(f"{SURVEYS}/survey")["data"]
+
+
+def test_unrelated_histories_need_a_choice(s):
+    ids = []
+    for byte in 1, 2:
+        volume = s.old_volume()
+        ids.append(s.old.back_up(volume, byte))
+        s.old.ctl("group", "delete", volume.split("/")[0], "--force")
+        s.old.pool.wait_admin("west")
+    foreign = s.old.back_up(s.old_volume(namespace=f"other-{s.name}"), 3)
+    s.survey()
+    s.claim()
+    s.waits("several unrelated histories", *ids)
+    s.choose(ids[0], uid="00000000")
+    s.waits("is ignored")
+    s.choose(foreign)
+    s.waits(f"is not of namespace {s.name}")
+    s.choose(ids[0])
+    assert s.holds(1)
+
+
+def test_a_claim_waits_while_the_origin_makes_backups(s):
+    volume = s.old_volume()
+    s.old.back_up(volume, 1)
+    s.survey()
+    newer = s.old.back_up(volume, 2)
+    s.claim()
+    s.waits("another cluster is still running it", newer)
+    s.choose(newer)
+    assert s.holds(2)
+
+
+def test_a_claim_of_another_kind_waits_and_an_ephemeral_one_is_new(s):
+    volumes = [s.old_volume(name) for name in ("raw", "encrypted", "scratch")]
+    for volume in volumes:
+        s.old.back_up(volume, 1)
+    pod = s.plane.request("POST", f"{s.path}/pods", {"metadata": {"name": "job"}, "spec": {
+        "serviceAccountName": until("its account", lambda: s.plane.get(f"{s.path}/serviceaccounts/default"))[
+            "metadata"]["name"], "containers": [{"name": "a", "image": "a"}]}})
+    s.survey()
+    s.claim("raw", volumeMode="Block")
+    s.claim("encrypted", "secret")
+    s.claim("scratch", meta={"ownerReferences": [
+        {"apiVersion": "v1", "kind": "Pod", "name": "job", "uid": pod["metadata"]["uid"], "controller": True}]})
+    assert s.holds(0, "scratch")
+    s.waits("has the volumeMode Block, but its volume has Filesystem", name="raw")
+    s.waits("is encrypted, but its volume is not", name="encrypted")
+
+
+def test_a_kept_volume_wins_over_the_bucket(s):
+    s.survey()
+    s.claim()
+    assert s.holds(0)
+    volume = s.volume()["spec"]["csi"]["volumeHandle"]
+    s.new.back_up(volume, 1)
+    assert s.new.io(volume, "write", 2)
+    s.delete(retain=True)
+    s.claim()
+    s.waits()
+    s.forget()
+    s.survey()
+    assert s.holds(2) and "disks have kept" in s.events()
+
+
+def test_a_restore_by_hand_ends_the_wait(s):
+    volume = s.old_volume()
+    s.protect_and_lose(volume)
+    s.old.back_up(volume, 1)
+    s.survey()
+    p = s.app(s.new, "restore", "--backup=t", "--no-wait", "--overwrite")
+    assert p.returncode == 0, p
+    assert s.holds(1) and f"ns.{s.name}" not in s.plane.get(f"{SURVEYS}/survey")["data"]
+    assert volume.split("/")[0] not in s.new.pool.groups()
+
+
+def test_a_namespace_that_the_other_cluster_owns_waits_unless_it_is_separate(s):
+    volume = s.old_volume()
+    s.old.ctl("standby", "enable", volume.split("/")[0], "--target=t", "--as=other")
+    s.old.back_up(volume, 1)
+    s.settings = {"pairing": "t"}
+    s.survey()
+    s.claim()
+    s.waits("cluster other owns it")
+    s.settings["separate"] = [s.name]
+    assert s.holds(0)
+
+
+def test_only_a_failover_takes_this_clusters_pairing_over(s):
+    volume = s.old_volume()
+    s.protect_and_lose(volume)
+    s.old.ctl("standby", "enable", volume.split("/")[0], "--target=t", "--as=test", "--interval=1h")
+    backup = s.old.back_up(volume, 1)
+    s.new.ctl("standby", "default", "set", "t", "--as=test", "--interval=2s")
+    s.settings = {"pairing": "t"}
+    s.survey()
+    s.claim()
+    s.choose(backup)
+    s.waits("may have taken it over", "fenced: [test]")
+    failover = "failover", "--overwrite", "--no-wait"
+    until("its standby", lambda: s.app(s.new, *failover, "--dry-run").returncode == 0)
+    assert s.app(s.new, *failover).returncode == 3 and not s.volume()
+    p = s.app(s.new, *failover, "--fenced=test", "--accept-loss=unknown")
+    assert p.returncode == 0, p
+    assert s.holds(1) and s.new.io(volume, "write", 2)
+    s.new.ctl("standby", "default", "delete", "t")

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Claims that wait for their data after a rebuild.  proto/app.md describes the survey's documents.
+ *
+ * A backup is described as {target, group, group_id, id, last, time, bytes, claims, labels, paired}.  `last` is the ID of
+ * the last backup of that UUID, `claims` is a set of names, and `paired` the cluster that its pairing names.
+ */
+#ifndef TS_APP_WAITING_H
+#define TS_APP_WAITING_H
+
+#include "proto/standby.h"
+#include "tools/cmd/app/recovery.h"
+#include "tools/lib/kube/waiting.h"
+
+/* One pass. */
+struct waiting {
+	struct cluster *cluster;
+	const json_t
+		*settings; /* from the operator: {survey, targets, pairing, copies, separate} */
+	json_t *survey;	   /* the ConfigMap */
+	json_t *classes;   /* an array */
+	json_t *volumes;   /* PersistentVolumes by handle */
+	json_t *groups;	   /* those of this cluster by name, as from site_list, with "volumes" */
+	json_t *names;	   /* the set of all groups in the pool */
+};
+
+struct waiting_namespace {
+	struct waiting *pass;
+	const char *name;
+	json_t *object, *record;
+	json_t *pending; /* its claims that need a volume of this pool, as an array */
+};
+
+/* waiting_rules.c: no I/O */
+
+/* Those of an array of backups that no group in the pool makes unnecessary, and that no other replaces. */
+json_t *waiting_needed(const json_t *backups, json_t *groups, const char *namespace);
+bool waiting_overlap(const json_t *backup, const json_t *other);
+/* Fails if the backups cannot be restored without a decision. */
+MUST_CHECK int waiting_check_backups(const json_t *backups, const json_t *namespace,
+				     const char *cluster);
+/* Fails unless a claim of this class can use a volume with these labels. */
+MUST_CHECK int waiting_check_volume(const json_t *claim, const json_t *class, const json_t *labels);
+uint64_t waiting_claim_bytes(const json_t *claim);
+
+/* survey.c */
+
+/* Change keys of the ConfigMap, unless someone else has changed it.  Null removes one. */
+MUST_CHECK int survey_store(struct kube *k, json_t *survey, json_t *data);
+MUST_CHECK int survey_read_pool(struct waiting *w, const json_t *namespaces); /* NULL: all */
+MUST_CHECK int survey_run(struct waiting *w);
+struct backup_repo *survey_open_target(const struct waiting *w, const char *target);
+json_t *survey_find_backup(const struct waiting *w, const char *id);
+/* Keep the operator away from a waiting namespace while a command recovers it.  Only a restore can fail. */
+MUST_CHECK int survey_reserve(const struct cluster *c, const char *namespace, bool restores);
+
+/* waiting_restore.c */
+
+void waiting_tell(const struct waiting_namespace *n, const json_t *claims, bool warning,
+		  const char *reason, const char *message);
+MUST_CHECK int waiting_save(const struct waiting_namespace *n);
+/* Restore what is missing, and return 1 if anything was.  Also afterwards, it fails if the backups are no longer those of the survey. */
+MUST_CHECK int waiting_restore(const struct waiting_namespace *n);
+
+/* waiting_claims.c: one pass.  1 if some claim cannot get its data yet. */
+int waiting_run(struct ctl *ctl, const json_t *settings);
+
+#endif

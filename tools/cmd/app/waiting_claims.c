@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Giving pending claims the data that they had before their cluster was rebuilt.
+ *
+ * The driver refuses the claims that the survey lists.  The operator runs this pass for as long as the list has any.  The
+ * first pending claim of a namespace restores its groups.  Each listed claim then gets a PersistentVolume that is reserved
+ * for it and retained, and leaves the list for good once it is bound.  Every step can be repeated after a kill, and every
+ * failure leaves the claim pending, with an event.
+ */
+#include "engine/base/size.h"
+#include "tools/cmd/app/class_replicas.h"
+#include "tools/cmd/app/waiting.h"
+#include "tools/lib/kube/volume_manifest.h"
+
+#define VOLUMES "/api/v1/persistentvolumes"
+#define ENCRYPTION_HEADER_BYTES (2U << 20) /* that the driver adds to a claim's size */
+
+static json_t *class_of(const struct waiting *w, const json_t *claim)
+{
+	FOR_ITEMS(class, w->classes)
+		if (equal(text_at(class, "metadata.name"), text_at(claim, "spec.storageClassName")))
+			return class;
+	return NULL;
+}
+
+static bool needs_volume(const struct waiting *w, const json_t *claim)
+{
+	const json_t *class = class_of(w, claim);
+	const char *pool = text_at(w->settings, "pool");
+
+	return !is_set(text_at(claim, "spec.volumeName")) && !is_terminating(claim) &&
+	       at(claim, "spec.dataSource") == NULL && at(claim, "spec.dataSourceRef") == NULL &&
+	       equal(text_at(class, "provisioner"), text_at(w->settings, "driver")) &&
+	       equal(or_else(text_at(class, "parameters.pool"), pool), pool);
+}
+
+/* As the driver would have made the group.  The protection of its namespace continues in the new one. */
+static int adopt_group(const struct waiting_namespace *n, struct app_group *g,
+		       const struct storage_class *class, bool is_restored)
+{
+	json_t *labels = PACK("{ss}", "csi/closed", "");
+
+	if (equal(group_label(g, APP_GROUP), g->name) && has_key(g->labels, APP_INSTANCE))
+		json_object_update(labels,
+				   PACK("{sO ss ss}", APP_INSTANCE, at(n->object, "metadata.uid"),
+					APP_DELETED, "", APP_HOOKS, ""));
+	if (is_restored)
+		json_object_update(labels, PACK("{ss ss}", "csi/class", class->key, LABEL_SCHEDULE,
+						class->schedule.text));
+	if (group_change(g, labels, "") < 0)
+		return -1;
+	if (is_restored && class_replicas_provide(g, class) < 0)
+		waiting_tell(
+			n, n->pending, true, "ReplicasMissing",
+			format("cannot give group %s the replicas and options of its class: %s; add them with 'twinshore group set %s'",
+			       g->name, failure.message, g->name));
+	json_object_set(object_at(n->record, "adopted"), g->name, json_true());
+	return waiting_save(n) < 0 ? -1 : group_await(g, NULL, TAKEOVER_MS);
+}
+
+static const json_t *backup_of(const struct waiting_namespace *n, const char *group)
+{
+	FOR_ITEMS(backup, at(n->record, "backups"))
+		if (equal(text_at(backup, "group"), group))
+			return backup;
+	return NULL;
+}
+
+/* The nodes that held it are those of the lost cluster.  A filesystem grows when it is next staged. */
+static int prepare_volume(const struct waiting_namespace *n, const json_t *claim,
+			  struct volume_record *v, const json_t *volume)
+{
+	uint64_t wanted = waiting_claim_bytes(claim) +
+			  (has_key(v->labels, "csi/encryption") ? ENCRYPTION_HEADER_BYTES : 0);
+	struct app_group *g = group_open(n->pass->cluster, v->group);
+	bool is_restored = backup_of(n, v->group) != NULL;
+	struct storage_class class;
+
+	if (g == NULL || group_await(g, NULL, TAKEOVER_MS) < 0 ||
+	    class_parse(at(class_of(n->pass, claim), "parameters"), &class) < 0)
+		return -1;
+	if (has_key(g->labels, APP_PHASE))
+		return fail("busy",
+			    "its application is %s; finish or repeat that 'twinshore app' command",
+			    group_label(g, APP_PHASE));
+	if (!has_key(at(n->record, "adopted"), g->name) &&
+	    adopt_group(n, g, &class, is_restored) < 0)
+		return -1;
+	FOR_KEYS(node, at(volume, "holders"))
+		if (group_release(g, v->name, node) < 0)
+			return -1;
+	if (wanted > v->bytes) {
+		v->bytes = u64_div_up(wanted, BLOCK_BYTES) * BLOCK_BYTES;
+		if (ASK(g->site, VOLUME_RESIZE, volume_resize, .group = g->name,
+			.name = (char *)v->name, .bytes = v->bytes) == NULL)
+			return -1;
+	}
+	if (!is_restored || class.volume_given == 0)
+		return 0;
+	return site_volume_set(g->site->bulk, g->name, v->name, class.volume_given, &class.volume,
+			       &failure);
+}
+
+static int reserve(const struct waiting_namespace *n, const json_t *claim, const char *group,
+		   const char *name)
+{
+	const json_t *volume = json_object_get(
+			     at(json_object_get(n->pass->groups, group), "volumes"), name),
+		     *class = class_of(n->pass, claim), *backup = backup_of(n, group);
+	struct volume_record v = {n->pass->cluster->driver,
+				  n->name,
+				  group,
+				  name,
+				  "",
+				  at(volume, "labels"),
+				  (uint64_t)number_at(volume, "bytes"),
+				  (uint32_t)number_at(volume, "block_bytes"),
+				  json_is_true(at(volume, "cloned"))};
+	json_t *manifest;
+
+	if (waiting_check_volume(claim, class, v.labels) < 0 ||
+	    prepare_volume(n, claim, &v, volume) < 0)
+		return -1;
+	manifest = volume_manifest(
+		&v, format("pvc-%s", digest_of(format("%s/%s", group, name), 32)), class, claim);
+	annotate(manifest, UNDELETED, or_else(text_at(class, "reclaimPolicy"), "Delete"));
+	json_object_set(at(manifest, "spec"), "volumeAttributesClassName",
+			at(claim, "spec.volumeAttributesClassName"));
+	if (kube_request(n->pass->cluster->kube, "POST", VOLUMES, manifest) == NULL)
+		return -1;
+	waiting_tell(n, PACK("[O]", claim), false, "DataRestored",
+		     format("it gets volume %s/%s, %s", group, name,
+			    backup != NULL ? format("with the recovery point %s",
+						    time_of(number_at(backup, "time")))
+					   : "which the pool's disks have kept"));
+	return 0;
+}
+
+static int bind_claim(const struct waiting_namespace *n, const json_t *claim)
+{
+	SCOPE;
+	const char *wanted = text_at(claim, "metadata.name"), *group = NULL, *volume = NULL;
+	json_t *handles = PACK("[]");
+
+	FOR_KEYS(name, n->pass->groups) {
+		const json_t *g = json_object_get(n->pass->groups, name);
+
+		FOR_KEYS(member, equal(text_at(g, "labels.csi/namespace"), n->name)
+					 ? at(g, "volumes")
+					 : NULL) {
+			const json_t *existing =
+				json_object_get(n->pass->volumes, format("%s/%s", name, member));
+
+			if (!equal(text_at(json_object_get(at(g, "volumes"), member),
+					   "labels.csi/claim"),
+				   wanted))
+				continue;
+			if (equal(text_at(existing, "spec.claimRef.name"), wanted) &&
+			    is_among(text_at(existing, "status.phase"), "Pending Available Bound"))
+				return 0;
+			if (existing != NULL)
+				continue;
+			group = name;
+			volume = member;
+			append_text(handles, format("%s/%s", name, member));
+		}
+	}
+	if (json_array_size(handles) > 1)
+		return fail(
+			"ambiguous",
+			"it has had several volumes: %s. Run 'twinshore label delete GROUP/VOLUME csi/claim' for all but the right one",
+			summarize(handles));
+	return group != NULL ? reserve(n, claim, group, volume)
+			     : fail("not_found",
+				    "the data that was recovered has no free volume of this claim");
+}
+
+/* Only now may its volume go with it. */
+static int settle(const struct waiting_namespace *n, const json_t *claim)
+{
+	const char *name = text_at(claim, "spec.volumeName");
+
+	FOR_KEYS(handle, n->pass->volumes) {
+		const json_t *volume = json_object_get(n->pass->volumes, handle);
+		json_t *patch;
+
+		if (!equal(text_at(volume, "metadata.name"), name) ||
+		    !is_among(annotation(volume, UNDELETED), "Delete Retain"))
+			continue;
+		patch = PACK("{s{ss}}", "spec", "persistentVolumeReclaimPolicy",
+			     annotation(volume, UNDELETED));
+		annotate(patch, UNDELETED, NULL);
+		if (kube_request(n->pass->cluster->kube, "PATCH", format(VOLUMES "/%s", name),
+				 patch) == NULL)
+			return -1;
+	}
+	json_object_del(at(n->record, "claims"), text_at(claim, "metadata.name"));
+	return 0;
+}
+
+static int check_not_reserved(const struct waiting_namespace *n)
+{
+	if (number_at(n->record, "reserved") < wall_s() || is_set(waiting_choice(n->object)))
+		return 0;
+	FOR_KEYS(name, n->pass->groups) {
+		const json_t *labels = at(json_object_get(n->pass->groups, name), "labels");
+
+		if (equal(member_text(labels, APP_INSTANCE), text_at(n->object, "metadata.uid")) &&
+		    !has_key(labels, APP_PHASE))
+			return 0;
+	}
+	return fail(
+		"busy",
+		"a Recovery or a 'twinshore app' command has begun to recover the namespace, and has until %s",
+		time_of(number_at(n->record, "reserved")));
+}
+
+static int tell_obstacle(const struct waiting_namespace *n, const json_t *claims)
+{
+	waiting_tell(
+		n, claims, true, "WaitingForData",
+		format("cannot give the claim its data: %s. For empty volumes instead, run %s.",
+		       failure.message, waiting_command(n->object, RESTORE_NONE)));
+	return 1;
+}
+
+/* Returns 1 if a claim stays pending for a reason that its event gives. */
+static int serve_pending(const struct waiting_namespace *n)
+{
+	const json_t *namespaces = PACK("{sb}", n->name, true);
+	int rc, blocked = 0;
+
+	if (waiting_choice(n->object) == NULL)
+		waiting_tell(
+			n, n->pending, true, "RestoreAnnotationIgnored",
+			format("the annotation " RESTORE_ANNOTATION
+			       " is ignored, because it does not begin with '%.8s:', from the UID of this Namespace",
+			       text_at(n->object, "metadata.uid")));
+	rc = survey_read_pool(n->pass, namespaces) < 0 || check_not_reserved(n) < 0
+		     ? -1
+		     : waiting_restore(n);
+	if (rc < 0 || (rc > 0 && survey_read_pool(n->pass, namespaces) < 0))
+		return tell_obstacle(n, n->pending);
+	FOR_ITEMS(claim, n->pending)
+		if (!claim_is_ephemeral(claim) &&
+		    has_key(at(n->record, "claims"), text_at(claim, "metadata.name")) &&
+		    bind_claim(n, claim) < 0)
+			blocked = tell_obstacle(n, PACK("[O]", claim));
+	return blocked;
+}
+
+static int tend(struct waiting *w, const char *name, const json_t *claims)
+{
+	SCOPE;
+	const struct waiting_namespace n = {w, name, cluster_namespace(w->cluster, name),
+					    waiting_record(w->survey, name), PACK("[]")};
+	bool is_restored = json_is_true(at(n.record, "restored"));
+
+	if (n.object == NULL || is_terminating(n.object))
+		return n.object == NULL ? -1 : 0;
+	FOR_ITEMS(claim, claims) {
+		bool is_listed = has_key(at(n.record, "claims"), text_at(claim, "metadata.name"));
+
+		if (is_listed && equal(text_at(claim, "status.phase"), "Bound") &&
+		    settle(&n, claim) < 0)
+			return -1;
+		if (needs_volume(w, claim) && (is_listed || !is_restored))
+			json_array_append(n.pending, claim);
+	}
+	if (equal(or_else(waiting_choice(n.object), ""), RESTORE_NONE))
+		json_object_clear(at(n.record, "claims"));
+	if (waiting_save(&n) < 0)
+		return -1;
+	return json_array_size(n.pending) > 0 && json_object_size(at(n.record, "claims")) > 0
+		       ? serve_pending(&n)
+		       : 0;
+}
+
+/* The claims that concern us, as arrays by namespace.  Namespaces with nothing to download come first. */
+static json_t *waiting_claims(const struct waiting *w, struct kube *k)
+{
+	json_t *list = kube_request(k, "GET", "/api/v1/persistentvolumeclaims", NULL),
+	       *first = PACK("{}"), *later = PACK("{}");
+
+	FOR_ITEMS(claim, at(list, "items")) {
+		const char *namespace = text_at(claim, "metadata.namespace");
+		const json_t *record = waiting_record(w->survey, namespace);
+		json_t *set = json_is_true(at(record, "restored")) ? first : later;
+
+		if (record == NULL ||
+		    (is_set(text_at(claim, "spec.volumeName")) &&
+		     !has_key(at(record, "claims"), text_at(claim, "metadata.name"))))
+			continue;
+		if (!has_key(set, namespace))
+			json_object_set_new(set, namespace, json_array());
+		json_array_append(json_object_get(set, namespace), claim);
+	}
+	json_object_update(first, later);
+	return list != NULL ? first : NULL;
+}
+
+static int load(struct waiting *w, struct ctl *ctl)
+{
+	json_t *classes, *volumes;
+
+	ctl->admin_ca = text_at(w->settings, "ca");
+	ctl->admin_cert = text_at(w->settings, "cert");
+	ctl->admin_key = text_at(w->settings, "key");
+	w->cluster = cluster_open(
+		ctl, &(struct cluster_options){.config = text_at(w->settings, "config")});
+	if (w->cluster == NULL)
+		return -1;
+	classes = kube_request(w->cluster->kube, "GET", "/apis/storage.k8s.io/v1/storageclasses",
+			       NULL);
+	volumes = kube_request(w->cluster->kube, "GET", VOLUMES, NULL);
+	w->classes = at(classes, "items");
+	FOR_ITEMS(volume, at(volumes, "items"))
+		if (equal(text_at(volume, "spec.csi.driver"), w->cluster->driver))
+			json_object_set(w->volumes, text_at(volume, "spec.csi.volumeHandle"),
+					volume);
+	return classes != NULL && volumes != NULL ? 0 : -1;
+}
+
+int waiting_run(struct ctl *ctl, const json_t *settings)
+{
+	struct waiting w = {.settings = settings, .volumes = PACK("{}")};
+	struct kube *k = kube_open(NULL, NULL);
+	json_t *claims;
+	int blocked = 0;
+
+	w.survey = k != NULL ? kube_request(k, "GET", text_at(settings, "survey"), NULL) : NULL;
+	if (w.survey == NULL)
+		return -1;
+	if (!has_key(at(w.survey, "data"), SURVEY_DONE)) {
+		if (load(&w, ctl) == 0 && survey_run(&w) == 0)
+			return 0;
+		return survey_store(
+			       k, w.survey,
+			       PACK("{so}", SURVEY_ERROR, json_string_nocheck(failure.message))) < 0
+			       ? -1
+			       : 1;
+	}
+	claims = waiting_claims(&w, k);
+	if (claims == NULL || (json_object_size(claims) > 0 && load(&w, ctl) < 0))
+		return -1;
+	FOR_KEYS(namespace, claims) {
+		int rc = tend(&w, namespace, json_object_get(claims, namespace));
+
+		if (rc < 0)
+			ctl_note("%s: %s", namespace, failure.message);
+		blocked |= rc != 0;
+	}
+	return blocked;
+}

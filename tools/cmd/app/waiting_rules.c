@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which backups a waiting namespace gets, and whether a claim can use what was restored.
+ *
+ * Groups are restored whole, so two backups compete if they have the same group name or any claim in common.  Whatever
+ * the pool has already wins over the bucket.  We never choose among the others by time: the newest may be a test.
+ */
+#include "tools/cmd/app/backup_rules.h"
+#include "tools/cmd/app/waiting.h"
+#include "tools/lib/common/storage_class.h"
+
+bool waiting_overlap(const json_t *backup, const json_t *other)
+{
+	FOR_KEYS(claim, at(backup, "claims"))
+		if (has_key(at(other, "claims"), claim))
+			return true;
+	return equal(text_at(backup, "group"), text_at(other, "group"));
+}
+
+static bool is_in_pool(const json_t *backup, json_t *groups, const char *namespace)
+{
+	FOR_KEYS(name, groups) {
+		const json_t *group = json_object_get(groups, name);
+
+		if (equal(text_at(group, "labels.csi/namespace"), namespace) &&
+		    waiting_overlap(backup,
+				    PACK("{ss sO*}", "group", name, "claims", at(group, "claims"))))
+			return true;
+	}
+	return false;
+}
+
+json_t *waiting_needed(const json_t *backups, json_t *groups, const char *namespace)
+{
+	json_t *needed = PACK("[]"), *left = backups_not_replaced(backups);
+
+	/* A backup with a site is one that we have begun to restore ourselves. */
+	FOR_ITEMS(backup, left)
+		if (has_key(backup, "site") || !is_in_pool(backup, groups, namespace))
+			json_array_append(needed, backup);
+	return needed;
+}
+
+static int refuse_paired(const json_t *backup, const char *namespace, const char *cluster)
+{
+	const char *owner = text_at(backup, "paired"), *group = text_at(backup, "group");
+
+	if (!equal(owner, cluster))
+		return fail(
+			"refused",
+			"group %s is paired, and cluster %s owns it. The claim gets its data with the failover or failback of %s. "
+			"If each cluster has its own, list it in the chart's recovery.separateNamespaces",
+			group, owner, namespace);
+	return fail(
+		"refused",
+		"group %s is paired, and the other cluster may have taken it over without the target. If it has not, "
+		"run a Recovery with {action: failover, namespaces: [%s], overwrite: true, run: {fenced: [%s], acceptLoss: unknown}}",
+		group, namespace, cluster);
+}
+
+int waiting_check_backups(const json_t *backups, const json_t *namespace, const char *cluster)
+{
+	const char *list = "";
+
+	FOR_ITEMS(backup, backups) {
+		bool competes = false;
+
+		if (has_key(backup, "paired"))
+			return refuse_paired(backup, text_at(namespace, "metadata.name"), cluster);
+		FOR_ITEMS(other, backups)
+			competes |= other != backup && waiting_overlap(backup, other);
+		if (competes)
+			list = format("%s%s%s (group %s, of %s)", list, is_set(list) ? ", " : "",
+				      text_at(backup, "id"), text_at(backup, "group"),
+				      time_of(number_at(backup, "time")));
+	}
+	return is_set(list)
+		       ? fail("ambiguous",
+			      "several unrelated histories have its claims; choose with %s among the backups %s",
+			      waiting_command(namespace, "ID"), list)
+		       : 0;
+}
+
+int waiting_check_volume(const json_t *claim, const json_t *class, const json_t *labels)
+{
+	const char *mode = or_else(text_at(claim, "spec.volumeMode"), "Filesystem"),
+		   *had = has_key(labels, LABEL_BLOCK) ? "Block" : "Filesystem";
+	bool encrypts = equal(text_at(class, "parameters.encryption"), "luks2");
+
+	if (!equal(mode, had))
+		return fail("conflict", "it has the volumeMode %s, but its volume has %s", mode,
+			    had);
+	if (encrypts != has_key(labels, "csi/encryption"))
+		return fail("conflict", "its class %s is %sencrypted, but its volume is%s",
+			    text_at(class, "metadata.name"), encrypts ? "" : "not ",
+			    encrypts ? " not" : "");
+	return 0;
+}
+
+uint64_t waiting_claim_bytes(const json_t *claim)
+{
+	static const char units[] = "kMGTPE";
+	char *suffix;
+	long double value = strtold(text_at(claim, "spec.resources.requests.storage"), &suffix);
+	const char *unit = is_set(suffix) ? strchr(units, *suffix == 'K' ? 'k' : *suffix) : NULL;
+
+	for (const char *u = units; unit != NULL && u <= unit; u++)
+		value *= suffix[1] == 'i' ? 1024 : 1000;
+	value = equal(suffix, "m") ? value / 1000 : value;
+	return value >= INT64_MAX ? INT64_MAX : (uint64_t)value + ((uint64_t)value < value);
+}
