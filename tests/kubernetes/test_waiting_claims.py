@@ -17,7 +17,7 @@ import pytest
 
 from app_bed import item
 from bed_images import CLUSTER, install, write
-from cluster import BUILD, find_bin
+from cluster import BUILD, Failed, find_bin
 from csi_client import MIB, NAMESPACE, volume_request
 from csi_driver import Controller, Pool
 from deployment import SYSTEM, claim
@@ -77,10 +77,10 @@ class Rebuilt:
             self.plane.request("DELETE", f"{SURVEYS}/survey")
         self.plane.request("POST", SURVEYS, {"metadata": {"name": "survey", "labels": {"twinshore/survey": "true"}}})
 
-    def old_volume(self, name="data", storage_class="two", namespace=None):
+    def old_volume(self, name="data", storage_class="two", namespace=None, size=4 * MIB):
         parameters = {**CLASSES[storage_class], NAMESPACE: namespace or self.name, "csi.storage.k8s.io/pvc/name": name}
         return self.old.csi.retry("CreateVolume", **volume_request(
-            f"pvc-{secrets.token_hex(8)}", 4 * MIB, parameters=parameters)).volume.volume_id
+            f"pvc-{secrets.token_hex(8)}", size, parameters=parameters)).volume.volume_id
 
     def claim(self, name="data", storage_class="two", size="4Mi", meta=None, **spec):
         body = claim(name, size, storageClassName=storage_class, **spec)
@@ -175,7 +175,7 @@ def two_pools():
 def namespace(bed):
     rebuilt = Rebuilt(*bed)
     yield rebuilt
-    print(rebuilt.events(), rebuilt.plane.get(f"{SURVEYS}/survey").get("data"))
+    print(rebuilt.events())
     rebuilt.plane.request("DELETE", f"{rebuilt.path}/persistentvolumeclaims")
 
 
@@ -277,6 +277,35 @@ def test_a_claim_waits_while_the_origin_makes_backups(s):
     s.waits("another cluster is still running it", newer)
     s.choose(newer)
     assert s.holds(2)
+
+
+def test_a_fork_after_the_restore_holds_up_the_remaining_claims(s):
+    s.old_volume("later")
+    volume = s.old_volume()
+    restored = s.old.back_up(volume, 1)
+    s.survey()
+    s.claim()
+    assert s.holds(1)
+    s.old.back_up(volume, 2)
+    s.claim("later")
+    s.waits("another cluster is still running it", restored, name="later")
+    s.choose(restored)
+    assert s.holds(0, "later") and s.holds(1)
+
+
+def test_a_claim_waits_for_space(s):
+    volume = s.old_volume(size=32 * MIB)
+    assert any(s.old.pool.try_io(volume, "write -P 1 0 32M", site=site) for site in s.old.pool.sites)
+    s.old.back_up(volume, 1)
+    s.survey()
+    s.new.ctl("group", "create", "filler", "--copies=2")
+    with pytest.raises(Failed, match="space|full"):
+        for i in range(32):
+            s.new.ctl("volume", "create", f"filler/v{i}", "--size=16MiB", "--reserve")
+    s.claim()
+    s.waits("cannot give the claim its data")
+    s.new.ctl("group", "delete", "filler", "--force")
+    assert s.holds(1)
 
 
 def test_a_claim_of_another_kind_waits_and_an_ephemeral_one_is_new(s):
