@@ -343,7 +343,7 @@ def test_many_volumes_spill_over_and_are_paged(pool, csi):
     for method in ("ListVolumes", "ListSnapshots"):
         csi.refuses("ABORTED", method, starting_token="invalid-token")
         csi.refuses("INVALID_ARGUMENT", method, max_entries=-1)
-    wait_for("no thread is left", 30, lambda: process_status(csi.process.pid, "Threads") == 1)
+    wait_for("only the sweep has a thread", 30, lambda: process_status(csi.process.pid, "Threads") == 2)
     expect("connections are reused", len(os.listdir(f"/proc/{csi.process.pid}/fd")) < 40)
 
 

@@ -80,7 +80,7 @@ def test_broken_connections_leak_nothing():
         expect("the canceling client finishes", client.exitcode == 0, client.exitcode)
         expect("a burst of calls is served", all(f().ready.value for f in [csi.begin("Probe") for _ in range(500)]))
         wait_for("all is released", 30,
-                 lambda: descriptors() <= before and process_status(csi.process.pid, "Threads") == 1)
+                 lambda: descriptors() <= before and process_status(csi.process.pid, "Threads") == 2)  # one sweeps
 
 
 def test_a_slow_call_blocks_only_its_volume():

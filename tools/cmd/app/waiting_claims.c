@@ -341,7 +341,9 @@ int waiting_run(struct ctl *ctl, const json_t *settings)
 			       : 1;
 	}
 	claims = waiting_claims(&w, k);
-	if (claims == NULL || (json_object_size(claims) > 0 && load(&w, ctl) < 0))
+	if (json_object_size(claims) == 0)
+		return claims != NULL ? 0 : -1;
+	if (load(&w, ctl) < 0)
 		return -1;
 	FOR_KEYS(namespace, claims) {
 		int rc = tend(&w, namespace, json_object_get(claims, namespace));
