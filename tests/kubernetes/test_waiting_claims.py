@@ -17,7 +17,7 @@ import pytest
 
 from app_bed import item
 from bed_images import CLUSTER, install, write
-from cluster import BUILD, Failed, find_bin
+from cluster import BUILD, Failed, die_with_parent, find_bin
 from csi_client import MIB, NAMESPACE, volume_request
 from csi_driver import Controller, Pool
 from deployment import SYSTEM, claim
@@ -135,10 +135,13 @@ class Rebuilt:
         until("its volume is gone", lambda: not any(path.endswith(v["metadata"]["name"])
                                                     for v in self.plane.items(VOLUMES)))
 
+    def command(self, storage, *words):
+        return [storage.pool.bin("twinshore"), "app", *words, f"--config={storage.config}",
+                f"--kubeconfig={self.plane.kubeconfig}", f"--key-file={self.dir}/key"]
+
     def app(self, storage, *words):
-        return subprocess.run([storage.pool.bin("twinshore"), "app", *words, self.name, f"--config={storage.config}",
-                               f"--kubeconfig={self.plane.kubeconfig}", f"--key-file={self.dir}/key"],
-                              capture_output=True, text=True, timeout=600, check=False)
+        return subprocess.run(self.command(storage, *words, self.name), capture_output=True, text=True, timeout=600,
+                              check=False)
 
     def protect_and_lose(self, volume):
         """The old cluster captures the namespace, which then has neither a claim nor a PersistentVolume."""
@@ -338,6 +341,28 @@ def test_a_kept_volume_wins_over_the_bucket(s):
     s.forget()
     s.survey()
     assert s.holds(2) and "disks have kept" in s.events()
+
+
+def test_the_protection_of_a_namespace_continues(s):
+    def states():
+        return [(a["group"], a["state"]) for a in json.loads(s.app(s.new, "status", "--json").stdout)["applications"]]
+
+    volume = s.old_volume()
+    s.protect_and_lose(volume)
+    s.old.back_up(volume, 1)
+    s.plane.patch(s.path, metadata={"annotations": {"app.twinshore/protect": "true"}})
+    s.survey()
+    with subprocess.Popen(s.command(s.new, "agent"), preexec_fn=die_with_parent) as agent:
+        try:
+            s.claim()
+            assert s.holds(1)
+            until("a capture", lambda: "app.twinshore/group" in s.plane.get(s.path)["metadata"]["annotations"])
+            until("it is protected", lambda: states() == [(volume.split("/")[0], "protected")])
+        finally:
+            agent.terminate()
+    s.new.back_up(volume, 2)
+    p = s.app(s.new, "restore", "--backup=t", f"--as=copy-{s.name}", "--no-wait", "--json")
+    assert p.returncode == 0 and s.new.io(f"{json.loads(p.stdout)['group']}/{volume.split('/')[1]}", "read", 2), p
 
 
 def test_a_restore_by_hand_ends_the_wait(s):
