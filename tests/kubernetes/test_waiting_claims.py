@@ -55,7 +55,9 @@ class Storage:
     def back_up(self, volume, byte):
         """Returns the backup's ID."""
         until("a write", lambda: self.io(volume, "write", byte))
-        return self.ctl("backup", "create", volume.split("/")[0], "--target=t")["backup"]["id"]
+        group = volume.split("/")[0]
+        site = next(s for s in self.pool.sites if (self.pool.group(s, group) or {}).get("role") == "primary")
+        return self.pool.ctl(site, "backup", "create", group, "--target=t", timeout=180)["backup"]["id"]
 
 
 class Rebuilt:
