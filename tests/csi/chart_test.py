@@ -191,7 +191,7 @@ def check_backups():
     page = pathlib.Path(ROOT, "docs/kubernetes/backups.md").read_text()
     values = {"backup": yaml.safe_load(re.search(r"```yaml\n(.*?)```", page, re.S)[1])["backup"]}
     expect("a pool outside the cluster is refused", "backup needs sites" in render(values).stderr)
-    values["sites.members"] = [EAST, SOUTH]
+    values.update({"sites.members": [EAST, SOUTH], "backup.keepDeleted": "3d"})
     found = objects(values)
     target, schedule, keep = json.loads(found["ConfigMap", "t-operator"]["data"]["operator.json"])["backup"]
     expect("deleted claims are kept", keep["command"] == ["settings", "set", "--keep-deleted=3d"], keep)
