@@ -362,6 +362,7 @@ def test_the_protection_of_a_namespace_continues(s):
             until("it is protected", lambda: states() == [(volume.split("/")[0], "protected")])
         finally:
             agent.terminate()
+    assert s.app(s.new, "protect").returncode == 0  # the first capture may precede the binding
     s.new.back_up(volume, 2)
     p = s.app(s.new, "restore", "--backup=t", f"--as=copy-{s.name}", "--no-wait", "--json")
     assert p.returncode == 0 and s.new.io(f"{json.loads(p.stdout)['group']}/{volume.split('/')[1]}", "read", 2), p
