@@ -15,6 +15,7 @@
 #include "engine/base/types.h"
 #include "tools/cmd/csi/emptied.h"
 #include "tools/cmd/csi/network_fence.h"
+#include "tools/cmd/csi/overcommit.h"
 
 #define LOCK_WAIT_MS 30000u
 #define NAME_HASH_CHARS 12u
@@ -226,11 +227,26 @@ int groups_create(struct call *call, const struct storage_class *class,
 					 : rc; /* an earlier attempt has just completed */
 }
 
+/* If only crowded sites can take the group, overcommit_check gives the reason later. */
+static int place_group(struct call *call, const struct wish *wish, struct placement *ret)
+{
+	struct preference preference = wish->preference;
+	struct placement other;
+	int rc = placement_choose(call, wish->class, wish->pool, &preference, ret);
+
+	if (rc == 0)
+		overcommit_find_crowded(call, ret->pool, &preference);
+	if (preference.n_crowded > 0 &&
+	    placement_choose(call, wish->class, ret->pool, &preference, &other) == 0)
+		*ret = other;
+	return rc;
+}
+
 /* Create the first group of the series that is missing, or complete an interrupted one. */
 static int add_group(struct call *call, const struct wish *wish, struct found *ret)
 {
 	struct placement placement;
-	int rc = placement_choose(call, wish->class, wish->pool, &wish->preference, &placement);
+	int rc = place_group(call, wish, &placement);
 
 	ret->pool = placement.pool;
 	placement.origin_group = wish->preference.origin_group;

@@ -44,22 +44,40 @@ static int check_site(struct call *call, const struct pool *pool, const struct s
 		SIZE_SHORT(more), site->name, SIZE_SHORT(used), SIZE_SHORT(size));
 }
 
-int overcommit_check(struct call *call, const struct pool *pool, const char *group,
-		     uint64_t more_bytes)
+static int read_limit(struct call *call, const struct pool *pool, bool *ret)
 {
 	const struct csi_config *config = call->config;
 	char refusal[CLAIM_REFUSAL_BYTES];
+
+	*ret = false;
+	if (!config->default_overcommit || config->hosted_pool == NULL ||
+	    !streq(pool->name, config->hosted_pool) || claim_limit_read(config, ret, refusal))
+		return 0;
+	return call_fail(call, GRPC_UNAVAILABLE, "%s", refusal);
+}
+
+void overcommit_find_crowded(struct call *call, const struct pool *pool,
+			     struct preference *preference)
+{
+	bool is_limited;
+
+	if (preference->limited_bytes == 0 || read_limit(call, pool, &is_limited) != 0 ||
+	    !is_limited)
+		return;
+	for (size_t i = 0; i < pool->n_sites; i++)
+		if (check_site(call, pool, pool->sites[i], preference->limited_bytes) != 0)
+			APPEND(call, preference, crowded, pool->sites[i]->name);
+}
+
+int overcommit_check(struct call *call, const struct pool *pool, const char *group,
+		     uint64_t more_bytes)
+{
 	Adm__StatusReply *status;
 	bool is_limited;
-	int rc;
+	int rc = read_limit(call, pool, &is_limited);
 
-	if (!config->default_overcommit || config->hosted_pool == NULL ||
-	    !streq(pool->name, config->hosted_pool))
-		return 0;
-	if (!claim_limit_read(config, &is_limited, refusal))
-		return call_fail(call, GRPC_UNAVAILABLE, "%s", refusal);
-	if (!is_limited)
-		return 0;
+	if (rc != 0 || !is_limited)
+		return rc;
 	rc = call_lock(call, "overcommit limit of pool", pool->name, LOCK_WAIT_MS);
 	if (rc == 0)
 		rc = pool_locate(call, pool, group, &status);

@@ -12,9 +12,12 @@ struct preference {
 	size_t n_zones;
 	char **zones; /* of the primary, the best first */
 	size_t n_siblings;
-	char **siblings; /* groups whose sites to avoid */
-	uint64_t bytes;	 /* that each copy needs at once */
-	bool only_asks;	 /* no group will be created */
+	char **siblings;	/* groups whose sites to avoid */
+	uint64_t bytes;		/* that each copy needs at once */
+	uint64_t limited_bytes; /* that count against the default overcommit limit */
+	size_t n_crowded;
+	char **crowded; /* sites at which they would exceed it */
+	bool only_asks; /* no group will be created */
 };
 
 struct placement {

@@ -181,6 +181,8 @@ static int create_in_group(struct call *call, const struct survey *survey,
 	int rc;
 
 	preference.bytes = order->class.volume.reserve ? create->bytes : 0;
+	if (source == NULL || order->source_kind == ID_VOLUME) /* a snapshot's is a restore */
+		preference.limited_bytes = create->bytes;
 	rc = groups_provide(call, survey, &order->class, order->name, source, preference, ret);
 	if (rc != 0)
 		return rc;
@@ -191,7 +193,7 @@ static int create_in_group(struct call *call, const struct survey *survey,
 			       "cannot clone %s into group %s: their primaries differ. "
 			       "Restore from a snapshot instead.",
 			       order->source_id, create->group);
-	else if (source == NULL || order->source_kind == ID_VOLUME) /* a snapshot's is a restore */
+	else if (preference.limited_bytes != 0)
 		rc = overcommit_check(call, ret->pool, create->group, create->bytes);
 	if (rc == 0)
 		rc = pool_object(

@@ -304,8 +304,12 @@ int spread_choose(struct call *call, const Adm__ClusterReply *cluster, const str
 	for (size_t i = 0; i < cluster->n_groups; i++)
 		plan_add_partners(&b->plan, id_of(b, cluster->groups[i]->primary),
 				  id_of(b, cluster->groups[i]->peer));
-	for (uint32_t i = 0; i < b->plan.site_count; i++)
+	for (uint32_t i = 0; i < b->plan.site_count; i++) {
 		compute_costs(b, i, cluster, pool, spread->preference);
+		b->sites[i].accepts &=
+			!strings_contain(spread->preference->crowded, spread->preference->n_crowded,
+					 b->sites[i].name);
+	}
 	do {
 		need = (struct plan_need){.bytes = spread->preference->bytes};
 		chosen = (struct plan_placement){0};
