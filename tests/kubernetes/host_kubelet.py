@@ -472,7 +472,9 @@ class Kubelets:
         self.thread.join(60)
         for node in self.nodes.values():
             node.lose()
-        shutil.rmtree(self.dir)
+        while self.dir.exists():
+            with contextlib.suppress(FileNotFoundError):  # a file has vanished since it was listed
+                shutil.rmtree(self.dir)
 
     def add_image(self, image, build):
         """Pods of this image run the programs of that build."""
