@@ -4,6 +4,9 @@ import contextlib
 import http.server
 import json
 import threading
+import time
+
+import pytest
 
 from csi_client import MIB, NAMESPACE, volume_request
 from csi_driver import Controller, Pool
@@ -30,8 +33,8 @@ class Api(http.server.BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def driver(*options):
-    with (Pool(BUILD, host="127.0.0.1", size="128MiB", stores=1) as pool,
+def driver(*options, sites=("east", "west")):
+    with (Pool(BUILD, host="127.0.0.1", size="128MiB", stores=1, sites=sites) as pool,
           http.server.HTTPServer(("127.0.0.1", 0), Api) as api):
         api.requests, api.objects = [], {VOLUMES: {"items": []}}
         annotate(api, "")
@@ -95,6 +98,10 @@ def test_claims_wait_for_the_survey_and_for_what_it_lists():
         annotate(api, "0123abcd:none")
         csi.create("early", **claim("early"))
         annotate(api, "")
+        api.objects[SURVEY] = {"data": {"surveyed": "true", "open-until": str(int(time.time()) + 3600)}}
+        waits(csi, "has not finished looking")
+        api.objects[SURVEY]["data"]["open-until"] = "1"
+        csi.create("later", **claim("later"))
         api.objects[SURVEY] = listed(False)
         for name in "data", "new":
             waits(csi, "from before the cluster was rebuilt", name)
@@ -102,6 +109,32 @@ def test_claims_wait_for_the_survey_and_for_what_it_lists():
         api.objects[SURVEY] = listed(True)
         waits(csi, EMPTY_START)
         csi.create("new", **claim("new"))
+
+
+def test_without_a_target_claims_wait_only_while_kept_disks_may_be_missing():
+    with driver(*HOSTED) as (pool, csi, api):
+        api.objects[SURVEY] = {"data": {}}
+        csi.create("first", **claim("first"))
+        api.objects[SURVEY] = {"data": {"error": "no site with a copy of group shop answers"}}
+        waits(csi, "no site with a copy")
+        api.objects[SURVEY] = {"data": {}}
+        pool.kill("west")
+        waits(csi, "has not finished looking")
+        api.objects[SURVEY] = {"data": {"surveyed": "true", "open-until": str(int(time.time()) + 3600)}}
+        csi.retry("CreateVolume", **volume_request("second", **claim("second")))
+
+
+@pytest.mark.parametrize("sites", [("east", "west"), ("east", "west", "north")])
+def test_a_new_group_goes_to_a_site_that_is_below_the_limit(sites):
+    def request(name, size):
+        return volume_request(name, size * MIB, parameters={NAMESPACE: name, "replication": "none"})
+
+    with driver(*HOSTED, "--default-overcommit", sites=sites) as (_, csi, api):
+        api.objects[SURVEY] = {"data": {"surveyed": "true", "founded": "true"}}
+        csi.CreateVolume(**request("large", 120))
+        for i in range(3 * (len(sites) - 1)):
+            csi.CreateVolume(**request(f"small{i}", 40))
+        csi.refuses("RESOURCE_EXHAUSTED", "CreateVolume", "sites.config.overcommit", **request("last", 40))
 
 
 def test_only_new_claims_and_expansions_of_a_new_pool_stop_at_its_size():

@@ -8,6 +8,7 @@ import contextlib
 import itertools
 import json
 import os
+import re
 import secrets
 import subprocess
 import tempfile
@@ -55,7 +56,9 @@ class Storage:
     def back_up(self, volume, byte):
         """Returns the backup's ID."""
         until("a write", lambda: self.io(volume, "write", byte))
-        group = volume.split("/")[0]
+        return self.back_up_group(volume.split("/")[0])
+
+    def back_up_group(self, group):
         site = next(s for s in self.pool.sites if (self.pool.group(s, group) or {}).get("role") == "primary")
         return self.pool.ctl(site, "backup", "create", group, "--target=t", timeout=180)["backup"]["id"]
 
@@ -141,6 +144,10 @@ class Rebuilt:
         return [storage.pool.bin("twinshore"), "app", *words, f"--config={storage.config}",
                 f"--kubeconfig={self.plane.kubeconfig}", f"--key-file={self.dir}/key"]
 
+    def copies(self):
+        return {name: 1 + len(g["peers"]) for site in self.new.pool.sites
+                for name, g in self.new.pool.groups(site).items() if g["role"] == "primary"}
+
     def app(self, storage, *words):
         return subprocess.run(self.command(storage, *words, self.name), capture_output=True, text=True, timeout=600,
                               check=False)
@@ -205,8 +212,7 @@ def test_claims_that_precede_the_survey_get_their_data(s):
     assert s.holds(2) and s.holds(3, "logs") and s.holds(0, "new") and "recovery point" in s.events()
     assert s.volume()["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
     assert s.new.pool.try_io(data, "read -P 0 7M 1M") or s.new.pool.try_io(data, "read -P 0 7M 1M", site="west")
-    copies = {name: 1 + len(g["peers"]) for site in s.new.pool.sites for name, g in s.new.pool.groups(site).items()
-              if g["role"] == "primary"}
+    copies = s.copies()
     assert (copies[group], copies[logs.split("/")[0]]) == (2, 1) and unwanted.split("/")[0] not in copies
 
     newest = s.new.back_up(data, 5)
@@ -296,6 +302,76 @@ def test_a_fork_after_the_restore_holds_up_the_remaining_claims(s):
     s.waits("another cluster is still running it", restored, name="later")
     s.choose(restored)
     assert s.holds(0, "later") and s.holds(1)
+
+
+def test_claims_that_were_deleted_before_the_last_backup_need_a_choice(s):
+    data, logs = s.old_volume(), s.old_volume("logs")
+    s.protect_and_lose(data)
+    s.old.back_up(data, 1)
+    ids = [s.old.back_up(logs, 2)]
+    for volume in logs, data:
+        s.old.csi.DeleteVolume(volume_id=volume)
+        ids.append(s.old.back_up_group(data.split("/")[0]))
+    s.survey()
+    s.claim()
+    s.claim("logs")
+    s.waits("claim logs was deleted before the newest backup", f"restore={s.uid[:8]}:{ids[0]}", ids[2])
+    s.choose(ids[0])
+    assert s.holds(1) and s.holds(2, "logs")
+
+
+def test_a_deleted_claim_holds_up_no_other_and_can_follow_later(s):
+    data, logs = s.old_volume(), s.old_volume("logs")
+    s.old.back_up(logs, 1)
+    s.old.csi.DeleteVolume(volume_id=logs)
+    s.old.back_up(data, 2)
+    s.survey()
+    s.claim()
+    assert s.holds(2)
+    s.claim("logs")
+    s.waits("was deleted before the backup that was restored", name="logs")
+    site = next(site for site in s.new.pool.sites if s.new.pool.group(site, data.split("/")[0])["role"] == "primary")
+    for command in re.findall("'twinshore ([^']*)'", s.events("logs")):
+        s.new.pool.ctl(site, *command.split())
+    assert s.holds(1, "logs") and s.holds(2)
+    s.delete("logs")
+
+
+def test_a_new_claim_in_a_restored_group_has_the_copies_of_its_class(s):
+    volume = s.old_volume()
+    s.old.back_up(volume, 1)
+    s.survey()
+    s.claim("new")
+    assert s.holds(0, "new")
+    assert s.copies()[s.volume("new")["spec"]["csi"]["volumeHandle"].split("/")[0]] == 2
+    s.claim()
+    assert s.holds(1)
+
+
+def test_a_smaller_claim_of_a_renamed_late_class_survives_the_recreation_of_its_namespace(s):
+    s.plane.request("POST", f"{STORAGE}/storageclasses", {
+        "metadata": {"name": s.name}, "provisioner": DRIVER, "parameters": CLASSES["two"],
+        "volumeBindingMode": "WaitForFirstConsumer"})
+    volume = s.old_volume(size=8 * MIB)
+    s.old.back_up(volume, 1)
+    s.survey()
+    s.claim(storage_class=s.name)
+    with moved_away(f"{s.dir}/bucket/data/{volume.split('/')[0]}"):
+        s.waits("cannot give the claim its data")
+    s.plane.kubectl("delete", f"namespace/{s.name}")
+    s.create_namespace()
+    s.claim(storage_class=s.name)
+    assert s.holds(1) and s.copies()[volume.split("/")[0]] == 2
+
+
+def test_the_first_target_of_a_new_pool_is_surveyed_too(s):
+    s.old.back_up(s.old_volume(), 1)
+    s.settings = {"targets": []}
+    s.survey()
+    s.settings = {}
+    s.claim()
+    s.waits()
+    assert s.holds(1)
 
 
 def test_a_claim_waits_for_space(s):

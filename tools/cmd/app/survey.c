@@ -7,6 +7,7 @@
  * ConfigMap, so it is lost exactly when the PersistentVolumes are.
  */
 #include "proto/deleted.h"
+#include "proto/protect.h"
 #include "tools/cmd/app/waiting.h"
 #include "tools/lib/backup/ownership.h"
 #include "tools/lib/backup/reader.h"
@@ -14,6 +15,7 @@
 #define RESTORE_RESERVED_S 86400 /* as long as the controller of Recovery objects lets one run */
 #define FAILOVER_RESERVED_S 900
 #define RESERVE_TRIES 5
+#define NEW_POOL_S 86400 /* for so long, the first target is surveyed too */
 
 int survey_store(struct kube *k, json_t *survey, json_t *data)
 {
@@ -119,18 +121,18 @@ struct backup_repo *survey_open_target(const struct waiting *w, const char *targ
 	return repo;
 }
 
-/* Fills in the backup with its "id", or without one the newest current backup. */
-static int describe_point(void *backup, const struct backup_contents *contents, json_t *labels,
-			  struct ts_error *error)
+struct walk {
+	json_t *backup;
+	const char *id;	  /* "": the newest current one */
+	int64_t later;	  /* the number of backups that were visited before this one */
+	int64_t oldest_s; /* of the deletions that count; 0 until a backup has a claim */
+};
+
+static void describe_point(json_t *backup, const struct backup_contents *contents, json_t *labels)
 {
 	const struct backup_point *p = &contents->point;
 	json_t *claims = PACK("{}"), *kept = PACK("{}");
 
-	if (has_key(backup, "id") ? !equal(p->id, text_at(backup, "id"))
-				  : p->standing != BACKUP_CURRENT)
-		return 0;
-	if (labels == NULL)
-		return -1;
 	for (uint32_t i = 0; i < contents->volume_count; i++)
 		if (is_set(contents->volumes[i].claim))
 			json_object_set(claims, contents->volumes[i].claim, json_true());
@@ -141,16 +143,57 @@ static int describe_point(void *backup, const struct backup_contents *contents, 
 	json_object_update(backup,
 			   PACK("{ss ss sI sO sO}", "id", p->id, "group_id", p->group_id, "time",
 				(json_int_t)p->time_s, "claims", claims, "labels", kept));
-	return 1;
 }
 
+/* Backups continue while claims are being deleted, and the deletion may be the start of the disaster. */
+static void note_deleted_claims(struct walk *w, const struct backup_contents *contents)
+{
+	const struct backup_point *p = &contents->point;
+
+	for (uint32_t i = 0; i < contents->volume_count; i++) {
+		const struct backup_volume *v = &contents->volumes[i];
+
+		if (!is_set(v->claim))
+			continue;
+		if (w->oldest_s == 0)
+			w->oldest_s = p->time_s - PROTECT_KEEP_DELETED_S_DEFAULT;
+		if (!has_key(at(w->backup, "claims"), v->claim) &&
+		    !has_key(at(w->backup, "deleted"), v->claim))
+			json_object_set(object_at(w->backup, "deleted"), v->claim,
+					PACK("{ss ss ss sI sI}", "group", p->group, "volume",
+					     v->name, "id", p->id, "time", (json_int_t)p->time_s,
+					     "order", (json_int_t)w->later));
+	}
+}
+
+static int visit_point(void *arg, const struct backup_contents *contents, json_t *labels,
+		       struct ts_error *error)
+{
+	const struct backup_point *p = &contents->point;
+	struct walk *w = arg;
+
+	if (is_set(w->id) ? !equal(p->id, w->id) : p->standing != BACKUP_CURRENT)
+		return 0;
+	if (labels == NULL)
+		return -1;
+	if (!has_key(w->backup, "claims"))
+		describe_point(w->backup, contents, labels);
+	if (is_set(w->id) || !has_key(labels, "csi/namespace"))
+		return 1;
+	note_deleted_claims(w, contents);
+	w->later++;
+	return p->time_s < w->oldest_s;
+}
+
+/* Fills in the backup with its "id", or without one the newest current backup. */
 static int describe(const struct waiting *w, struct backup_repo *repo, json_t *backup)
 {
 	const char *group = text_at(backup, "group");
+	struct walk walk = {backup, format("%s", text_at(backup, "id"))};
 	struct ownership record = {0};
 
-	if (backup_walk(repo, group, format("%s", text_at(backup, "group_id")), describe_point,
-			backup, &failure) < 0 ||
+	if (backup_walk(repo, group, format("%s", text_at(backup, "group_id")), visit_point, &walk,
+			&failure) < 0 ||
 	    (equal(text_at(backup, "target"), text_at(w->settings, "pairing")) &&
 	     ownership_read(repo, group, &record, &failure) < 0))
 		return -1;
@@ -247,7 +290,7 @@ static bool is_for_this_cluster(const struct waiting *w, const json_t *backup)
 	const json_t *labels = at(backup, "labels");
 
 	if (!is_set(member_text(labels, "csi/namespace")) || has_key(labels, APP_DRILL) ||
-	    json_object_size(at(backup, "claims")) == 0)
+	    (json_object_size(at(backup, "claims")) == 0 && !has_key(backup, "deleted")))
 		return false;
 	if (!has_key(backup, "paired"))
 		return equal(member_text(labels, OWNER), w->cluster->name);
@@ -255,17 +298,49 @@ static bool is_for_this_cluster(const struct waiting *w, const json_t *backup)
 	       !has_item(at(w->settings, "separate"), at(labels, "csi/namespace"));
 }
 
+static void list_claims(json_t *record)
+{
+	json_t *claims = at(record, "claims");
+
+	FOR_ITEMS(backup, at(record, "backups"))
+		json_object_update(claims, at(backup, "claims"));
+	FOR_ITEMS(backup, at(record, "backups")) {
+		FOR_KEYS(claim, at(backup, "deleted")) {
+			if (has_key(claims, claim))
+				continue;
+			json_object_set(claims, claim, json_true());
+			json_object_set(object_at(record, "deleted"), claim,
+					json_object_get(at(backup, "deleted"), claim));
+		}
+		json_object_del(backup, "deleted");
+	}
+}
+
+/* The pool has been in use since, and a volume that is being created has no PersistentVolume either. */
+static void keep_records(const struct waiting *w, json_t *records)
+{
+	FOR_KEYS(key, at(w->survey, "data"))
+		if (starts_with(key, SURVEY_NAMESPACE))
+			json_object_set(records, key + strlen(SURVEY_NAMESPACE),
+					waiting_record(w->survey, key + strlen(SURVEY_NAMESPACE)));
+}
+
 int survey_run(struct waiting *w)
 {
 	json_t *found = PACK("{}"), *records = PACK("{}"),
-	       *data = PACK("{ss sn}", SURVEY_DONE, "true", SURVEY_ERROR);
+	       *data = PACK("{ss sn sn}", SURVEY_DONE, "true", SURVEY_ERROR, SURVEY_OPEN);
 
 	if (survey_read_pool(w, NULL) < 0)
 		return -1;
 	FOR_ITEMS(target, at(w->settings, "targets"))
 		if (survey_target(w, text_of(target), found) < 0)
 			return -1;
-	list_unbound_volumes(w, records);
+	if (json_array_size(at(w->settings, "targets")) == 0)
+		set_text(data, SURVEY_OPEN, format("%lld", (long long)wall_s() + NEW_POOL_S));
+	if (has_key(at(w->survey, "data"), SURVEY_DONE))
+		keep_records(w, records);
+	else
+		list_unbound_volumes(w, records);
 	if (json_object_size(records) > 0 && !json_is_true(at(w->settings, "managed")))
 		json_object_set(data, SURVEY_FOUNDED, json_null()); /* its disks are not new */
 	FOR_KEYS(id, found) {
@@ -283,8 +358,7 @@ int survey_run(struct waiting *w)
 
 		json_object_set(record, "backups", needed);
 		json_object_set(record, "restored", json_boolean(json_array_size(needed) == 0));
-		FOR_ITEMS(backup, needed)
-			json_object_update(at(record, "claims"), at(backup, "claims"));
+		list_claims(record);
 		if (json_object_size(at(record, "claims")) > 0)
 			json_object_set_new(data, format(SURVEY_NAMESPACE "%s", namespace),
 					    json_string(serialize(record)));

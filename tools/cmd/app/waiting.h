@@ -39,6 +39,9 @@ bool waiting_overlap(const json_t *backup, const json_t *other);
 /* Fails if the backups cannot be restored without a decision. */
 MUST_CHECK int waiting_check_backups(const json_t *backups, const json_t *namespace,
 				     const char *cluster);
+/* Fails if one of an array of claims was deleted before the backup that would be restored without a decision. */
+MUST_CHECK int waiting_check_deleted(const json_t *record, const json_t *claims,
+				     const json_t *namespace);
 /* Fails unless a claim of this class can use a volume with these labels. */
 MUST_CHECK int waiting_check_volume(const json_t *claim, const json_t *class, const json_t *labels);
 uint64_t waiting_claim_bytes(const json_t *claim);
@@ -62,7 +65,11 @@ MUST_CHECK int waiting_save(const struct waiting_namespace *n);
 /* Restore what is missing, and return 1 if anything was.  Also afterwards, it fails if the backups are no longer those of the survey. */
 MUST_CHECK int waiting_restore(const struct waiting_namespace *n);
 
-/* waiting_claims.c: one pass.  1 if some claim cannot get its data yet. */
+/* waiting_claims.c */
+
+/* Give a restored group the labels, replicas and options of the class that it was made for, if that exists. */
+MUST_CHECK int waiting_adopt_unclaimed(const struct waiting_namespace *n, struct app_group *g);
+/* One pass.  1 if some claim cannot get its data yet. */
 int waiting_run(struct ctl *ctl, const json_t *settings);
 
 #endif

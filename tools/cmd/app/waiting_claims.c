@@ -54,8 +54,20 @@ static int adopt_group(const struct waiting_namespace *n, struct app_group *g,
 			n, n->pending, true, "ReplicasMissing",
 			format("cannot give group %s the replicas and options of its class: %s; add them with 'twinshore group set %s'",
 			       g->name, failure.message, g->name));
-	json_object_set(object_at(n->record, "adopted"), g->name, json_true());
-	return waiting_save(n) < 0 ? -1 : group_await(g, NULL, TAKEOVER_MS);
+	return group_await(g, NULL, TAKEOVER_MS);
+}
+
+int waiting_adopt_unclaimed(const struct waiting_namespace *n, struct app_group *g)
+{
+	FOR_ITEMS(object, n->pass->classes) {
+		struct storage_class class;
+
+		if (equal(text_at(object, "provisioner"), n->pass->cluster->driver) &&
+		    class_parse(at(object, "parameters"), &class) == 0 &&
+		    equal(class.key, group_label(g, "csi/class")))
+			return adopt_group(n, g, &class, true);
+	}
+	return 0;
 }
 
 static const json_t *backup_of(const struct waiting_namespace *n, const char *group)
@@ -85,6 +97,9 @@ static int prepare_volume(const struct waiting_namespace *n, const json_t *claim
 			    group_label(g, APP_PHASE));
 	if (!has_key(at(n->record, "adopted"), g->name) &&
 	    adopt_group(n, g, &class, is_restored) < 0)
+		return -1;
+	json_object_set(object_at(n->record, "adopted"), g->name, json_true());
+	if (waiting_save(n) < 0)
 		return -1;
 	FOR_KEYS(node, at(volume, "holders"))
 		if (group_release(g, v->name, node) < 0)
@@ -136,6 +151,21 @@ static int reserve(const struct waiting_namespace *n, const json_t *claim, const
 	return 0;
 }
 
+static int refuse_missing(const struct waiting_namespace *n, const char *claim)
+{
+	const json_t *last = json_object_get(at(n->record, "deleted"), claim);
+	const char *volume = format("%s/%s", text_at(last, "group"), text_at(last, "volume"));
+
+	if (last == NULL)
+		return fail("not_found",
+			    "the data that was recovered has no free volume of this claim");
+	return fail(
+		"not_found",
+		"it was deleted before the backup that was restored. For its data of %s, run 'twinshore backup restore %s@%s' "
+		"and 'twinshore label set %s csi/claim=%s'",
+		time_of(number_at(last, "time")), volume, text_at(last, "id"), volume, claim);
+}
+
 static int bind_claim(const struct waiting_namespace *n, const json_t *claim)
 {
 	SCOPE;
@@ -170,9 +200,7 @@ static int bind_claim(const struct waiting_namespace *n, const json_t *claim)
 			"ambiguous",
 			"it has had several volumes: %s. Run 'twinshore label delete GROUP/VOLUME csi/claim' for all but the right one",
 			summarize(handles));
-	return group != NULL ? reserve(n, claim, group, volume)
-			     : fail("not_found",
-				    "the data that was recovered has no free volume of this claim");
+	return group != NULL ? reserve(n, claim, group, volume) : refuse_missing(n, wanted);
 }
 
 /* Only now may its volume go with it. */
@@ -331,7 +359,7 @@ int waiting_run(struct ctl *ctl, const json_t *settings)
 	w.survey = k != NULL ? kube_request(k, "GET", text_at(settings, "survey"), NULL) : NULL;
 	if (w.survey == NULL)
 		return -1;
-	if (!has_key(at(w.survey, "data"), SURVEY_DONE)) {
+	if (!waiting_survey_is_complete(w.survey, json_array_size(at(settings, "targets")) > 0)) {
 		if (load(&w, ctl) == 0 && survey_run(&w) == 0)
 			return 0;
 		return survey_store(

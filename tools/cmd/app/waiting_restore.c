@@ -192,6 +192,15 @@ static bool has_snapshot(struct storage_site *site, const json_t *backup)
 	return false;
 }
 
+static bool is_claimed(const struct waiting_namespace *n, const json_t *backup)
+{
+	FOR_ITEMS(claim, n->pending)
+		if (!claim_is_ephemeral(claim) &&
+		    has_key(at(backup, "claims"), text_at(claim, "metadata.name")))
+			return true;
+	return false;
+}
+
 static int restore_group(const struct waiting_namespace *n, json_t *backup)
 {
 	SCOPE;
@@ -221,6 +230,9 @@ static int restore_group(const struct waiting_namespace *n, json_t *backup)
 			      "csi/added-replica", "", APP_PHASE, ""),
 			 "") < 0)
 		return -1;
+	/* The driver will put new claims into it, which must not find a single copy. */
+	if (!is_claimed(n, backup) && waiting_adopt_unclaimed(n, g) < 0)
+		return -1;
 	json_object_set(backup, "done", json_true());
 	return waiting_save(n);
 }
@@ -239,6 +251,11 @@ static void review_backups(const struct waiting_namespace *n)
 			continue;
 		FOR_KEYS(claim, at(backup, "claims"))
 			json_object_del(at(n->record, "claims"), claim);
+		FOR_KEYS(claim, at(n->record, "deleted"))
+			if (equal(text_at(json_object_get(at(n->record, "deleted"), claim),
+					  "group"),
+				  text_at(backup, "group")))
+				json_object_del(at(n->record, "claims"), claim);
 		json_array_remove(needed, i);
 	}
 	json_object_set(n->record, "backups", needed);
@@ -259,7 +276,8 @@ int waiting_restore(const struct waiting_namespace *n)
 		    provide_standby(n->pass, backup) < 0)
 			return -1;
 	if (waiting_save(n) < 0 ||
-	    waiting_check_backups(at(n->record, "backups"), n->object, cluster) < 0)
+	    waiting_check_backups(at(n->record, "backups"), n->object, cluster) < 0 ||
+	    waiting_check_deleted(n->record, n->pending, n->object) < 0)
 		return -1;
 	FOR_ITEMS(backup, at(n->record, "backups"))
 		if (!has_key(backup, "chosen") && check_unchanged(n, backup) < 0)

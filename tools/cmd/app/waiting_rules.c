@@ -81,6 +81,36 @@ int waiting_check_backups(const json_t *backups, const json_t *namespace, const 
 		       : 0;
 }
 
+int waiting_check_deleted(const json_t *record, const json_t *claims, const json_t *namespace)
+{
+	FOR_ITEMS(backup, at(record, "backups")) {
+		const json_t *oldest = NULL;
+		const char *name = NULL;
+
+		FOR_ITEMS(claim, claims) {
+			const json_t *last = json_object_get(at(record, "deleted"),
+							     text_at(claim, "metadata.name"));
+
+			if (claim_is_ephemeral(claim) ||
+			    !equal(text_at(last, "group"), text_at(backup, "group")) ||
+			    (oldest != NULL &&
+			     number_at(oldest, "order") > number_at(last, "order")))
+				continue;
+			oldest = last;
+			name = text_at(claim, "metadata.name");
+		}
+		if (oldest != NULL && !has_key(backup, "chosen") && !has_key(backup, "site"))
+			return fail(
+				"ambiguous",
+				"claim %s was deleted before the newest backup of its group. To restore the group as of %s, run %s. "
+				"To restore it without that claim, choose %s",
+				name, time_of(number_at(oldest, "time")),
+				waiting_command(namespace, text_at(oldest, "id")),
+				text_at(backup, "id"));
+	}
+	return 0;
+}
+
 int waiting_check_volume(const json_t *claim, const json_t *class, const json_t *labels)
 {
 	const char *mode = or_else(text_at(claim, "spec.volumeMode"), "Filesystem"),

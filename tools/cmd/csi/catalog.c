@@ -250,6 +250,7 @@ static bool survey_pool(struct call *call, const struct pool *pool, struct surve
 			group->disowned |= answered[i] != group->site &&
 					   streq(answered[i]->name, group->object->primary);
 	}
+	survey->has_silent_site |= count < pool->n_sites;
 	return count > 0;
 }
 

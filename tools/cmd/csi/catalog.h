@@ -69,6 +69,7 @@ struct survey {
 	size_t n_groups;
 	struct surveyed_group **groups;
 	char *outage; /* why no site of some pool has answered, or NULL */
+	bool has_silent_site;
 };
 
 void catalog_survey(struct call *call, struct survey *ret);

@@ -95,7 +95,8 @@ int claim_guard_check_waiting(struct call *call, const struct survey *survey,
 {
 	const char *hosted = call->config->hosted_pool, *pool = class->pool.text;
 	struct new_claim claim = {class->namespace, class->claim,
-				  hosted != NULL && (pool[0] == '\0' || streq(pool, hosted))};
+				  hosted != NULL && (pool[0] == '\0' || streq(pool, hosted)),
+				  survey->has_silent_site};
 	char refusal[CLAIM_REFUSAL_BYTES];
 	int rc = 0;
 

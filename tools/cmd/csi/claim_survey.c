@@ -88,6 +88,15 @@ static bool is_exempt(struct kube *k, const struct new_claim *claim, const char 
 	       equal(or_else(waiting_choice(namespace), ""), RESTORE_NONE);
 }
 
+/* Even without a target, the claim's volume can be on the disks of a node that has not returned. */
+static bool awaits_survey(const struct csi_config *config, const struct new_claim *claim,
+			  const json_t *survey)
+{
+	return !waiting_survey_is_complete(survey, config->await_survey) &&
+	       (config->await_survey || has_key(at(survey, "data"), SURVEY_ERROR) ||
+		(survey != NULL && claim->has_silent_site));
+}
+
 bool claim_may_start_empty(const struct csi_config *config, const struct new_claim *claim,
 			   char refusal[CLAIM_REFUSAL_BYTES])
 {
@@ -101,10 +110,10 @@ bool claim_may_start_empty(const struct csi_config *config, const struct new_cla
 		return api_failed(refusal);
 	record = waiting_record(survey, claim->namespace);
 	is_restored = json_is_true(at(record, "restored"));
-	if (claim->is_hosted && config->await_survey && !has_key(at(survey, "data"), SURVEY_DONE))
+	if (claim->is_hosted && awaits_survey(config, claim, survey))
 		return is_exempt(
 			k, claim,
-			format("the operator has not finished looking for its data in the backups; it gets that data, or a new volume, once that is done%s%s",
+			format("the operator has not finished looking for its data on the disks and in the backups; it gets that data, or a new volume, once that is done%s%s",
 			       has_key(at(survey, "data"), SURVEY_ERROR) ? ": " : "",
 			       text_at(survey, "data." SURVEY_ERROR)),
 			true, refusal);

@@ -9,7 +9,8 @@
 
 struct new_claim {
 	const char *namespace, *name;
-	bool is_hosted;	  /* it is for the pool that the operator runs */
+	bool is_hosted;	      /* it is for the pool that the operator runs */
+	bool has_silent_site; /* so `namesakes` may be incomplete */
 	char **namesakes; /* the handles of live volumes that were made for a claim of this name */
 	size_t n_namesakes;
 };

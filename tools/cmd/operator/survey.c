@@ -61,7 +61,8 @@ bool survey_has_work(const struct pass *p)
 	FOR_KEYS(key, data)
 	if (starts_with(key, SURVEY_NAMESPACE))
 		return true;
-	return !has_key(data, SURVEY_DONE);
+	return !waiting_survey_is_complete(cached(p, "survey"),
+					   json_array_size(at(p->settings, "survey.targets")) > 0);
 }
 
 /* A csi.yaml with this pool alone.  Nothing connects to the NBD addresses. */

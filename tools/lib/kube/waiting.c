@@ -7,6 +7,14 @@
  */
 #include "tools/lib/kube/waiting.h"
 
+bool waiting_survey_is_complete(const json_t *survey, bool has_targets)
+{
+	const json_t *data = at(survey, "data");
+
+	return has_key(data, SURVEY_DONE) &&
+	       (!has_targets || strtoll(member_text(data, SURVEY_OPEN), NULL, 10) < wall_s());
+}
+
 json_t *waiting_record(const json_t *survey, const char *namespace)
 {
 	return scoped(json_loads(
