@@ -31,6 +31,8 @@ struct name_conflict {
 /* Whether renames have given two volumes of a listed snapshot one name. */
 bool replica_snapshot_name_conflict(const struct replica *r, const struct uuid *snapshot,
 				    struct name_conflict *ret);
+/* Whether the volume in this slot may have taken its name from another volume of the snapshot since. */
+bool snapshot_name_has_moved(const struct snapshot *snap, uint32_t slot);
 /* Change the name of the group in the store.  Durable with the next checkpoint. */
 void replica_set_name(struct replica *r, const char *name);
 /* Fires when the changes above are durable. */

@@ -14,6 +14,7 @@
 #include "engine/base/err.h"
 #include "engine/shard/volume/export.h"
 #include "engine/shard/volume/io.h"
+#include "engine/store/snapshot_catalog.h"
 
 #define W_READ 2u /* of an operation: volume.c */
 
@@ -23,6 +24,15 @@ _Static_assert(sizeof(struct run) == sizeof(struct volume_extent),
 static struct export *export_of(const struct volume_client *client)
 {
 	return client == NULL ? NULL : client->volume->export;
+}
+
+/*
+ * If the name has passed from one volume of the snapshot to another, the client may have read either under it.  We then
+ * compare with nothing, and report every block as changed.
+ */
+static bool is_comparable(const struct export *since)
+{
+	return since != NULL && !snapshot_name_has_moved(since->snap, since->v.slot);
 }
 
 bool extents_start(struct volume_io *io)
@@ -44,7 +54,7 @@ bool extents_start(struct volume_io *io)
 		.volume = s->v->slot,
 		.block = s->begin,
 		.count = s->end - s->begin,
-		.since = since == NULL ? NULL : since->snap,
+		.since = is_comparable(since) ? since->snap : NULL,
 		/* The client has that export's content, also if another volume has its name now. */
 		.since_volume = since == NULL ? 0 : since->v.slot + 1,
 		.by_content = true,
@@ -65,6 +75,7 @@ static void extents_convert(struct volume_io *io)
 	struct volume_look *q = volume_look(io->buf);
 	struct volume_extent *e = volume_look_extents(q, s->context);
 	uint64_t at = s->begin * BLOCK_BYTES, last = io->off + io->bytes;
+	uint32_t all = q->contexts[s->context].since != NULL && s->runs.since == NULL ? RUN_CHANGED : 0;
 
 	for (uint32_t i = 0; i < s->runs.run_count; i++) {
 		struct run run = s->runs.runs[i];
@@ -72,7 +83,7 @@ static void extents_convert(struct volume_io *io)
 		uint64_t from = at > io->off ? at : io->off, to = end < last ? end : last;
 
 		assert(from < to);
-		e[i] = (struct volume_extent){.bytes = to - from, .flags = run.flags};
+		e[i] = (struct volume_extent){.bytes = to - from, .flags = run.flags | all};
 		at = end;
 	}
 	q->contexts[s->context].extent_count = s->runs.run_count;

@@ -92,6 +92,30 @@ bool replica_snapshot_name_conflict(const struct replica *r, const struct uuid *
 	return false;
 }
 
+/* Only the last rename of a volume is known, so one that is later than the snapshot may have given up any name. */
+bool snapshot_name_has_moved(const struct snapshot *snap, uint32_t slot)
+{
+	const struct replica *r = snap->r;
+	const char *name = "";
+	uint64_t rank = 0;
+
+	for (uint32_t i = 0; r->labels.renamed && i < snap->volume_count; i++) {
+		const struct replica_volume v = snapshot_root(snap, i).volume;
+
+		if (v.slot == slot)
+			name = current_name(r, &v.uuid, "", &rank);
+	}
+	for (uint32_t i = 0; rank > snap->lsn.v && i < snap->volume_count; i++) {
+		const struct replica_volume v = snapshot_root(snap, i).volume;
+		uint64_t other_rank;
+		const char *other = current_name(r, &v.uuid, v.name, &other_rank);
+
+		if (v.slot != slot && (other_rank > snap->lsn.v || strcmp(other, name) == 0))
+			return true;
+	}
+	return false;
+}
+
 void replica_set_name(struct replica *r, const char *name)
 {
 	replica_activate(r);
