@@ -55,6 +55,10 @@ sim_three = executable('sim_three', 'sim_three.c', 'cluster_run.c', 'runner.c', 
                        dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-three', sim_three, args: ['--seeds', '1..4'], suite: 'sim', timeout: 240)
 test('sim-three-2', sim_three, args: ['--seeds', '5..24', '--twice', '1'], suite: ['sim', 'full'], timeout: 600)
+sim_defaults = executable('sim_defaults', 'sim_defaults.c', 'cluster_run.c', 'runner.c', link_with: simsite,
+                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
+test('sim-defaults', sim_defaults, args: ['--seeds', '1..3', '--twice', '1'], suite: ['sim', 'ci'], timeout: 240)
+test('sim-defaults-2', sim_defaults, args: ['--seeds', '4..24'], suite: ['sim', 'full'], timeout: 600)
 sim_availability = executable('sim_availability', 'sim_availability.c', 'cluster_run.c', 'lasting_fault.c', 'runner.c', link_with: simsite,
                               dependencies: [node_dep, testlib_dep, dep_raft], include_directories: root_inc)
 test('sim-availability', sim_availability, args: ['--seeds', '1..2'], suite: 'sim', timeout: 240)

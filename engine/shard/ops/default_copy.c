@@ -14,6 +14,7 @@
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
 #include "engine/shard/controller/cluster.h"
+#include "engine/shard/ops/default_mutants.h"
 #include "engine/shard/ops/deleted.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/request_group.h"
@@ -101,7 +102,7 @@ int default_copy_choose(struct conductor_request *r, const struct vg_view *exist
 		accept_existing(r, existing, first);
 		return 0;
 	}
-	if (a->sync_site[0] != '\0')
+	if (a->sync_site[0] != '\0' || SEEDED_BUG(c->o.mutant, DEFAULT_MUTANT_ONE_COPY))
 		return 0;
 	/* With two sites there is nothing to choose. */
 	if (!authority_status(c->site.authority)->ready ||
@@ -184,7 +185,7 @@ static uint32_t peer_with_room(struct group *g)
 {
 	struct plan_need need = {
 		.bytes = max_u64(cluster_group_bytes(g), replica_copy_bytes(group_replica(g))),
-		.may_not_purge = true,
+		.may_not_purge = !SEEDED_BUG(g->c->o.mutant, DEFAULT_MUTANT_COPY_PURGES),
 		.holders = site_set_of(g->c->o.site),
 		.partner = g->c->o.site};
 	struct cluster_facts facts;

@@ -8,6 +8,7 @@
  */
 #include "engine/shard/ops/kept_limit.h"
 
+#include "engine/shard/ops/default_mutants.h"
 #include "engine/shard/ops/deleted.h"
 #include "engine/shard/ops/request_volume.h"
 
@@ -56,6 +57,13 @@ static uint64_t weight_of(enum kept_limit limit, const struct group *g, const st
 	return volumes;
 }
 
+static bool is_kept_by_default(const struct group *g, const struct kept *k)
+{
+	return replica_label(group_replica(g), k->kind == KEPT_GROUP ? NULL : &k->id,
+			     LABEL_DELETED_BY_DEFAULT) != NULL ||
+	       SEEDED_BUG(g->c->o.mutant, DEFAULT_MUTANT_LIMIT_PURGES_ANY);
+}
+
 /* Returns their number.  `ret` may be NULL. */
 static uint32_t list_candidates(struct conductor *c, const struct scope *scope,
 				struct candidate *ret)
@@ -70,8 +78,7 @@ static uint32_t list_candidates(struct conductor *c, const struct scope *scope,
 			continue;
 		for (uint32_t cursor = 0; kept_next(g, &cursor, &k);) {
 			if (k.kind == KEPT_LAST_COPY || !reclaim_can_yield(g, &k) ||
-			    replica_label(group_replica(g), k.kind == KEPT_GROUP ? NULL : &k.id,
-					  LABEL_DELETED_BY_DEFAULT) == NULL ||
+			    !is_kept_by_default(g, &k) ||
 			    (k.kind == KEPT_VOLUME && group_is_deleted(g)))
 				continue;
 			if (ret != NULL)
@@ -108,6 +115,11 @@ static bool choose(struct conductor *c, const struct scope *scope, uint64_t exce
 	return i < count;
 }
 
+static bool is_eligible(struct conductor_request *r, uint64_t excess)
+{
+	return request_may_purge(r) && r->kind != REQUEST_VOLUME_DELETE && excess != 0;
+}
+
 static bool yield(struct conductor_request *r, const struct scope *scope, uint64_t excess)
 {
 	struct limit_wait *w = &request_state(r)->limit;
@@ -115,7 +127,7 @@ static bool yield(struct conductor_request *r, const struct scope *scope, uint64
 	struct group *g = conductor_group(r->c, &w->group);
 	struct kept k;
 
-	if (!request_may_purge(r) || r->kind == REQUEST_VOLUME_DELETE || excess == 0)
+	if (!is_eligible(r, excess))
 		return false;
 	if (g != NULL && !g->known.dropped && group_replica(g) != NULL &&
 	    kept_find(g, &w->id, &k) && reclaim_can_yield(g, &k)) {
@@ -135,6 +147,13 @@ bool kept_limit_yield(struct conductor_request *r, enum kept_limit limit, const 
 		      uint64_t excess)
 {
 	return yield(r, &(struct scope){limit, group}, excess);
+}
+
+bool kept_limit_can_yield(struct conductor_request *r, enum kept_limit limit, uint64_t excess)
+{
+	return is_eligible(r, excess) &&
+	       (request_state(r)->limit.asked.v != 0 ||
+		choose(r->c, &(struct scope){limit}, excess, &(struct limit_wait){0}));
 }
 
 bool kept_limit_yield_at(struct conductor_request *r, uint32_t site, const struct uuid *store)

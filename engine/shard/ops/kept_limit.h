@@ -20,7 +20,9 @@ enum kept_limit {
  */
 bool kept_limit_yield(struct conductor_request *r, enum kept_limit limit, const struct group *group,
 		      uint64_t excess);
-/* The same for the limit on groups of a site's store, with the entries that this store has too. */
+/* Whether this store's entries would suffice, or have begun to yield.  It purges nothing. */
+bool kept_limit_can_yield(struct conductor_request *r, enum kept_limit limit, uint64_t excess);
+/* Like kept_limit_yield for the limit on groups of a site's store, with the entries that this store has too. */
 bool kept_limit_yield_at(struct conductor_request *r, uint32_t site, const struct uuid *store);
 
 #endif

@@ -249,19 +249,20 @@ static void name_deleted_group(struct conductor_request *r)
 	}
 }
 
-static int check_overcommit(struct conductor_request *r, uint64_t bytes, const char *action)
+static uint64_t overcommit_excess(const struct conductor *c, uint64_t bytes)
 {
 	struct store_usage u;
-	uint64_t left;
 
-	store_usage(r->c->store, &u);
-	left = sub_or_zero(u.provision_limit_bytes, u.provisioned_bytes);
-	if (bytes <= left)
-		return 0;
-	(void)refuse(r, action, bytes, conductor_site_name(r->c, r->c->o.site), left,
-		     "left under its overcommit limit");
-	if (kept_limit_yield(r, KEPT_LIMIT_OVERCOMMIT, NULL,
-			     add_or_max(u.provisioned_bytes, bytes) - u.provision_limit_bytes))
+	store_usage(c->store, &u);
+	return sub_or_zero(add_or_max(u.provisioned_bytes, bytes), u.provision_limit_bytes);
+}
+
+static int refuse_overcommit(struct conductor_request *r, uint64_t bytes, uint64_t excess,
+			     const char *action)
+{
+	(void)refuse(r, action, bytes, conductor_site_name(r->c, r->c->o.site),
+		     sub_or_zero(bytes, excess), "left under its overcommit limit");
+	if (kept_limit_yield(r, KEPT_LIMIT_OVERCOMMIT, NULL, excess))
 		return -ERR_AGAIN;
 	name_deleted_group(r);
 	return -ERR_FULL;
@@ -273,7 +274,7 @@ static int check_usage(struct conductor_request *r, const struct group *g,
 {
 	const struct group *last = conductor_group(g->c, &g->c->last_claim);
 	bool limited = more->provisioned_bytes > 0 && store_provision_limit(g->c->store) != 0;
-	uint64_t quota = room_quota_bytes(group_replica(g));
+	uint64_t quota = room_quota_bytes(group_replica(g)), excess;
 	struct replica_usage now;
 	int rc = 0;
 
@@ -285,10 +286,13 @@ static int check_usage(struct conductor_request *r, const struct group *g,
 		return 0;
 	if (last != NULL && last->eff.admit && last->catalog.volumes_at.v != UINT64_MAX)
 		return -ERR_AGAIN;
-	if (limited)
-		rc = check_overcommit(r, more->provisioned_bytes, action);
-	if (rc == 0 && more->reserved_bytes > 0)
+	/* Both checks can purge, so neither may act for a request that the other refuses. */
+	excess = limited ? overcommit_excess(g->c, more->provisioned_bytes) : 0;
+	if (more->reserved_bytes > 0 &&
+	    (excess == 0 || kept_limit_can_yield(r, KEPT_LIMIT_OVERCOMMIT, excess)))
 		rc = check_reservation(r, g, more->reserved_bytes, action);
+	if (rc == 0 && excess != 0)
+		rc = refuse_overcommit(r, more->provisioned_bytes, excess, action);
 	if (rc == 0 && r != NULL)
 		r->text[0] = '\0';
 	if (rc == 0)

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/shard/ops/default_mutants.h"
 #include "engine/shard/ops/request.h"
 #include "engine/store/snapshot_catalog.h"
 #include "proto/holders.h"
@@ -48,7 +49,8 @@ int rollback_check_volumes(struct conductor_request *r, const struct group *g,
 
 	if (r->standby_token[0] != '\0')
 		return 0;
-	if (replica_snapshot_name_conflict(group_replica(g), target, &conflict)) {
+	if (replica_snapshot_name_conflict(group_replica(g), target, &conflict) &&
+	    !SEEDED_BUG(g->c->o.mutant, DEFAULT_MUTANT_ROLLBACK_NAMESAKE)) {
 		r->hint =
 			"Rename the present volume of that name first, or use 'twinshore volume clone'.";
 		return request_fail(
@@ -57,7 +59,7 @@ int rollback_check_volumes(struct conductor_request *r, const struct group *g,
 			g->name, r->name, conflict.original[0], conflict.original[1],
 			conflict.name);
 	}
-	if (r->force)
+	if (r->force || SEEDED_BUG(g->c->o.mutant, DEFAULT_MUTANT_ROLLBACK_HELD))
 		return 0;
 	members = calloc(VOLUMES_MAX, sizeof(*members));
 	if (members == NULL)
