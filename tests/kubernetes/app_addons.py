@@ -162,7 +162,9 @@ def copies_get_no_routing_objects(bed):
     result = a.app("restore", shop.name, "--snapshot=s", f"--as={copy}", "--exclude=routers")
     expect("the custom kinds are named", sorted(result["custom_kinds"]) == [f"Banner.{api}", f"Till.{api}"], result)
     expect("nothing routes to the copy", not a.read(copy, "ingress/web") and not names(a, copy, api, "Router") and
-           not any(names(a, copy, *route) for route in routes.items()) and len(result["omitted"]) == 7, result)
+           not any(names(a, copy, *route) for route in routes.items()) and len(result["omitted"]) == 8, result)
+    policies = a.items(f"/apis/networking.k8s.io/v1/namespaces/{copy}/networkpolicies")
+    expect("it is confined", [p["metadata"]["name"] for p in policies] == ["twinshore-isolation"], policies)
     copy = f"{shop.name}-drill"
     result = b.app("drill", shop.name, "--keep", "--isolate", "--include=tills")
     shop.expect_running(b, 1, copy)

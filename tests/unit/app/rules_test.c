@@ -174,6 +174,35 @@ START_TEST(a_copy_shares_nothing_with_the_original)
 }
 END_TEST
 
+START_TEST(a_drill_or_a_copy_under_another_name_is_confined)
+{
+	static const struct {
+		struct mapping mapping;
+		bool confined;
+	} cases[] = {
+		{{"shop", "g", "d"}, false},
+		{{"shop", "copy", "d", .from_backup = true}, false},
+		{{"shop", "copy", "d"}, false},
+		{{"other", "copy", "d"}, true},
+		{{"other", "copy", "d", .from_backup = true}, true},
+		{{"other", "copy", "d", .drill = true}, true},
+		{{"other", "copy", "d", .open_network = true}, false},
+		{{"other", "copy", "d", .isolate = true, .open_network = true}, true},
+	};
+
+	for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+		json_t *wanted = PACK("{}");
+
+		add(wanted, NETWORK_POLICY "/own", "{}");
+		omission_apply(&cases[i].mapping, parse("{'namespace':'shop','group':'g'}"),
+			       parse("{}"), wanted);
+		assert_json(keys_of(wanted, NULL),
+			    cases[i].confined ? "['" NETWORK_POLICY "/" ISOLATION_POLICY "']"
+					      : "['" NETWORK_POLICY "/own']");
+	}
+}
+END_TEST
+
 START_TEST(only_a_copy_that_may_run_beside_its_original_loses_its_routes)
 {
 	static const struct {
@@ -359,6 +388,7 @@ Suite *make_suite(SRunner *runner)
 		scaling_down_deletes_no_claims,
 		owned_state_is_kept_and_generated_objects_are_not,
 		a_copy_shares_nothing_with_the_original,
+		a_drill_or_a_copy_under_another_name_is_confined,
 		only_a_copy_that_may_run_beside_its_original_loses_its_routes,
 		only_our_objects_are_overwritten,
 		a_released_volume_never_gets_the_delete_policy,

@@ -13,7 +13,7 @@ struct mapping {
 	/* See omission.h.  The lists are as in the annotation `exclude`, and may be NULL. */
 	const char *exclude, *include;
 	bool isolate, from_backup;
-	bool open_network; /* a drill gets no NetworkPolicy of ours */
+	bool open_network; /* a copy gets no NetworkPolicy of ours */
 };
 
 /* The capture's objects as they should be at the target, under their new keys. */

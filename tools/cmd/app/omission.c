@@ -5,15 +5,13 @@
  * A copy that may run beside its original must not receive the original's traffic, so it gets no
  * object of a kind that is known to route some.  No such list is complete.  An isolated copy therefore
  * gets only the custom kinds that the user names, and a NetworkPolicy in place of the captured ones,
- * because policies can only add to what another allows.  A drill has production's Secrets, so it gets
- * that policy by default.
+ * because policies can only add to what another allows.  A drill, or a copy under another name, has
+ * production's Secrets, so it gets that policy by default.
  *
  * An object that a move excludes stays in the captures of its target.  Otherwise the move back would take it
  * for deleted, and delete the original.
  */
 #include "tools/cmd/app/omission.h"
-
-#define NETWORK_POLICY "NetworkPolicy.networking.k8s.io"
 
 /* API groups, and kinds in any group. */
 #define ROUTING                                                                                       \
@@ -73,10 +71,10 @@ json_t *omission_apply(const struct mapping *m, const json_t *capture, json_t *k
 		       json_t *wanted)
 {
 	bool copy = !equal(text_at(capture, "group"), m->group), isolated = copy && m->isolate;
-	bool confined = isolated || (copy && m->drill && !m->open_network);
+	bool is_second = copy && (m->drill || !equal(text_at(capture, "namespace"), m->namespace));
 	/* A backup under its own name is restored because the original is gone. */
-	bool beside = copy && (m->drill || isolated || !m->from_backup ||
-			       !equal(text_at(capture, "namespace"), m->namespace));
+	bool beside = isolated || is_second || (copy && !m->from_backup);
+	bool confined = isolated || (is_second && !m->open_network);
 	json_t *kinds = kinds_with_definitions(known, wanted), *omitted = PACK("{}");
 
 	FOR_KEYS(key, wanted) {

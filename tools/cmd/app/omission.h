@@ -5,11 +5,12 @@
 
 #include "tools/cmd/app/mapping.h"
 
+#define NETWORK_POLICY "NetworkPolicy.networking.k8s.io"
 #define ISOLATION_POLICY "twinshore-isolation"
 #define EXCLUDED_ANYTHING "*"
 
 /* Remove them from `wanted`, the result of mapping_apply, and return an object with their keys.
- * `kinds` are those of the cluster.  An isolated copy or a drill also gets its NetworkPolicy. */
+ * `kinds` are those of the cluster.  An isolated copy, a drill or a copy under another name also gets its NetworkPolicy. */
 json_t *omission_apply(const struct mapping *m, const json_t *capture, json_t *kinds,
 		       json_t *wanted);
 /* Copy from the `old` capture into the next one the missing objects that a move has excluded by these `rules`. */
