@@ -25,6 +25,12 @@ def volumes(c):
     return sorted(v["name"] for v in c.ctl("east", "volume", "list", "pg")["volumes"])
 
 
+def changes(c, export, since):
+    extents = json.loads(subprocess.check_output(
+        ["nbdinfo", "--json", f"--map=twinshore:delta:{since}", c.uri("east", export)], timeout=60))
+    return [range(e["offset"], e["offset"] + e["length"]) for e in extents if e["type"] != 0]
+
+
 def test_a_new_group_survives_its_site(cluster):
     c = cluster(size="64MiB")
     c.ctl("east", "wait", "--for", "sites-up")
@@ -79,6 +85,36 @@ def test_a_restore_gets_its_second_copy_without_waiting_for_it():
             c.do_io("west", "read -P 7 0 64k", volume=f"{group}/db")
 
 
+def test_the_copy_of_a_restore_waits_for_room_and_purges_nothing():
+    with Protected(size="64MiB", stores=1) as c:
+        c.create_local("20MiB")
+        c.write("east", os.urandom(20 << 20))
+        c.add_target("east")
+        c.back_up("s")
+        c.ctl("east", "group", "delete", "pg", "--force", "--purge")
+        c.ctl("west", "group", "create", "old", "--copies", "off")
+        c.ctl("west", "volume", "create", "old/v", "--size", "20MiB")
+        c.write("west", os.urandom(20 << 20), volume="old/v")
+        c.ctl("west", "group", "delete", "old", "--force")
+        c.ctl("east", "backup", "restore", "pg")
+        find(c, "east", "second-copy-missing")
+        assert c.run("east", "wait", "pg", "--for", "in-sync", "--timeout", "5s")[0] != 0
+        c.ctl("west", "deleted", "purge", "old")
+        c.wait("east", "in-sync")
+
+
+def test_a_restore_does_not_change_the_copies_of_an_existing_group():
+    with Protected(size="64MiB") as c:
+        c.create("1MiB")
+        c.ctl("east", "group", "set", "pg", "--copies", "2")
+        c.add_target("east")
+        c.back_up("s")
+        c.refuses("east", "only to a new group", "backup", "restore", "pg/db", "--as", "pg/old", "--copies", "1")
+        assert volumes(c) == ["db"] and peers(c, "east", "pg") == ["west"]
+        c.ctl("east", "backup", "restore", "pg/db", "--as", "new/db", "--copies", "1")
+        assert peers(c, "east", "new") == []
+
+
 def test_deletions_are_kept_for_three_days(cluster):
     c = cluster(**ALONE)
     c.create_local("1MiB")
@@ -121,9 +157,13 @@ def test_only_default_entries_yield_to_a_limit_and_only_if_they_suffice(cluster)
         c.ctl("east", "group", "delete", name, "--force")
     c.ctl("east", "group", "create", "pg")
     c.refuses("east", "overcommit", "volume", "create", "pg/db", "--size", "800MiB")
+    c.refuses("east", "writable space", "volume", "create", "pg/db", "--size", "300MiB", "--reserve")
     assert entries(c) == ["asked", "first", "second"]
     c.ctl("east", "volume", "create", "pg/db", "--size", "300MiB")
     assert entries(c) == ["asked", "second"]
+    c.ctl("east", "volume", "resize", "pg/db", "--size", "390MiB")
+    c.ctl("east", "volume", "create", "pg/thick", "--size", "16MiB", "--reserve")
+    assert entries(c) == ["asked"]
 
 
 def test_a_script_must_confirm_a_policy_that_prunes():
@@ -157,6 +197,18 @@ def test_an_export_replaces_no_file(cluster, tmp_path):
     assert archive.read_bytes() != full
 
 
+def test_an_export_to_dev_stdout_has_only_the_archive(cluster, tmp_path):
+    c, link, archive = cluster(**ALONE), tmp_path / "stdout", tmp_path / "full.tsa"
+    c.create_local("1MiB")
+    c.snapshot("east", "s")
+    link.symlink_to("/proc/self/fd/1")
+    export = [c.bin("twinshore"), "--admin", c.path("east", "admin"), "snapshot", "export", "pg@s"]
+    with archive.open("wb") as out:
+        subprocess.run([*export, link], stdout=out, timeout=90, check=True)
+    piped = subprocess.check_output([*export, link], timeout=90)
+    assert link.is_symlink() and archive.read_bytes() == piped == subprocess.check_output([*export, "-"], timeout=90)
+
+
 def test_a_rollback_names_the_volumes_that_it_removes(cluster):
     c = cluster(**ALONE)
     c.create_local("1MiB")
@@ -181,20 +233,26 @@ def test_a_rollback_does_not_give_one_volume_the_name_of_another(cluster):
     c.ctl("east", "volume", "delete", "pg/db")
     c.ctl("east", "volume", "rename", "pg/db2", "pg/db")
     c.refuses("east", "db and db2 would both be named db", "rollback", "pg@s")
+    c.refuses("east", "two volumes of snapshot s", "rollback", "pg/db@s", "--force")
     c.ctl("east", "volume", "rename", "pg/db", "pg/other")
     c.ctl("east", "rollback", "pg@s")
     c.do_io("east", "read -P 1 0 4k")
     c.do_io("east", "read -P 2 0 4k", volume="pg/other")
+    c.ctl("east", "rollback", "pg/db@s")
+    c.do_io("east", "read -P 1 0 4k")
 
 
 @pytest.mark.parametrize("commands", [
     ["rollback pg/db@mon"],
     ["volume delete pg/db", "volume create pg/db --size 8MiB"],
     ["rollback pg/db@mon", "volume delete pg/db", "volume undelete pg/db"],
-    []], ids=["rollback", "new", "undelete", "unchanged"])
+    ["volume delete pg/db", "volume rename pg/spare db"],
+    ["volume rename pg/db old", "volume rename pg/spare db"],
+    []], ids=["rollback", "new", "undelete", "replaced", "swapped", "unchanged"])
 def test_a_map_of_changes_omits_no_block_that_differs(cluster, commands):
     c = cluster(**ALONE)
     c.create_local("8MiB")
+    c.ctl("east", "volume", "create", "pg/spare", "--size", "8MiB")
     c.snapshot("east", "mon")
     c.do_io("east", "write -P 7 4M 4k")
     c.snapshot("east", "tue")
@@ -202,7 +260,18 @@ def test_a_map_of_changes_omits_no_block_that_differs(cluster, commands):
         c.ctl("east", *command.split())
     c.snapshot("east", "wed")
     for export in "pg/db", "pg/db@wed":
-        extents = json.loads(subprocess.check_output(
-            ["nbdinfo", "--json", "--map=twinshore:delta:tue", c.uri("east", export)], timeout=60))
-        changed = [range(e["offset"], e["offset"] + e["length"]) for e in extents if e["type"] != 0]
-        assert any(4 << 20 in extent for extent in changed) if commands else not changed, extents
+        changed = changes(c, export, "tue")
+        assert any(4 << 20 in extent for extent in changed) if commands else not changed, changed
+
+
+def test_a_map_of_changes_stays_exact_where_no_name_has_moved(cluster):
+    c = cluster(**ALONE)
+    c.create_local("8MiB")
+    c.ctl("east", "volume", "create", "pg/spare", "--size", "8MiB")
+    c.snapshot("east", "mon")
+    c.ctl("east", "volume", "rename", "pg/db", "old")
+    assert not changes(c, "pg/old", "mon")
+    c.ctl("east", "volume", "rename", "pg/spare", "db")
+    c.snapshot("east", "tue")
+    c.do_io("east", "write -P 7 4M 4k")
+    assert changes(c, "pg/db", "tue") == [range(4 << 20, (4 << 20) + 4096)]

@@ -509,6 +509,22 @@ def test_a_distant_founder_is_replaced_and_keeps_its_store(bed):
 
 
 @pytest.mark.full
+def test_an_upgrade_stops_at_a_site_whose_clients_it_would_lock_out():
+    old = release_build(PREVIOUS)
+    with machines(old) as bed:
+        def edit(script):
+            bed.on(EAST, f"sed -i '{script}' {CONFIG}; systemctl reload twinshored")
+
+        bed.start("--cluster", find_bin(old, "twinshore"))
+        edit("/^ *allow:/d; /^ *- client$/d; /^ *- admin$/d; s/client_certs: required/client_certs: optional/")
+        upgrade = "machine upgrade cluster --release release --ssh client=nowhere"
+        before = bed.run("ls -li */bin")
+        bed.refuses("it would lock out the remote clients of group pg", upgrade)
+        assert bed.run("ls -li */bin") == before
+        edit("/client_certs:/a\\  allow: [0.0.0.0/0]")
+        bed.run(f"twinshore {upgrade} --dry-run")
+
+
 def test_an_upgrade_records_the_version_of_a_client_on_a_site():
     old = release_build(PREVIOUS)
     with machines(old) as bed:

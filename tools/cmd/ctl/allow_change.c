@@ -276,9 +276,10 @@ int allow_change_enforce(const struct ctl *ctl, const struct allow_change *chang
 			"the change is stored, but it excludes a client that is still connected: %s",
 			s.found.text);
 	if (s.unasked.count != 0)
-		ctl_note("cannot list the clients of %s; 'twinshore status --cluster' reports any "
-			 "that the change excludes",
-			 s.unasked.text);
+		ctl_note(
+			"cannot list the clients of %s, so an excluded one may stay connected there; "
+			"repeat the command there to check",
+			s.unasked.text);
 	if (change->removed != NULL)
 		note_other_lists(&s);
 	return 0;

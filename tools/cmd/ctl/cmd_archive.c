@@ -16,8 +16,8 @@
 
 #include "engine/base/size.h"
 #include "engine/os/posix/file.h"
-#include "tools/lib/cli/client.h"
 #include "tools/cmd/ctl/commands.h"
+#include "tools/lib/cli/client.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
 #include "tools/lib/cli/overwrite.h"
@@ -77,6 +77,16 @@ static bool is_occupied(const char *path, bool count_devices)
 	if (stat(path, &sb) == 0)
 		return S_ISREG(sb.st_mode) || (S_ISBLK(sb.st_mode) && count_devices);
 	return lstat(path, &sb) == 0;
+}
+
+/* A link such as /dev/stdout must not be replaced, nor may our summary follow the archive there. */
+static bool links_to_stdout(const char *path)
+{
+	struct stat link, target, out;
+
+	return lstat(path, &link) == 0 && S_ISLNK(link.st_mode) && stat(path, &target) == 0 &&
+	       fstat(STDOUT_FILENO, &out) == 0 && target.st_dev == out.st_dev &&
+	       target.st_ino == out.st_ino;
 }
 
 static int output_open(const struct ctl *ctl, struct output *o, const char *path, bool force,
@@ -207,12 +217,13 @@ int cmd_snapshot_export(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (force && no_clobber)
 		return ctl_usage(ctl, "specify either --force or --no-clobber");
-	rc = output_open(ctl, &o, args[1], force, no_clobber);
+	rc = output_open(ctl, &o, links_to_stdout(args[1]) ? "-" : args[1], force, no_clobber);
 	o.progress = (struct progress){.label = "export", .enabled = ctl->progress};
 	if (rc == 0)
 		rc = client_stream(ctl,
 				   REQUEST_OF(SNAPSHOT_EXPORT, snapshot_export, .group = group,
-					      .name = name, .since = (char *)since, .placeholders = true),
+					      .name = name, .since = (char *)since,
+					      .placeholders = true),
 				   ADM__RESPONSE__BODY_ARCHIVE_PART, export_part, &o);
 	progress_end(&o.progress);
 	rc = output_end(ctl, &o, rc);

@@ -185,11 +185,11 @@ is_blank() {
 	has_zeroes "$1" 0 $end_bytes && has_zeroes "$1" $((size / 4096 * 4096 - end_bytes)) $end_bytes
 }
 
-# refuse_content PATH WHAT
+# refuse_content PATH WHAT [ALTERNATIVE]
 refuse_content() {
 	erase="run: twinshore store format --force '$(printf %s "$1" | sed "s/'/'\\\\''/g")'"
 	have twinshore || erase="install Twinshore and $erase"
-	fail "$1 contains $2, which is never erased" "Name another with --store. To erase it, log in there and $erase"
+	fail "$1 contains $2, which is never erased" "Name another with --store.${3:+ $3} To erase it, log in there and $erase"
 }
 
 # A store has incarnation 0 until it is first opened for writing.  A successor may keep the store of its predecessor,
@@ -197,7 +197,8 @@ refuse_content() {
 check_content() {
 	if superblock=$(twinshore store inspect "$1" superblock 2>&1 </dev/null); then
 		[ -n "$replacing$resuming" ] || printf %s "$superblock" | grep -qw 'incarnation=0' ||
-			refuse_content "$1" "a Twinshore store that has been used"
+			refuse_content "$1" "a Twinshore store that has been used" \
+				"To keep its groups, add it to 'stores' later, and run 'twinshore group adopt'."
 	elif head -c 8 "$1" | grep -qF '!TWSSUP1'; then
 		# Without the packages, the check follows their installation.
 		! have twinshore || fail "$(printf %s "$superblock" | tail -n 2)" "Correct that, or name another with --store."

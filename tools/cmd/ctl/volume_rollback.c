@@ -38,11 +38,27 @@ static int find(struct rollback *r, Adm__ObjectKind kind, char *name, const Adm_
 	return rc;
 }
 
+/* A volume that has lost its name to another by a rename is listed under a qualified one. */
+static const Adm__Volume *find_namesake(const Adm__Object *snapshot, const char *name)
+{
+	for (size_t i = 0; i < snapshot->n_members; i++) {
+		char qualified[NAME_BYTES_MAX + 1];
+		struct uuid uuid;
+
+		if (uuid_parse(snapshot->members[i]->uuid, &uuid) < 0)
+			continue;
+		uuid_qualify_name(&uuid, name, qualified, sizeof(qualified));
+		if (strcmp(snapshot->members[i]->name, qualified) == 0)
+			return snapshot->members[i];
+	}
+	return NULL;
+}
+
 static int check(struct rollback *r, bool force)
 {
 	const struct object_name *n = &r->name;
 	const Adm__Object *snapshot;
-	const Adm__Volume *member = NULL;
+	const Adm__Volume *member = NULL, *namesake;
 	int rc = find(r, ADM__OBJECT_KIND__SNAPSHOT, r->name.snapshot, &snapshot);
 
 	if (rc != 0 || (rc = find(r, ADM__OBJECT_KIND__VOLUME, r->name.volume, &r->old)) != 0)
@@ -59,6 +75,14 @@ static int check(struct rollback *r, bool force)
 			: member == NULL     ? "does not have that volume"
 			: member->incomplete ? "was taken before the volume's restore finished"
 					     : "is not ready, or is being deleted");
+	namesake = find_namesake(snapshot, n->volume);
+	if (namesake != NULL && namesake != member)
+		return ctl_fail(
+			r->ctl, CTL_FAILED, "exists",
+			"Rename the present volume first, or use 'twinshore volume clone'.",
+			"cannot roll back %s/%s: two volumes of snapshot %s have had that name: the "
+			"former one is now %s, and %s was renamed later",
+			n->group, n->volume, n->snapshot, namesake->name, member->name);
 	if (force || r->old == NULL)
 		return 0;
 	if (r->old->holder != NULL && strcmp(r->old->holder->node, HOLDER) != 0)

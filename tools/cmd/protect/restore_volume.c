@@ -251,6 +251,31 @@ static int prepare(struct destination *d, const struct context *site,
 	return -1;
 }
 
+static int note_other_volume(void *arg, const Adm__Response *response, struct ts_error *error)
+{
+	const struct destination *d = arg;
+
+	for (size_t i = 0; i < response->objects->n_objects; i++)
+		if (strcmp(response->objects->objects[i]->name, d->name) != 0)
+			return FAIL_HINT(
+				error, "exists",
+				"Omit --copies. 'twinshore group set' changes the copies of an existing group.",
+				"--copies applies only to a new group, but %s has other volumes",
+				d->group);
+	return 0;
+}
+
+/* A resumed restore finds its own volume in the group. */
+static int check_group_is_new(struct destination *d, const struct context *site,
+			      struct ts_error *error)
+{
+	Adm__ObjectList *list = OBJECT_QUERY(.kind = ADM__OBJECT_KIND__VOLUME, .group = d->group,
+					     .authoritative = true);
+	int rc = context_list(site, list, note_other_volume, d, error);
+
+	return rc < 0 && !ts_error_is(error, "not_found") ? -1 : 0;
+}
+
 /* Deletes what this run has created, if it could not begin to copy. */
 static bool undo(const struct destination *d, const struct context *site, struct ts_error *error)
 {
@@ -300,7 +325,8 @@ int restore_to_volume(struct backup_reader *reader, const struct backup_volume *
 	int rc;
 
 	describe_source(&d, &backup_reader_contents(reader)->point, volume);
-	if (prepare(&d, site, volume, error) < 0)
+	if ((copies != NULL && check_group_is_new(&d, site, error) < 0) ||
+	    prepare(&d, site, volume, error) < 0)
 		return -1;
 	if (d.is_written && change_holder(&d, true, error) < 0)
 		return -1;
