@@ -1,10 +1,15 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """The volumes of a deleted namespace come back under their CSI handles."""
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
 from csi_client import NAMESPACE
 from csi_driver import Controller, Pool
 from cases import MIB
 from cluster import BUILD, wait_for
+from test_csi_waiting import driver
 
 
 def test_the_volumes_of_a_deleted_namespace_come_back():
@@ -80,3 +85,26 @@ def test_the_snapshots_of_an_only_claim_stay_for_the_period_of_their_policy():
         pool.ctl(site, "label", "set", group, f"protect/emptied={since - 8 * 86400}")
         csi.restart()
         pool.expect_empty()
+
+
+@pytest.mark.full
+def test_at_the_snapshot_limit_a_claim_is_deleted_with_a_warning_and_an_entry_yields():
+    with driver() as (pool, csi, api):
+        kept, lost, other = (csi.create(name) for name in ("kept", "lost", "other"))
+        group = kept.split("/")[0]
+        site = pool.group("east", group)["primary"]
+        csi.DeleteVolume(volume_id=kept)
+        assert not api.created
+        with ThreadPoolExecutor(4) as threads:  # the entry is the last of 4096 snapshots
+            list(threads.map(lambda i: pool.snapshot(site, f"s{i}", group), range(4095)))
+        status, answer = pool.run(site, "volume", "delete", other)
+        assert status != 0 and "--purge" in answer["error"]["hint"], answer
+        csi.DeleteVolume(volume_id=lost)
+        assert list(csi.volumes()) == [other]
+        assert [e["name"] for e in pool.ctl(site, "deleted", "list")["deleted"]] == ["kept"]
+        assert [(e["type"], e["reason"], e["involvedObject"]["name"]) for e in api.created] == [
+            ("Warning", "VolumeNotKept", "lost")]
+
+        pool.snapshot(site, "in-place-of-the-entry", group)
+        assert not pool.ctl(site, "deleted", "list")["deleted"]
+        pool.refuses(site, "snapshot limit", "snapshot", "create", group)

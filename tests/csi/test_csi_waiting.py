@@ -31,12 +31,20 @@ class Api(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.created.append(json.loads(body))
+        self.send_response(201)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
 
 @contextlib.contextmanager
 def driver(*options, sites=("east", "west")):
     with (Pool(BUILD, host="127.0.0.1", size="128MiB", stores=1, sites=sites) as pool,
           http.server.HTTPServer(("127.0.0.1", 0), Api) as api):
-        api.requests, api.objects = [], {VOLUMES: {"items": []}}
+        api.requests, api.created, api.objects = [], [], {VOLUMES: {"items": []}}
         annotate(api, "")
         threading.Thread(target=api.serve_forever, daemon=True).start()
         with open(f"{pool.dir}/kubeconfig", "w", encoding="utf-8") as f:

@@ -286,7 +286,7 @@ def an_s3_backup_restores_in_another_pool(bed):
         location = ["--backup", *s3.target("apps/a"), "--backup-key-file", write(f"{a.dir}/s3.key", "0123456789abcdef")]
         a.app("protect", shop.name)
         a.app("snapshot", shop.name, *location)
-        shop.pool.ctl("east", "group", "delete", shop.group, "--force")
+        shop.pool.ctl("east", "group", "delete", shop.group, "--force", "--purge")
         shop.pool = bed.pools["far"]
         options = [shop.name, *location, "--site=south", *bed.as_admin("far")]
         b.refuses("not_found", "backup missing", "restore", *options, "--snapshot=missing", status=4)

@@ -25,7 +25,7 @@ def test_a_deleted_claim_comes_back_with_its_rows():
             return bed.plane.items("/api/v1/persistentvolumes")
 
         bed.add_nodes(3)
-        bed.helm_install({**values(), "backup": {"keepDeleted": "3d"}})
+        bed.helm_install({**values(), "backup": {"keepDeleted": "1d"}})
         bed.event("BackupConfigured", "applied backup.keepDeleted")
         bed.start_database("twinshore-sync")
         bed.plane.kubectl("create", "namespace", "other")
@@ -45,7 +45,7 @@ def test_a_deleted_claim_comes_back_with_its_rows():
         bed.keeps_every_row()
 
         bed.helm_upgrade("-f", write(f"{bed.plane.dir}/values.json", {**values(), "image": IMAGE}))
-        bed.event("BackupConfigured", "later deletions are final")
+        bed.event("BackupConfigured", "the default of 3 days applies")
         bed.stop_database()
         execute("twinshore", "--json", "group", "delete", group, "--force")
-        assert len(deleted()) == 2
+        assert len(deleted()) == 3

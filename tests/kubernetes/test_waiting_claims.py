@@ -265,7 +265,7 @@ def test_unrelated_histories_need_a_choice(s):
     for byte in 1, 2:
         volume = s.old_volume()
         ids.append(s.old.back_up(volume, byte))
-        s.old.ctl("group", "delete", volume.split("/")[0], "--force")
+        s.old.ctl("group", "delete", volume.split("/")[0], "--force", "--purge")
         s.old.pool.wait_admin("west")
     foreign = s.old.back_up(s.old_volume(namespace=f"other-{s.name}"), 3)
     s.survey()
@@ -385,7 +385,7 @@ def test_a_claim_waits_for_space(s):
             s.new.ctl("volume", "create", f"filler/v{i}", "--size=16MiB", "--reserve")
     s.claim()
     s.waits("cannot give the claim its data")
-    s.new.ctl("group", "delete", "filler", "--force")
+    s.new.ctl("group", "delete", "filler", "--force", "--purge")
     assert s.holds(1)
 
 

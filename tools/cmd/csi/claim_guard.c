@@ -82,7 +82,7 @@ static void note_namesake(struct call *call, const Adm__Object *volume, void *ar
 }
 
 /* Other orchestrators have no PersistentVolumes.  A kubeconfig in the home directory proves nothing. */
-static bool serves_kubernetes(const struct csi_config *config)
+bool serves_kubernetes(const struct csi_config *config)
 {
 	const char *host = getenv("KUBERNETES_SERVICE_HOST"), *file = getenv("KUBECONFIG");
 

@@ -14,4 +14,6 @@ MUST_CHECK int claim_guard_check(struct call *call, const struct survey *survey,
 MUST_CHECK int claim_guard_check_waiting(struct call *call, const struct survey *survey,
 					 const struct storage_class *class);
 
+bool serves_kubernetes(const struct csi_config *config);
+
 #endif

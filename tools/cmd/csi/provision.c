@@ -238,7 +238,8 @@ static int remove_volume(struct call *call, const struct found *found, bool purg
 	if (rc != 0)
 		return rc;
 	csi_log("warning: %s", message);
-	message = purge_event_record(found->object->name, message);
+	message = serves_kubernetes(call->config) ? purge_event_record(found->object->name, message)
+						  : NULL;
 	if (message != NULL)
 		csi_log("cannot record that as an event: %s", message);
 	return 0;

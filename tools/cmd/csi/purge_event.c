@@ -3,7 +3,6 @@
  * The warning that a deleted volume was not kept.
  *
  * It is an event of the PersistentVolume, because the claim is gone and its namespace may accept no more objects.
- * Outside a pod there is no API server to tell.
  */
 #include "tools/cmd/csi/purge_event.h"
 
@@ -19,10 +18,7 @@ const char *purge_event_record(const char *volume, const char *message)
 				   message,
 				   PACK("{s{ss}}", "metadata", "name", volume),
 				   true};
-	struct kube *kube;
+	struct kube *kube = failover_client();
 
-	if (getenv("KUBERNETES_SERVICE_HOST") == NULL)
-		return NULL;
-	kube = failover_client();
 	return kube == NULL || kube_event_record(kube, &event) < 0 ? failure.message : NULL;
 }
