@@ -76,7 +76,7 @@ void allow_cluster_list(const Adm__Settings *now, const char *const *entries, bo
 		if (entry[0] != '\0' && !is_among(entry, entries))
 			append_entry(ret, entry);
 	}
-	for (; add && *entries != NULL; entries++)
+	for (; add && entries != NULL && *entries != NULL; entries++)
 		append_entry(ret, *entries);
 }
 
