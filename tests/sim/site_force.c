@@ -277,6 +277,11 @@ static bool has_risen(struct sim *s)
 	       (s->force_taking || authority_has_quorum(site_authority(asked(s)->site)));
 }
 
+static bool is_back(struct sim *s)
+{
+	return has_risen(s) && sim_site_replica(asked(s)) != NULL;
+}
+
 /* F6: until it is done. */
 static int take(struct force *f)
 {
@@ -295,6 +300,9 @@ static int take(struct force *f)
 			s->force_bytes = 0;
 	}
 	keep_power(s);
+	/* The power may have failed right after the answer. */
+	if (rc == 0 && !f->stale->node->up && !sim_run(s, 20 * SEC_NS, is_back) && !s->failed)
+		sim_fail(s, "F6: %s does not come back", f->stale->name);
 	return rc;
 }
 
