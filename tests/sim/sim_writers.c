@@ -31,7 +31,8 @@ static struct runner_kind kinds[KINDS] = {{"rivals of a live writer", 0, true},
 
 static const char *const mutants[] = {
 	"none",	      "two-writers",	   "keep-displaced", "keep-connected", "ignore-rewind",
-	"no-release", "unconfirmed-reads", "any-history",    "no-reservation", NULL};
+	"no-release", "unconfirmed-reads", "any-history",    "no-reservation", "ignore-removal",
+	NULL};
 static const uint32_t selectors[] = {0,
 				     WRITER_MUTANT_TWO_WRITERS,
 				     WRITER_MUTANT_KEEP_DISPLACED,
@@ -40,7 +41,8 @@ static const uint32_t selectors[] = {0,
 				     WRITER_MUTANT_NO_RELEASE,
 				     WRITER_MUTANT_UNCONFIRMED_READS,
 				     WRITER_MUTANT_ANY_HISTORY,
-				     RULES_MUTANT_NO_RESERVATION};
+				     RULES_MUTANT_NO_RESERVATION,
+				     WRITER_MUTANT_IGNORE_REMOVAL};
 
 enum kind { PLAIN, SESSION, FORCING, READER };
 
@@ -109,6 +111,15 @@ static void expect_no_writes(struct scene *s, struct client *c, uint64_t acked, 
 {
 	if (client_stats(c)->acked != acked)
 		pool_fail(&s->r->pool, "R26: %s has written %s", client_name(c), when);
+}
+
+/* For the scene's volume, or the snapshot of that name. */
+static struct conductor_request *request(struct scene *s, const struct request_kind *kind)
+{
+	struct conductor_request *q = pool_request(&s->r->pool, kind, s->g->name);
+
+	snprintf(q->name, sizeof(q->name), "%s", s->volume);
+	return q;
 }
 
 static void stop(struct client *c)
@@ -210,10 +221,14 @@ static void writer_is_taken_over(struct scene *s)
 		pool_fail(&s->r->pool, "a displaced plain client cannot read");
 	if (kind != PLAIN)
 		return;
-	snprintf(pool_request(&s->r->pool, REQUEST_VOLUME_READMIT, s->g->name)->name,
-		 sizeof(s->volume), "%s", s->volume);
+	request(s, REQUEST_VOLUME_READMIT);
+	if (pool_submit(run_primary(s->r, s->g)) != -ERR_IN_USE)
+		pool_fail(&s->r->pool, "R26: a client that is still connected was readmitted");
+	client_set_addresses(old, (const char *const[]){"tcp:s0:1"}, 1);
+	fail_over(s);
+	request(s, REQUEST_VOLUME_READMIT);
 	run_must(run_primary(s->r, s->g));
-	fail_over(s); /* only a new connection is admitted */
+	client_set_addresses(old, (const char *const[]){run_primary(s->r, s->g)->nbd}, 1);
 	expect_writes(s, old, BDEV_RESERVATION_NS + 2 * SOON_NS, "after it was readmitted");
 }
 
@@ -231,19 +246,22 @@ static void claim_ends_with_its_client(struct scene *s)
 	expect_writes(s, start(s, any_kind(s)), SOON_NS, "after the end of a claim");
 }
 
+/* Half the time, the snapshot has an earlier volume of that name. */
 static void rollback_displaces_plain_writer(struct scene *s)
 {
-	struct client *writer = start(s, PLAIN);
-	struct pool *p = &s->r->pool;
+	struct client *writer;
 
-	snprintf(pool_request(p, REQUEST_SNAPSHOT_CREATE, s->g->name)->name, sizeof(s->volume),
-		 "%s", s->volume);
+	request(s, REQUEST_SNAPSHOT_CREATE);
 	run_must(run_primary(s->r, s->g));
+	if (run_draw(s->r, 2) == 0) {
+		request(s, REQUEST_VOLUME_DELETE);
+		run_must(run_primary(s->r, s->g));
+		run_create_volume(s->r, s->g, s->volume);
+	}
+	writer = start(s, PLAIN);
 	expect_writes(s, writer, SOON_NS, "to a new volume");
 	s->is_rewound = true;
-	snprintf(pool_request(p, REQUEST_ROLLBACK, s->g->name)->name, sizeof(s->volume), "%s",
-		 s->volume);
-	p->request.force = true;
+	request(s, REQUEST_ROLLBACK)->force = true;
 	run_must(run_primary(s->r, s->g));
 	pass(s, 20 * MS_NS);
 	expect_stays_out(s, writer, NULL);

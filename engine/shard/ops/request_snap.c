@@ -338,6 +338,9 @@ static int request_rollback(struct conductor_request *r)
 		return rc;
 	if (g->catalog.volumes_at.v != UINT64_MAX)
 		return -ERR_AGAIN; /* Q1 */
+	rc = rollback_displace_writers(g, &target.uuid);
+	if (rc < 0)
+		return rc;
 	replica_status(replica, &st);
 	rec.target = target.uuid;
 	uuid_draw(r->c, &rec.kept);

@@ -38,13 +38,23 @@ int volume_check_exclusive(struct conductor_request *r, struct group *g, const s
 			    g->name, v->name, who);
 }
 
-/* One record removes as many labels as fit. */
+/* A client that still runs would write its outdated data at its next connection. */
+static int refuse_connected(struct conductor_request *r, const char *who)
+{
+	r->hint =
+		"Stop it first, because its cached data is outdated. 'twinshore clients' lists it.";
+	return request_fail(r, -ERR_IN_USE, "cannot readmit %.140s to %s/%s: it is still connected",
+			    who, r->group, r->name);
+}
+
+/* One record removes as many labels as fit.  They belong to the name, and outlast the volume. */
 static int request_readmit(struct conductor_request *r)
 {
 	struct group *g = request_group(r);
 	char prefix[LABEL_KEY_BYTES_MAX + 1];
 	const char *client = volume_args(r)->holder;
 	const struct label_set *labels;
+	const struct volume *v;
 	struct label_range range;
 	struct record_draft d;
 	uint32_t count = 0;
@@ -56,17 +66,20 @@ static int request_readmit(struct conductor_request *r)
 		return rc;
 	if (g->catalog.volumes_at.v != UINT64_MAX || !group_is_current(g))
 		return -ERR_AGAIN; /* Q1 */
-	if (volume_named(g, r->name, (uint32_t)strlen(r->name)) == NULL)
-		return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", g->name,
-				    r->name);
+	v = volume_named(g, r->name, (uint32_t)strlen(r->name));
 	labels = replica_labels(group_replica(g));
 	writer_displaced_key(r->name, NULL, prefix);
 	range = label_set_range(labels, NULL, prefix);
+	if (v == NULL && range.begin == range.end && !has_written)
+		return request_fail(r, -ERR_NOT_FOUND, "group %s has no volume %s", g->name,
+				    r->name);
 	draft_begin(&d, RECORD_LABEL, OBJECT_GROUP, NULL);
 	for (uint32_t i = range.begin; i < range.end; i++) {
 		if (cursor_left(&d.cursor) < 2 * (LABEL_OVERHEAD_BYTES + LABEL_KEY_BYTES_MAX) ||
 		    (client[0] != '\0' && strcmp(client, labels->items[i]->value) != 0))
 			continue;
+		if (v != NULL && writer_is_connected(v, labels->items[i]->value))
+			return refuse_connected(r, labels->items[i]->value);
 		label_put(&d.cursor, LABEL_REMOVE,
 			  &(struct label){.key = labels->items[i]->key, .value = ""});
 		count++;

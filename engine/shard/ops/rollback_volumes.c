@@ -18,17 +18,22 @@
 #include "engine/store/snapshot_catalog.h"
 #include "proto/holders.h"
 
+static bool is_removed(const struct volume *v, const struct replica_volume *members, uint32_t count)
+{
+	for (uint32_t i = 0; i < count; i++)
+		if (uuid_equal(&members[i].uuid, &v->uuid))
+			return false;
+	return !v->gone;
+}
+
 static int check_holders(struct conductor_request *r, const struct group *g,
 			 const struct replica_volume *members, uint32_t count)
 {
 	LIST_FOR_EACH(link, &g->catalog.volumes) {
 		const struct volume *v = container_of(link, struct volume, link);
 		struct holder holder;
-		uint32_t i = 0;
 
-		while (i < count && !uuid_equal(&members[i].uuid, &v->uuid))
-			i++;
-		if (i == count && !v->gone &&
+		if (is_removed(v, members, count) &&
 		    holders_next(replica_labels(group_replica(g)), &v->uuid, &(uint32_t){0},
 				 &holder))
 			return request_fail(
@@ -67,6 +72,25 @@ int rollback_check_volumes(struct conductor_request *r, const struct group *g,
 	rc = check_holders(
 		r, g, members,
 		replica_snapshot_volumes(group_replica(g), target, members, VOLUMES_MAX));
+	free(members);
+	return rc;
+}
+
+int rollback_displace_writers(struct group *g, const struct uuid *target)
+{
+	struct replica_volume *members = calloc(VOLUMES_MAX, sizeof(*members));
+	uint32_t count;
+	int rc = 0;
+
+	if (members == NULL)
+		return -ERR_NOMEM;
+	count = replica_snapshot_volumes(group_replica(g), target, members, VOLUMES_MAX);
+	LIST_FOR_EACH(link, &g->catalog.volumes) {
+		struct volume *v = container_of(link, struct volume, link);
+
+		if (rc == 0 && is_removed(v, members, count))
+			rc = writer_record_removal(v);
+	}
 	free(members);
 	return rc;
 }

@@ -11,6 +11,8 @@ struct group;
 /* 0, or the refusal of a rollback to `target`. */
 MUST_CHECK int rollback_check_volumes(struct conductor_request *r, const struct group *g,
 				      const struct uuid *target);
+/* Displaces the plain writers of the volumes that it removes.  -ERR_AGAIN until that is committed. */
+MUST_CHECK int rollback_displace_writers(struct group *g, const struct uuid *target);
 /* After a rollback that has saved the former state in `saved`: the volumes that are gone.  Returns their number. */
 uint32_t rollback_removed_volumes(const struct group *g, const struct uuid *saved,
 				  struct replica_volume ret[VOLUMES_MAX]);

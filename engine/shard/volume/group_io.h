@@ -189,10 +189,14 @@ void writer_progress(struct group *g); /* update the labels, and wake clients th
 void writer_refresh(struct volume *v); /* its options or labels may have changed */
 /* Whether several writers are connected.  Unless `counts_all`, holders and idle plain clients are none. */
 bool writer_has_rivals(const struct volume *v, bool counts_all);
+/* Whether this plain client has the volume open for writing, even if it is displaced. */
+bool writer_is_connected(const struct volume *v, const char *who);
 void writer_heard(struct volume *v, const struct uuid *session);
 
 /* writer_record.c */
 void writer_describe(const struct volume *v, struct volume_status *ret);
+/* Before a rollback removes the volume.  -ERR_AGAIN until it has no plain writer. */
+MUST_CHECK int writer_record_removal(struct volume *v);
 /* A site of the group that may not know `--exclusive auto`, or 0. */
 uint32_t writer_older_site(const struct group *g);
 

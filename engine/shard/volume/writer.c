@@ -117,6 +117,18 @@ bool writer_has_rivals(const struct volume *v, bool counts_all)
 	return false;
 }
 
+bool writer_is_connected(const struct volume *v, const char *who)
+{
+	LIST_FOR_EACH(n, &v->clients) {
+		const struct volume_client *c = container_of(n, struct volume_client, link);
+
+		if (is_plain(c) && !c->read_only && c->token[0] == '\0' && !c->closing &&
+		    !c->forsaken && strcmp(c->who, who) == 0)
+			return true;
+	}
+	return false;
+}
+
 /* --- decisions --- */
 
 /* A direct device that has outlived its helper sends nothing when it is idle, like a plain client. */
@@ -152,6 +164,7 @@ static enum verdict contest(const struct volume *v, struct volume_client *rival,
 	if (rival->rival_since_ns == 0)
 		rival->rival_since_ns = now_ns;
 	if (SEEDED_BUG(g->c->o.mutant, WRITER_MUTANT_TWO_WRITERS) ||
+	    SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_TWO_CLIENTS) || /* either check is enough */
 	    (!is_connected && SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_NO_RESERVATION)))
 		return VERDICT_CLAIM;
 	if (is_connected && heard_ns >= rival->rival_since_ns + CLOSING_NS)
@@ -233,8 +246,8 @@ static void describe_displaced(const struct volume *v, const struct volume_clien
 {
 	if (is_plain(client))
 		snprintf(message, bytes,
-			 "this client was displaced as the writer; restart it without its cached "
-			 "data, after 'twinshore volume readmit %s/%s'",
+			 "this client was displaced as the writer; stop it, and then run "
+			 "'twinshore volume readmit %s/%s'",
 			 v->g->name, v->name);
 	else
 		snprintf(message, bytes,

@@ -15,6 +15,7 @@ enum {
 	WRITER_MUTANT_NO_RELEASE,	   /* a claim outlasts its last connection */
 	WRITER_MUTANT_UNCONFIRMED_READS,   /* every reader trusts the lease */
 	WRITER_MUTANT_ANY_HISTORY,	   /* an attachment's position is not checked */
+	WRITER_MUTANT_IGNORE_REMOVAL,	   /* the writer of a removed volume keeps its name */
 };
 
 struct cursor;

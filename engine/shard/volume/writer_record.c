@@ -269,6 +269,30 @@ int writer_record_shared(struct volume *v)
 	return 0;
 }
 
+/* Afterwards nothing would tie the claim to the name, which the rollback may give back to an older volume. */
+int writer_record_removal(struct volume *v)
+{
+	const uint32_t open_and_plain = CLAIM_IS_OPEN | CLAIM_IS_PLAIN;
+	uint8_t labels[RECORD_LABEL_BYTES_MAX];
+	struct writer_record record;
+	struct cursor out;
+
+	writer_record_get(v, &record);
+	if ((record.claim.flags & (open_and_plain | CLAIM_HAS_TOKEN)) != open_and_plain ||
+	    SEEDED_BUG(v->g->c->o.mutant, WRITER_MUTANT_IGNORE_REMOVAL))
+		return 0;
+	if (!writer_may_record(v->g))
+		return -ERR_AGAIN;
+	cursor_init(&out, labels, sizeof(labels));
+	if (!v->writer.has_left)
+		put_displaced(&out, v, record.claim.who);
+	record.claim.flags &= ~(uint32_t)CLAIM_IS_OPEN;
+	put_claim(&out, v, record.label, &record.claim);
+	if (writer_append_labels(v->g, labels, &out) == 0)
+		v->writer_changing = true;
+	return -ERR_AGAIN;
+}
+
 /* Adds what the labels of the volume lack.  Returns true if that changes its claim. */
 static bool put_update(struct cursor *out, const struct volume *v)
 {

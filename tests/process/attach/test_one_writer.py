@@ -51,6 +51,10 @@ def notes(c, site, *args):
     return done.stderr
 
 
+def readmit(c, *args):
+    wait_for("the client has left", 30, lambda: c.run("east", "volume", "readmit", *args)[0] == 0)
+
+
 def expect_failed(h, cause):
     wait_for("the attachment has failed", 60, lambda: h.listed()["state"] == "failed")
     assert cause in h.listed()["reason"] and "stop its users" in h.listed()["reason"]
@@ -143,8 +147,11 @@ def test_a_displaced_plain_client_reads_but_writes_only_after_it_is_readmitted(c
         assert is_refused(again) and "volume readmit pg/db" in c.log("east")
         assert volume(c, "east")["displaced"] == f"uid {os.getuid()} at east"
         c.refuses("east", "is not displaced", "volume", "readmit", "pg/db", "10.0.0.7")
-        c.ctl("east", "volume", "readmit", "pg/db")
+        c.refuses("east", "still connected", "volume", "readmit", "pg/db")
         assert is_refused(again)
+    with helper(c, "reader", "--read-only") as reader:
+        reader.start()
+        readmit(c, "pg/db")
     with plain(c, "east") as anew:
         write(anew, NEW + 1)
 
@@ -199,10 +206,31 @@ def test_a_forced_rollback_displaces_the_plain_writer(cluster, target):
         assert "twinshore volume readmit pg/db" in notes(c, "east", "rollback", target, "--force")
     with plain(c, "east") as reconnected:
         assert is_refused(reconnected) and reconnected.read(0, 1) == [0]
-    c.ctl("east", "volume", "readmit", "pg/db", f"uid {os.getuid()} at east")
+    readmit(c, "pg/db", f"uid {os.getuid()} at east")
     c.do_io("east", "write 0 4k")
     assert "readmit" not in notes(c, "east", "rollback", target, "--force")
     c.do_io("east", "write 0 4k")
+
+
+def test_a_rollback_displaces_the_plain_writer_of_a_volume_that_it_replaces_or_removes(cluster):
+    """The rollback of one volume has made a new one, which the group's snapshot lacks."""
+    c = pair(cluster)
+    c.snapshot("east", "before")
+    c.ctl("east", "rollback", "pg/db@before")
+    for name in "newer", "closed":
+        c.ctl("east", "volume", "create", f"pg/{name}", "--size", "1MiB")
+    c.do_io("east", "write 0 4k", volume="pg/closed")
+    with plain(c, "east") as qemu, plain(c, "east", "pg/newer") as other:
+        write(qemu, OLD)
+        write(other, OLD)
+        said = notes(c, "east", "rollback", "pg@before", "--force")
+    with plain(c, "east") as reconnected:
+        assert is_refused(reconnected) and reconnected.read(0, 1) == [0]
+    assert "twinshore volume readmit pg/db" in said
+    c.refuses("east", "has no volume", "volume", "readmit", "pg/closed")
+    c.ctl("east", "volume", "readmit", "pg/newer")
+    c.ctl("east", "volume", "create", "pg/newer", "--size", "1MiB")
+    c.do_io("east", "write 0 4k", volume="pg/newer")
 
 
 @MODES
