@@ -63,7 +63,7 @@ class Volume:
         for path in files:
             content = sh(["debugfs", "-R", f"cat {path}", self.image])
             expect(f"{path} has its content", content == "kept\n", repr(content))
-        expect("the filesystem was unmounted", unmounted or not clean)
+        expect(f"the filesystem on {self.name} was unmounted", unmounted or not clean)
 
 
 class StopLab(Lab):
@@ -275,15 +275,15 @@ def shutdown(v):
     """Nothing stops these containers before the runner and the helper."""
     attached = Volume(v.lab, "attached")
     attached.run("twinshore attach $V --at-boot; mount -o _netdev $D $M")
-    by_hand = Volume(v.lab, "by-hand")
-    by_hand.run("env -u INVOCATION_ID twinshore attach $V; mount $D $M; echo kept > $M/file")
     v.serve()
     for volume in v, attached:
         volume.start_user(f"echo 0 > /sys/fs/cgroup/init.scope/cgroup.procs; {BIND}; {IDLE}", "unshare --mount")
+    by_hand = Volume(v.lab, "by-hand")  # last, or the containers would inherit its mount
+    by_hand.run("env -u INVOCATION_ID twinshore attach $V; mount $D $M; echo kept > $M/file")
     v.lab.reboot()
+    by_hand.expect_files("file", clean=True)
     v.expect_files("dir/file", clean=True)
     attached.expect_files("dir/file", clean=False)
-    by_hand.expect_files("file", clean=True)
 
 
 SCENES = (bind_mount, container, nested_mounts_with_users, lazy_unmount, mapping, loop_device, forced_stop,

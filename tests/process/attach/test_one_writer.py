@@ -233,6 +233,22 @@ def test_a_rollback_displaces_the_plain_writer_of_a_volume_that_it_replaces_or_r
     c.do_io("east", "write 0 4k", volume="pg/newer")
 
 
+def test_a_failover_that_discards_writes_displaces_the_plain_writer(cluster):
+    c = pair(cluster)
+    with plain(c, "east") as qemu:
+        write(qemu, OLD)
+        c.stop("west")
+        write(qemu, NEW)
+        c.kill("east")
+    c.start("west")
+    c.wait_state("west", "blocked")
+    said = notes(c, "west", "failover", "pg", "--to", "west", "--accept-loss", "unknown", "--fenced", "east")
+    assert "twinshore volume readmit pg/db" in said
+    c.start("east")
+    with plain(c, switch_over(c)) as reconnected:
+        assert is_refused(reconnected) and reconnected.read(0, 1) == [OLD]
+
+
 @MODES
 def test_detach_refuses_a_socket_whose_client_would_reconnect(cluster, mode):
     c = pair(cluster)
