@@ -23,6 +23,7 @@
 
 #define LEVEL_NEWEST_COMMANDS 2u /* reads the quorum's commands and views up to VG_FSM_VERSION */
 #define LEVEL_ONE_WRITER 2u /* records the writer of every volume, and stores --exclusive off */
+#define LEVEL_LOST_PAGES 2u /* keeps its replica as a branch if a resync brings a lost map page */
 
 struct level {
 	uint32_t v; /* 0: unknown, or there is no common level */

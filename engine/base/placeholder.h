@@ -5,6 +5,9 @@
 
 #include "engine/base/checksum.h"
 
+/* The checksum of a block below a lost map page, whose own is unknown. */
+#define PLACEHOLDER_UNKNOWN_CHECKSUM 0x54534f4cU
+
 /* Fill a block with the placeholder for the lost data that had this checksum. */
 void placeholder_fill(void *block, uint32_t checksum, enum checksum_kind kind);
 /* Whether a block that comes with this checksum is a placeholder.  `ret_kind` may be NULL. */

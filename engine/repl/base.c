@@ -14,6 +14,7 @@
  * Limits.      BASE_SLOTS reads of up to 1 MiB.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include "engine/base/counters.h"
 #include "engine/base/err.h"
@@ -212,6 +213,12 @@ static void base_leaf_read(struct base_copy *b)
 	int rc = b->allocated.done.rc;
 
 	b->allocated_flying = false;
+	if (rc == -ERR_CORRUPT && source_sends_lost_pages(b->source)) {
+		memset(b->allocated.map, 0xff, sizeof(b->allocated.map));
+		memset(b->allocated.reserved, 0, sizeof(b->allocated.reserved));
+		b->allocated.next = 0;
+		rc = 0;
+	}
 	if (base_gone(rc)) { /* nothing more of this volume */
 		b->volume_index++;
 		b->leaf = 0;
@@ -357,6 +364,7 @@ static bool base_read_run(struct base_copy *b, struct base_slot *slot, uint32_t 
 	slot->read.data = slot->buf->data;
 	slot->read.crcs = slot->crcs;
 	slot->read.placeholders = true;
+	slot->read.lost_pages = source_sends_lost_pages(b->source);
 	slot->state = SLOT_READING;
 	b->at = first + count;
 	b->reading_bytes += (uint64_t)count * BLOCK_BYTES;

@@ -28,6 +28,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/pack.h"
+#include "engine/base/placeholder.h"
 #include "engine/repl/source.h"
 #include "engine/store/snapshot.h"
 
@@ -331,6 +332,32 @@ static int slot_rc(struct compare *c, int rc)
 	return compare_gone(rc) ? -ERR_NOT_FOUND : rc;
 }
 
+/* Answer for a lost page: all that it covers of the volume is data, and has changed. */
+static void slot_answer_lost(const struct compare *c, struct compare_slot *slot)
+{
+	const struct frame_full *full = c->source->full;
+	const struct frame_compare_ask *ask = &slot->ask;
+	uint64_t blocks = 0, child_blocks = LEAF_BLOCKS;
+
+	for (uint32_t i = 0; i < full->volume_count; i++)
+		if (full->volumes[i].slot == ask->volume && !full->volumes[i].deleted)
+			blocks = (full->volumes[i].bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
+	if (ask->kind == COMPARE_SUMS) {
+		slot->sums.changed = UINT32_MAX;
+		for (uint32_t i = 0; i < LEAF_BLOCKS && ask->index * LEAF_BLOCKS + i < blocks; i++) {
+			slot->sums.data[i / 64] |= 1ull << i % 64;
+			slot->sums.crcs[i] = PLACEHOLDER_UNKNOWN_CHECKSUM;
+		}
+		return;
+	}
+	for (uint32_t level = 1; level < ask->level; level++)
+		child_blocks *= FRAME_COMPARE_CHILDREN;
+	for (uint32_t i = 0; i < FRAME_COMPARE_CHILDREN; i++)
+		if ((ask->index * FRAME_COMPARE_CHILDREN + i) * child_blocks < blocks)
+			slot->page.present |= 1ull << i;
+	slot->page.changed = slot->page.present;
+}
+
 static void slot_query_done(struct compare *c, struct compare_slot *slot)
 {
 	bool page = slot->ask.kind == COMPARE_PAGE;
@@ -341,6 +368,10 @@ static void slot_query_done(struct compare *c, struct compare_slot *slot)
 		slot->again = true; /* with the timer */
 		compare_retry(c);
 		return;
+	}
+	if (rc == -ERR_CORRUPT && source_sends_lost_pages(c->source)) {
+		slot_answer_lost(c, slot);
+		rc = 0;
 	}
 	slot->rc = slot_rc(c, rc);
 	slot->phase = SLOT_TELL;
@@ -398,6 +429,7 @@ static bool slot_next(struct compare *c, struct compare_slot *slot)
 					   .data = slot->buf->data,
 					   .crcs = slot->crcs};
 	slot->read.placeholders = true;
+	slot->read.lost_pages = source_sends_lost_pages(c->source);
 	slot->next += n;
 	c->read_blocks += slot->ask.kind == COMPARE_BLOCKS ? n : 0;
 	source_copy_started(c->source, (uint64_t)n * BLOCK_BYTES);

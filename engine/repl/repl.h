@@ -380,6 +380,7 @@ struct repl_source_spec {
 	struct op *wake;
 	bool at_commit;	 /* STREAM: records go out only when committed (J11: an async site) */
 	bool joins_pair; /* with at_commit: it becomes synchronous once it has caught up */
+	bool sends_lost_pages; /* a resync sends their ranges as unreadable, instead of failing */
 	uint32_t mutant; /* enum repl_mutant; 0 in products */
 };
 

@@ -45,7 +45,10 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/seeded_bug.h"
+#include "engine/store/audit.h"
 #include "proto/restore_state.h"
+
+#define LOST_BYTES_MAX (1ull << 30) /* placeholders take space at the peer, even for holes */
 
 _Static_assert(FRAME_EPOCHS_MAX == EPOCHS_MAX, "the table of epochs fits its frame");
 
@@ -92,6 +95,7 @@ int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 		s->epoch.number = a->attach.epoch_number;
 	s->at_commit = spec->at_commit && s->purpose == REPL_STREAM;
 	s->joins_pair = spec->joins_pair;
+	s->sends_lost_pages = spec->sends_lost_pages;
 	s->replica = spec->replica;
 	s->mutant = spec->mutant;
 	s->attach = a;
@@ -743,4 +747,10 @@ void repl_pin(const struct repl_source *changed)
 			pin = lsn_min(pin, s->pin);
 	}
 	replica_pin(changed->replica, changed->repl->opts.pin_for, pin);
+}
+
+bool source_sends_lost_pages(const struct repl_source *s)
+{
+	return s->sends_lost_pages && s->to == NULL && replica_has_lost_data(s->replica) &&
+	       replica_lost_bytes(s->replica) <= LOST_BYTES_MAX;
 }

@@ -53,7 +53,7 @@ struct repl_source {
 	struct epoch epoch;
 	enum repl_purpose purpose;
 	bool at_commit; /* T6 */
-	bool joins_pair;
+	bool joins_pair, sends_lost_pages;
 	struct replica *replica;
 	uint64_t incarnation, pair_session;
 	enum repl_rung rung;
@@ -152,6 +152,8 @@ uint32_t source_copy_blocks(const struct repl_source *s,
 void source_sent(struct repl_source *s, uint64_t bytes); /* counted; records and copies */
 void source_shrunk(struct repl_source *s, uint64_t bytes, uint64_t link_bytes); /* after that */
 bool source_may_send(struct repl_source *s);
+/* Whether a resync takes every block below a lost map page for data, and sends a placeholder for it. */
+bool source_sends_lost_pages(const struct repl_source *s);
 bool source_is_limited(const struct repl_source *s);
 
 /* compress_source.c */

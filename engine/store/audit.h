@@ -36,6 +36,7 @@ struct lost_range {
 /* Move to the first range from `at->volume` and `at->begin` on; false at the end. */
 bool replica_lost_seek(const struct replica *r, struct lost_range *at);
 bool replica_has_lost_data(const struct replica *r);
+uint64_t replica_lost_bytes(const struct replica *r);
 bool store_has_lost_data(const struct store *s); /* any replica has; takes constant time */
 
 #endif

@@ -138,6 +138,7 @@ struct replica_read {
 	const uint64_t *only; /* in, may be NULL: a bit for each block; the others are not read */
 	bool no_repair;	    /* in: do not ask a peer for a bad block: this read is for a peer */
 	bool placeholders;  /* in: give a placeholder for an unreadable block instead of failing */
+	bool lost_pages;    /* in: also for the blocks below a map page that is lost */
 	uint32_t unreadable; /* out: how many */
 	uint32_t repaired;  /* out: blocks that came from a peer */
 	uint64_t bad_block; /* out */

@@ -17,6 +17,7 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/shard/group/features.h"
+#include "engine/shard/group/lost_data.h"
 #include "proto/holders.h"
 
 #define W_CLOSE 4u
@@ -307,6 +308,7 @@ void group_attach(struct group *g, const struct repl_attach *a)
 	assert(slot != NULL); /* one per peer, and there are no more of them */
 	spec.at_commit = group_sends_at_commit(g, a->site);
 	spec.joins_pair = g->view.config.relocation.to == a->site;
+	spec.sends_lost_pages = loss_may_be_copied(g, a->site);
 	if (repl_source_open(c->repl, &spec, &slot->source) < 0)
 		return;
 	slot->site = a->site;

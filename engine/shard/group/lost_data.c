@@ -10,13 +10,18 @@
  * is damaged too.  A peer that says nothing counts as sound, but may be unaudited or an older
  * release.  If the copy keeps failing or does not fit, we therefore go back to the old replica, and
  * try again much later.
+ *
+ * If the damaged primary is the only in-sync site, it first resyncs a peer as well as it can.  The
+ * lost ranges become unreadable blocks, which can be overwritten, and the peer keeps a branch.
  */
 #include "engine/shard/group/lost_data.h"
 
 #include <stdio.h>
 
 #include "engine/base/crc.h"
+#include "engine/base/saturate.h"
 #include "engine/shard/group/features.h"
+#include "engine/store/admission.h"
 #include "engine/store/audit.h"
 #include "engine/store/snapshot_catalog.h"
 
@@ -84,6 +89,15 @@ bool loss_site_is_needed(const struct group *g, uint32_t site)
 	return vg_in_isr(&g->view, site) && vg_isr_count(&g->view) > 1;
 }
 
+/* An in-sync peer may have the data, and so may the replica that a move would delete. */
+bool loss_may_be_copied(const struct group *g, uint32_t site)
+{
+	const struct peer_site *peer = conductor_peer(g->c, site);
+
+	return vg_isr_count(&g->view) == 1 && g->view.config.relocation.to == 0 && peer != NULL &&
+	       level_at_least(peer->level, LEVEL_LOST_PAGES);
+}
+
 /* --- the repair --- */
 
 /* The in-sync peer that is most willing to be the primary; 0: none. */
@@ -113,12 +127,43 @@ static bool has_sound_peer(const struct group *g)
 	return false;
 }
 
+static bool has_sound_site(const struct group *g)
+{
+	for (const struct vg_site *s = g->view.site; s < g->view.site + g->view.site_count; s++)
+		if (loss_digest(g, s->id) == 0)
+			return true;
+	return false;
+}
+
+static bool cannot_resync_peer(const struct group *g)
+{
+	FOR_EACH_SYNC_PEER(p, g) {
+		const struct conductor_peer *link = group_peer(g, p->site);
+
+		if (link != NULL && link->up && !vg_in_isr(&g->view, p->site))
+			return damage_stops_copy(g);
+	}
+	return false;
+}
+
+/* An attempt would only take this site out of the in-sync set, and fill its store. */
+static bool copy_cannot_fit(const struct group *g)
+{
+	struct replica_usage usage;
+
+	replica_usage(group_replica(g), &usage);
+	return !store_is_freeing(g->c->store) &&
+	       min_u64(usage.live_bytes, replica_copy_bytes(group_replica(g))) >
+		       store_writable_bytes(g->c->store) +
+			       room_reclaimable_bytes(g->c, CLAIM_REQUEST);
+}
+
 static enum loss_obstacle primary_obstacle(struct group *g)
 {
 	if (!has_sound_peer(g))
-		return LOSS_NO_SOURCE;
+		return has_sound_site(g) ? LOSS_DISTANT_SOURCE : LOSS_NO_SOURCE;
 	if (successor(g) == 0)
-		return damage_stops_copy(g) ? LOSS_NO_SOURCE : LOSS_NO_SUCCESSOR;
+		return cannot_resync_peer(g) ? LOSS_PEER_OUTDATED : LOSS_NO_SUCCESSOR;
 	if (g->c->o.keep_sick_primary || !group_clients_would_follow(g) ||
 	    !authority_may_decide(g->c->site.authority, &g->uuid))
 		return LOSS_STAYS_PRIMARY;
@@ -133,9 +178,11 @@ static enum loss_obstacle secondary_obstacle(const struct group *g)
 		return LOSS_NO_SOURCE;
 	if (now_ns(g) < d->retry_at.v && d->failed_epoch == g->view.epoch)
 		return d->failure;
-	if (!g->follow.rebuild && vg_in_isr(&g->view, g->c->o.site) && vg_requires_peer(&g->view))
-		return LOSS_REQUIRED;
-	return LOSS_REPAIRING;
+	if (g->follow.rebuild || !vg_in_isr(&g->view, g->c->o.site))
+		return LOSS_REPAIRING;
+	if (copy_cannot_fit(g))
+		return LOSS_NO_SPACE;
+	return vg_requires_peer(&g->view) ? LOSS_REQUIRED : LOSS_REPAIRING;
 }
 
 static enum loss_obstacle obstacle_of(struct group *g)
@@ -151,6 +198,7 @@ static void hand_over(struct group *g)
 	    now_ns(g) < g->wish.switch_until.v)
 		return;
 	g->features->damage.act_at.v = now_ns(g) + 2 * SWITCH_NS;
+	g->features->damage.copy_failures = 0; /* they would delay following the successor */
 	conductor_event(
 		g->c, EVENT_ROLE, g, "primary", "draining", 0, 0,
 		"this site has lost data; switching over to %s to copy the group from there",
@@ -210,6 +258,7 @@ void loss_progress(struct group *g)
 				"this site has lost data; copying the group again from %s",
 				conductor_site_name(g->c, g->view.primary));
 		d->act_at.v = now_ns(g);
+		d->copy_failures = 0; /* they may be this site's own, as a source */
 		group_rebuild(g, false);
 	}
 }
@@ -218,8 +267,14 @@ void loss_progress(struct group *g)
 
 static const char *const obstacles[] = {
 	[LOSS_REPAIRING] = NULL,
-	[LOSS_NO_SOURCE] = "no other site has a good copy; copy what is readable at each site to a "
-			   "new volume or restore a backup, and then delete the volume",
+	[LOSS_NO_SOURCE] =
+		"no other site has a good copy; copy what is readable at each site to a "
+		"new volume or restore a backup, and then delete the volume with --purge",
+	[LOSS_DISTANT_SOURCE] = "only an asynchronous site may have a good copy; run 'twinshore "
+				"switchover' to it, and this site copies the group from there",
+	[LOSS_PEER_OUTDATED] =
+		"the peer has only an older copy, and cannot be resynced; upgrade it, or "
+		"stop this site and run 'twinshore failover --accept-loss' there",
 	[LOSS_NO_SUCCESSOR] = "no other site can take over; start a synchronous site of the group, "
 			      "and end its maintenance",
 	[LOSS_STAYS_PRIMARY] = "this site cannot hand the group over by itself; run 'twinshore "

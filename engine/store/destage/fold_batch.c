@@ -514,6 +514,23 @@ static int retry_soon(struct fold_batch *b)
 	return 0;
 }
 
+/*
+ * A deleted volume keeps its map for the snapshots that are not destaged yet.  Writes to a lost leaf of it must not
+ * hold up the journal for ever.  The leaf stays unreadable, so those snapshots never show older data in their place.
+ */
+static bool is_beyond_saving(const struct fold_batch *b, const struct batch_leaf *l)
+{
+	return b->maps == NULL && b->r->volumes[b->items[l->begin].volume].v.deleted &&
+	       b->r->entry != NULL && b->r->entry->retry_rc == -ERR_CORRUPT;
+}
+
+/* Pass over the blocks of leaf n, which is not changed.  They are not written. */
+static void skip_blocks(struct fold_batch *b, uint32_t n)
+{
+	while (b->block_at < b->block_count && b->blocks[b->block_at].leaf == n)
+		b->blocks[b->block_at++].zero = true;
+}
+
 static int leaves_step(struct fold_batch *b)
 {
 	for (uint32_t i; wait_set_collect(&b->loading, &i);) {
@@ -521,6 +538,11 @@ static int leaves_step(struct fold_batch *b)
 		int rc = b->loads[i].done.rc;
 
 		l->loading = false;
+		if (rc == -ERR_CORRUPT && is_beyond_saving(b, l)) {
+			l->ready = true;
+			b->leaves_ready++;
+			continue;
+		}
 		if (rc == -ERR_NOMEM)
 			rc = retry_soon(b);
 		if (rc < 0)
@@ -717,6 +739,8 @@ static int plan(struct fold_batch *b)
 			leaf_release(l);
 		if (l->leaf != NULL)
 			rc = plan_leaf(b, b->leaf_at, &b->block_at);
+		else
+			skip_blocks(b, b->leaf_at);
 		if (rc < 0) {
 			plan_give(b);
 			return rc == -ERR_IO ? -ERR_CORRUPT : rc;
@@ -802,6 +826,8 @@ static int apply(struct fold_batch *b)
 		}
 		if (l != NULL)
 			apply_leaf(b, &b->leaves[b->leaf_at], &b->block_at);
+		else
+			skip_blocks(b, b->leaf_at);
 	}
 	assert(b->block_at == b->block_count && b->entry_at == b->entry_count);
 	return 0;

@@ -44,7 +44,7 @@ enum batch_phase {
 struct batch_leaf {
 	struct map *map;
 	uint64_t leaf_no;
-	struct leaf *leaf; /* pinned; NULL: a hole that stays one */
+	struct leaf *leaf; /* pinned; NULL: a hole that stays one, or a lost leaf of a deleted volume */
 	bool has_data, ready, loading;
 	bool reserves; /* its zeroed blocks get a reservation */
 	uint32_t adopted;	    /* FB7, one bit per chunk */

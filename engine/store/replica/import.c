@@ -198,6 +198,7 @@ static int import_check(const struct replica_import *im, struct import_job *j)
 		if (block_is_placeholder(data, im->crcs[i], &kind)) {
 			j->newly_unreadable |= list_unreadable(im, im->block + i);
 			im->r->has_placeholders = true;
+			im->r->has_lost_pages |= im->crcs[i] == PLACEHOLDER_UNKNOWN_CHECKSUM;
 		} else if (!block_checksum_identify(data, im->crcs[i], &kind)) {
 			return -ERR_CORRUPT; /* I2 */
 		}

@@ -325,6 +325,7 @@ static int build(struct replica_maker *m, const struct replica *from)
 		r->stage_mark = from->stage_mark;
 		r->displaces_data = from->displaces_data;
 		r->has_placeholders = from->has_placeholders;
+		r->has_lost_pages = from->has_lost_pages;
 		r->stage_progress = from->stage_progress;
 	}
 	replica_journal_opts(r, &opts);

@@ -257,6 +257,21 @@ static void read_substitute(struct replica_read *rd, struct read_job *job)
 	job->attempts = 0; /* it was progress */
 }
 
+/* Continue without the leaf that could not be loaded.  Its blocks that are in the journal are still read. */
+static void read_substitute_leaf(struct replica_read *rd, struct read_job *job)
+{
+	for (uint32_t i = 0; i < rd->count; i++) {
+		rd->bad_block = rd->block + i;
+		if (!job->places[i].wanted || rd->bad_block / LEAF_BLOCKS != job->load.leaf_no ||
+		    hit_find(rd->r, wait_of(rd), rd->volume, rd->bad_block).kind != INDEX_NONE)
+			continue;
+		job->places[i].crc = PLACEHOLDER_UNKNOWN_CHECKSUM;
+		job->places[i].checksum = CHECKSUM_XXH3;
+		read_substitute(rd, job);
+	}
+	job->load.done.rc = 0;
+}
+
 /* Copy a block of a record that is still in memory (D2: its crc was verified when it came). */
 static int read_memory(struct replica_read *rd, uint32_t i)
 {
@@ -429,6 +444,8 @@ static void read_step(struct op *op)
 			w->phase = READ_PLAN;
 			continue;
 		case READ_PLAN:
+			if (job->load.done.rc == -ERR_CORRUPT && rd->lost_pages)
+				read_substitute_leaf(rd, job);
 			rc = job->load.done.rc; /* of a leaf we waited for, else 0 */
 			if (rc == 0)
 				rc = ++job->attempts > ATTEMPTS_MAX ? -ERR_CORRUPT

@@ -169,7 +169,7 @@ static void switch_step(struct op *op)
  * must neither serve it nor destroy it, so it is kept in a branch.  A failure does not stop the switch.
  *
  * A damaged replica was not compared, so it may have any block that the source has lost.  It is replaced only
- * once it is a branch.
+ * once it is a branch.  So is any replica that may have the last copy of what a lost map page named.
  */
 static void keep_displaced_data(struct stage_switch *w)
 {
@@ -179,7 +179,8 @@ static void keep_displaced_data(struct stage_switch *w)
 
 	if (staging == NULL || old == NULL || replica_branch_at_tail(old, &existing))
 		return;
-	w->needs_branch = staging->has_placeholders && replica_has_lost_data(old);
+	w->needs_branch = (staging->has_placeholders && replica_has_lost_data(old)) ||
+			  (staging->has_lost_pages && old->volume_count > 0);
 	if (!staging->displaces_data && !w->needs_branch)
 		return;
 	log_warn(w->s->env->log, "store",

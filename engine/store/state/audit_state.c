@@ -46,7 +46,7 @@ static struct map_loss *loss_of(const struct replica *r, uint32_t volume)
 {
 	const struct map *m = volume < r->volume_count ? r->volumes[volume].map : NULL;
 
-	return m != NULL ? m->loss : NULL;
+	return m != NULL && !r->volumes[volume].v.deleted ? m->loss : NULL;
 }
 
 bool replica_lost_seek(const struct replica *r, struct lost_range *at)
@@ -74,6 +74,15 @@ bool store_has_lost_data(const struct store *s)
 bool replica_has_lost_data(const struct replica *r)
 {
 	return replica_lost_seek(r, &(struct lost_range){0});
+}
+
+uint64_t replica_lost_bytes(const struct replica *r)
+{
+	uint64_t blocks = 0;
+
+	for (struct lost_range at = {0}; replica_lost_seek(r, &at); at.begin = at.end)
+		blocks += at.end - at.begin;
+	return blocks * BLOCK_BYTES;
 }
 
 static void labels_touch(struct replica *r)

@@ -194,6 +194,7 @@ struct replica {
 	uint64_t content_generation, last_forced_epoch;
 	struct replica_stamps stamps;
 	bool has_placeholders; /* staging: the source could not read some block */
+	bool has_lost_pages;   /* staging: nor tell which version it is */
 	bool displaces_data; /* staging: a placeholder has replaced what may be its lost version */
 	bool pin_broken[REPLICA_PINS];
 	bool peer_rejoins; /* replica_set_rejoining */

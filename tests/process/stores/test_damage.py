@@ -4,8 +4,12 @@ import json
 import mmap
 import struct
 
+import nbd
+import pytest
+
 from cases import Sites
 from cluster import Failed, wait_for
+from positions import wait_destaged
 from scenes import expect
 
 BLOCK = 4096
@@ -172,10 +176,14 @@ def test_store_is_clean_after_a_lost_page_was_replaced():
         expect("a repair frees it", json.loads(c.sh(check))["reclaimable_bytes"] == 0)
 
 
-def lose_live_page(c, site, leaf):
+def destroy_leaf(c, site, leaf):
     c.stop(site)
     corrupt(c, site, lambda page: page.startswith(LEAF) and struct.unpack_from("<Q", page, 48) == (leaf,))
     c.start(site)
+
+
+def lose_live_page(c, site, leaf):
+    destroy_leaf(c, site, leaf)
     c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
     c.in_sync()
 
@@ -212,3 +220,106 @@ def test_two_damaged_replicas_keep_what_each_can_read():
             wait_for(f"{site} is the primary", 60,
                      lambda: c.run(c.in_sync(), "switchover", "pg", "--to", site)[0] == 0)
             c.do_io(site, "read -P 1 0 2M", f"read -P 1 {offset} 2M")
+
+
+def obstacle(c, site):
+    return c.status(site)["store"]["repair_obstacle"]
+
+
+@pytest.mark.parametrize("peer", ["outdated", "empty"])
+def test_primary_with_a_lost_page_resyncs_its_peer(peer):
+    with Sites(stores=1) as c:
+        if peer == "empty":
+            c.create_local("16MiB")
+        else:
+            c.create("16MiB")
+        c.do_io("east", "write -P 1 0 6M")
+        if peer == "outdated":
+            c.ctl("east", "verify", "pg")
+        c.stop("west")
+        c.do_io("east", "write -P 2 2044k 8k", *["write -P 9 8M 4M"] * 25)
+        c.snapshot("east", "destaged")
+        c.ctl("east", "scrub")
+        c.ctl("east", "snapshot", "delete", "pg@destaged")
+        destroy_leaf(c, "east", 1)
+        c.wait_serving("east")
+        c.do_io("east", *["write -P 9 8M 4M"] * 10)
+        c.start("west")
+        if peer == "empty":
+            c.ctl("east", "group", "set", "pg", "--sync", "west")
+        c.wait_serving("west", seconds=60)
+        c.do_io("west", "read -P 1 0 2044k", "read -P 2 2044k 4k", "read -P 1 4M 2M", "read -P 9 8M 4M")
+        for offset in "2M", "3M":
+            assert not c.try_io("west", f"read {offset} 4k"), "neither zeroes nor older data are served"
+        assert [(r["offset"], r["bytes"]) for r in c.group("west")["unreadable"]] == [(2 << 20, 2 << 20)]
+        assert len(c.branches("west")) == (peer == "outdated")
+        for branch in c.branches("west"):
+            c.do_io("west", "read -P 1 0 6M", volume=f"pg/db@{branch}")
+        c.do_io("west", "write -P 3 2M 2M")
+        wait_for("east is repaired", 60, lambda: not [r for r in c.group("east")["unreadable"] if not r["snapshot"]])
+        c.ctl(c.in_sync(), "switchover", "pg", "--to", "east")
+        c.do_io("east", "read -P 3 2M 2M", "read -P 1 4M 2M")
+
+
+def test_a_lost_page_is_not_copied_while_an_in_sync_peer_has_it():
+    with Sites(south="distant", stores=1) as c:
+        c.create("8MiB")
+        c.do_io("east", "write -P 1 0 6M")
+        c.ctl("east", "verify", "pg")
+        lose_live_page(c, "east", 1)
+        client = nbd.NBD()  # would not follow, so east stays the primary
+        client.connect_uri(c.uri("east"))
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        wait_for("the copy keeps failing", 30, lambda: c.log("east").count("replication to south failed") >= 8)
+        client.shutdown()
+        c.wait_serving("west")
+        wait_for("all sites agree", 90, lambda: c.run("west", "verify", "pg")[0] == 0)
+
+
+def test_only_an_asynchronous_site_has_the_lost_page():
+    with Sites(south="pair", stores=1) as c:
+        c.create_local()
+        c.ctl("east", "group", "set", "pg", "--async", "south")
+        c.do_io("east", "write -P 1 0 6M")
+        wait_for("south has the data", 30, lambda: c.run("east", "verify", "pg")[0] == 0)
+        destroy_leaf(c, "east", 1)
+        c.wait_serving("east")
+        c.run("east", "scrub")
+        assert "twinshore switchover" in obstacle(c, "east")
+        wait_for("it switches over", 30, lambda: c.run("east", "switchover", "pg", "--to", "south")[0] == 0)
+        c.do_io("south", "read -P 1 0 6M")
+        wait_for("east is repaired", 60, lambda: c.status("east")["store"]["repairs"] == 0)
+
+
+def test_deleting_a_volume_with_a_write_to_a_lost_page_resumes_destaging():
+    with Sites(south="pair", stores=1) as c:
+        c.create_local()
+        c.ctl("east", "volume", "create", "pg/other", "--size", "2MiB")
+        c.do_io("east", "write -P 1 0 6M")
+        wait_destaged(c, "east")
+        destroy_leaf(c, "east", 1)
+        c.wait_serving("east")
+        c.do_io("east", "write -P 2 2044k 8k", "write -P 2 2560k 128k", "write -P 2 4M 4k")
+        c.snapshot("east", "stalled")
+        c.ctl("east", "volume", "delete", "pg/db")
+        c.do_io("east", *["write -P 3 0 2M"] * 20, volume="pg/other")
+        c.do_io("east", "read -P 2 2044k 4k", "read -P 2 4M 4k", "read -P 1 5M 1M", volume="pg/db@stalled")
+        assert not c.try_io("east", "read 2M 4k", volume="pg/db@stalled"), "the snapshot shows no older data"
+        c.ctl("east", "snapshot", "delete", "pg@stalled")
+        c.ctl("east", "deleted", "purge", "pg/db")
+        wait_for("nothing is damaged", 30, lambda: c.status("east")["store"]["repairs"] == 0)
+        c.stop("east")
+        assert c.checks_clean("east")
+
+
+def test_a_repair_that_cannot_fit_waits_in_sync_for_space():
+    with Sites(stores=1) as c:
+        c.create("64MiB")
+        c.do_io("east", "write -P 1 0 16M", "write -P 1 16M 12M")
+        c.ctl("east", "verify", "pg")
+        lose_live_page(c, "west", 1)
+        c.run("west", "scrub")
+        wait_for("west names the obstacle", 5, lambda: "does not fit" in obstacle(c, "west"))
+        assert c.group("east")["state"] == "in-sync"
+        c.ctl("west", "store", "grow", "--size", "128MiB")
+        wait_for("west is repaired", 60, lambda: c.status("west")["store"]["repairs"] == 0)
