@@ -546,6 +546,7 @@ static void round_progress(struct conductor *c)
 {
 	struct reclaim *x = c->reclaim;
 
+	store_audit_hurry(c->store); /* it holds back what the round has purged */
 	if (!uuid_is_nil(&x->victim.id)) {
 		victim_progress(c);
 		if (!uuid_is_nil(&x->victim.id))
