@@ -25,6 +25,7 @@ PROGRAMS = [
     ("lint", "lint", "tools/dev/lint --build BUILD"),
     ("model", "model", "tests/model/check"),
     ("machine-short", "install root", "tests/install/machine_short_test.py BUILD"),
+    ("machine-loss", "install root", "tests/install/machine_loss_test.py BUILD"),
     ("service-systemd", "install root alone", "tests/vm/stop_test.py BUILD bind_mount"),
     ("csi-node", "", "tests/csi/node_test.py BUILD"),
     ("csi-encryption-short", "", "tests/csi/encryption_test.py BUILD a_filesystem_is_encrypted_expanded_and_trimmed"),

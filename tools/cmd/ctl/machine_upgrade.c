@@ -93,15 +93,39 @@ static int stores_are_sound(struct session *s, struct machine *except)
 	return 1;
 }
 
+/* A loss or a repair can be why a group is not in sync, so it is named first. */
+static int is_settled(struct session *s, struct machine *m, struct machine *except)
+{
+	int healthy = is_healthy(s, m), sound;
+	struct ts_error cause = s->error;
+
+	sound = stores_are_sound(s, except);
+	if (healthy == 1 || sound < 0 || (sound == 0 && ts_error_is(&s->error, "failed")))
+		return sound;
+	s->error = cause;
+	return 0;
+}
+
+static int may_restart(struct session *s, struct machine *m)
+{
+	return is_settled(s, m, m);
+}
+
+static int has_recovered(struct session *s, struct machine *m)
+{
+	return is_settled(s, m, NULL);
+}
+
 /* There is no time limit while the reported progress changes. */
-static int await_sound_stores(struct session *s, struct machine *except)
+static int await_progress(struct session *s, int (*holds)(struct session *s, struct machine *m),
+			  struct machine *m)
 {
 	uint64_t obstacle_since_ms = 0;
 	struct ts_error before;
 
-	while (stores_are_sound(s, except) != 1) {
+	while (holds(s, m) != 1) {
 		before = s->error;
-		if (session_wait(s, HEALTH_MS, stores_are_sound, except) == 0)
+		if (session_wait(s, HEALTH_MS, holds, m) == 0)
 			break;
 		if (ts_error_is(&s->error, "timeout")) {
 			if (s->ctl->timeout_given ||
@@ -116,6 +140,12 @@ static int await_sound_stores(struct session *s, struct machine *except)
 		sleep_ns(SEC_NS);
 	}
 	return 0;
+}
+
+/* Until the site may restart. */
+static int await_sound_stores(struct session *s, struct machine *m)
+{
+	return await_progress(s, may_restart, m);
 }
 
 /* Only the daemon restarts, which is a pause even for a service that has no other machine. */
@@ -183,7 +213,8 @@ static int leave_maintenance(struct session *s, struct machine *m)
 	char *names = TEXT(s, "%s", member_text(m->record, "primary_of"));
 
 	if (member_text(m->record, "maintenance")[0] == '\0' ||
-	    !session_step(s, m, "end the maintenance, and give it back its groups"))
+	    !session_step(s, m, "end the maintenance%s",
+			  names[0] != '\0' ? ", and give it back its groups" : ""))
 		return 0;
 	if (cluster_run(s, m, WORDS("site", "maintenance", m->name, "--cancel"), NULL) == NULL ||
 	    cluster_survey(s) < 0)
@@ -260,6 +291,21 @@ static int stop_safely(struct session *s, struct machine *m)
 		"cannot restart %s: %s", m->name, cause.message);
 }
 
+/*
+ * This site's part is done, so a repeated command goes on to the next.  Its maintenance may be what prevents the
+ * repair.  Its groups stay where they are, because it may be the damaged one.
+ */
+static int stop_at_loss(struct session *s, struct machine *m)
+{
+	struct ts_error cause = s->error;
+
+	if (machine_remember(s, m, WORDS("primary_of", "")) < 0 || leave_maintenance(s, m) < 0 ||
+	    machine_remember(s, m, WORDS("restarting", "")) < 0)
+		session_warn(s, "%s may still be in maintenance: %s", m->name, s->error.message);
+	s->error = cause;
+	return -1;
+}
+
 static int upgrade_server(struct session *s, struct machine *m)
 {
 	bool outdated, running;
@@ -272,8 +318,8 @@ static int upgrade_server(struct session *s, struct machine *m)
 		return 0;
 	}
 	if (outdated && running && !s->dry_run &&
-	    (session_wait(s, HEALTH_MS, is_healthy, m) < 0 ||
-	     (m->kind == MACHINE_SITE && await_sound_stores(s, m) < 0)))
+	    (m->kind == MACHINE_SITE ? await_sound_stores(s, m)
+				     : session_wait(s, HEALTH_MS, is_healthy, m)) < 0)
 		return -1;
 	if ((outdated && running && m->kind == MACHINE_SITE && check_clients(s, m) < 0) ||
 	    machine_remember(s, m, WORDS("restarting", "yes")) < 0 ||
@@ -281,10 +327,9 @@ static int upgrade_server(struct session *s, struct machine *m)
 	    (outdated && restart(s, m) < 0))
 		return -1;
 	if (session_step(s, m, "wait until the cluster is healthy") &&
-	    (session_wait(s, HEALTH_MS, is_healthy, m) < 0 ||
-	     (m->kind == MACHINE_SITE &&
-	      (await_sound_stores(s, NULL) < 0 || session_wait(s, HEALTH_MS, is_healthy, m) < 0))))
-		return -1;
+	    (m->kind == MACHINE_SITE ? await_progress(s, has_recovered, m)
+				     : session_wait(s, HEALTH_MS, is_healthy, m)) < 0)
+		return ts_error_is(&s->error, "corrupt") ? stop_at_loss(s, m) : -1;
 	return leave_maintenance(s, m) < 0 ? -1 : machine_remember(s, m, WORDS("restarting", ""));
 }
 
