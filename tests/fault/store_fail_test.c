@@ -43,6 +43,7 @@ START_TEST(any_failed_write_is_told_and_loses_nothing)
 		work(b);
 		was_hit = b->f->sim_disk->faults.fail_nth == 0;
 		if (was_hit) {
+			fake_run_for(b->f, 100 * MS_NS); /* the last write may be in flight */
 			failed += store_is_failed(b->store);
 			ck_assert(store_is_failed(b->store)); /* a failed write is never forgiven */
 			ck_assert_int_eq(rb_append_note(b), -ERR_FAILED);
