@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The same values and manifests give PostgreSQL its data in each new cluster. The bed is that of pool_test.py.
 
-The manifests are applied before the chart. The first rebuild has new disks, the second too, and the third keeps them.
+The first two rebuilds have new disks, and the third keeps them. The manifests are applied before the chart, except in
+the first, which follows the manual: it installs the chart without the target, and adds that with an upgrade.
 """
 import contextlib
+import json
 import secrets
 import shutil
 
@@ -20,23 +22,32 @@ from test_operator_volumes import Claim
 from testbed import wait
 
 DISK = "var/lib/twinshore"
+SURVEY = f"{OURS}/configmaps/{SYSTEM}-survey"
+CONTROLLERS = f"{OURS}/pods?labelSelector=app.kubernetes.io/component%3Dcontroller"
 
 
 @contextlib.contextmanager
-def from_git(s3, key, disks=None):
+def from_git(s3, key, disks=None, in_steps=False):
     with empty_cluster() as bed:
         for node in bed.add_nodes(3):
             if disks:
                 (node.root / DISK).parent.mkdir(parents=True)
                 shutil.move(disks / node.name, node.root / DISK)
-        bed.plane.apply(database("twinshore-sync"), claim("files", "4Mi", storageClassName="single"),
-                        secret("offsite", {"key": key, **s3.environment}))
+        manifests = (database("twinshore-sync"), claim("files", "4Mi", storageClassName="single"))
+        bed.plane.apply(secret("offsite", {"key": key, **s3.environment}), *(() if in_steps else manifests))
         chart = {**values(storeSize="256MiB"), "backup": {
             "targets": {"offsite": {"location": "s3://backups", "endpoint": s3.endpoint, "secret": "offsite"}},
             "schedules": {"often": {"every": "15s", "keep": 1, "keepBackups": 2, "backup": "offsite"}}}}
         chart["storageClasses"]["single"] = {"parameters": {**SECTORS, "replication": "none"}}
-        bed.helm_install(chart)
+        bed.helm_install({name: value for name, value in chart.items() if name != "backup" or not in_steps})
         bed.wait_sites(3)
+        if in_steps:
+            wait("a survey", lambda: "surveyed" in bed.plane.get(SURVEY)["data"], 120)
+            bed.helm_upgrade("--reuse-values", f"--set-json=backup={json.dumps(chart['backup'])}")
+            wait("the new controllers", lambda: all("--await-survey" in json.dumps(pod["spec"]) and
+                                                    pod["status"]["phase"] == "Running"
+                                                    for pod in bed.plane.items(CONTROLLERS)), 120)
+            bed.plane.apply(*manifests)
         bed.csi = Client(f"unix://{bed.kubelets.controller}")
         bed.enter_context(StandIn(bed.plane, bed.plane.as_account(SYSTEM, f"{SYSTEM}-controller"), bed.csi))
         yield bed
@@ -74,7 +85,7 @@ def test_a_cluster_is_rebuilt_from_its_manifests(tmp_path):
     with Minio() as s3:
         s3.create_bucket("backups")
         for version in 1, 2, 3:
-            with from_git(s3, key) as bed:
+            with from_git(s3, key, in_steps=version == 2) as bed:
                 check_and_change(bed, version)
                 if version == 3:
                     for node in bed.nodes.values():
@@ -91,11 +102,9 @@ def test_a_cluster_is_rebuilt_from_its_manifests(tmp_path):
         with from_git(s3, key, tmp_path) as bed:
             check_and_change(bed, 4)
             bed.event("DataRestored", "disks have kept")
-            assert len({pod["spec"]["nodeName"] for pod in bed.plane.items(
-                f"{OURS}/pods?labelSelector=app.kubernetes.io/component%3Dcontroller")}) == 2
+            assert len({pod["spec"]["nodeName"] for pod in bed.plane.items(CONTROLLERS)}) == 2
             bed.csi.refuses("RESOURCE_EXHAUSTED", "CreateVolume", "overcommit", **volume_request("huge", 1 << 40))
-            wait("nothing waits", lambda: set(bed.plane.get(f"{OURS}/configmaps/{SYSTEM}-survey")["data"])
-                 == {"surveyed", "founded"}, 60)
+            wait("nothing waits", lambda: set(bed.plane.get(SURVEY)["data"]) == {"surveyed", "founded"}, 60)
 
             def selector():
                 return Claim(bed).ctl("policy", "default", "list")["policies"][0]["selector"]
