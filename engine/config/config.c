@@ -122,7 +122,8 @@ static int parse_text(const char *file, const void *text, size_t bytes, enum con
 	p->config = c;
 	c->kind = kind;
 	yaml_parser_set_input_string(&p->yaml, text, bytes);
-	rc = parse_document(p);
+	p->line = config_yaml_too_deep(text, bytes);
+	rc = p->line != 0 ? config_fail(&p->notes, p->line, "", CONFIG_TOO_DEEP) : parse_document(p);
 	yaml_parser_delete(&p->yaml);
 	if (rc == -ERR_CONFIG) {
 		const char *cause = config_yaml_paste_error(text, bytes, &p->line);

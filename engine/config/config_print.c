@@ -40,7 +40,8 @@ static void value_format(const struct config_row *row, const uint8_t *at, char *
 		snprintf(text, bytes, "%s", *(const bool *)(const void *)at ? "true" : "false");
 		return;
 	case CONFIG_TYPE_SIZE:
-		size_format(*(const uint64_t *)(const void *)at, text);
+		if (*(const uint64_t *)(const void *)at >= row->min) /* otherwise it is not set */
+			size_format(*(const uint64_t *)(const void *)at, text);
 		return;
 	case CONFIG_TYPE_SHARE:
 		print_share((const struct config_share *)(const void *)at, text, bytes);

@@ -77,7 +77,7 @@ json_t *config_tree_parse(const char *text, size_t bytes)
 	const char *problem;
 	json_t *tree = NULL;
 
-	if (yaml_parser_initialize(&parser) != 0) {
+	if (config_yaml_too_deep(text, bytes) == 0 && yaml_parser_initialize(&parser) != 0) {
 		yaml_parser_set_input_string(&parser, (const unsigned char *)text, bytes);
 		if (yaml_parser_load(&parser, &document) != 0) {
 			tree = config_tree_convert(&document, &problem);

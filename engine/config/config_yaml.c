@@ -12,6 +12,7 @@
 #include <string.h>
 
 #define MERGES_MAX 32u
+#define DEPTH_MAX 64u
 
 struct merges {
 	const yaml_node_t *stack[MERGES_MAX];
@@ -103,4 +104,26 @@ const char *config_yaml_pairs(yaml_document_t *document, const yaml_node_t *mapp
 		}
 	}
 	return problem;
+}
+
+uint32_t config_yaml_too_deep(const char *text, size_t bytes)
+{
+	uint32_t depth = 0, line = 0;
+	yaml_parser_t parser;
+	yaml_event_t event;
+
+	if (yaml_parser_initialize(&parser) == 0)
+		return 0;
+	yaml_parser_set_input_string(&parser, (const unsigned char *)text, bytes);
+	for (bool more = true; more && line == 0 && yaml_parser_parse(&parser, &event) != 0;
+	     yaml_event_delete(&event)) {
+		depth += event.type == YAML_SEQUENCE_START_EVENT ||
+			 event.type == YAML_MAPPING_START_EVENT;
+		depth -= event.type == YAML_SEQUENCE_END_EVENT ||
+			 event.type == YAML_MAPPING_END_EVENT;
+		line = depth > DEPTH_MAX ? (uint32_t)event.start_mark.line + 1 : 0;
+		more = event.type != YAML_STREAM_END_EVENT;
+	}
+	yaml_parser_delete(&parser);
+	return line;
 }

@@ -103,6 +103,11 @@ yaml_document_t *yaml_file_load(struct region *r, const char *path, struct ts_er
 
 	if (text == NULL)
 		return NULL;
+	line = config_yaml_too_deep(text, bytes);
+	if (line != 0) {
+		error_set(error, "config", "", "%s:%u: " CONFIG_TOO_DEEP, path, line);
+		return NULL;
+	}
 	if (!yaml_parser_initialize(&parser)) {
 		error_set(error, "config", "", "cannot read %s: out of memory", path);
 		return NULL;
