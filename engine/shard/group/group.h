@@ -160,6 +160,7 @@ void older_store_identity(const struct store *s, struct uuid *ret);
 /* ping_list.c */
 /* When the primary was last known to serve the group; 0: never. */
 struct mono_ns ping_last_heard(const struct group *g);
+uint64_t ping_silence_ns(const struct group *g); /* since then */
 
 /* ping.c */
 void pings_send(struct conductor *c); /* when it is time */

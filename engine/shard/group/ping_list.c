@@ -174,3 +174,10 @@ struct mono_ns ping_last_heard(const struct group *g)
 		heard = min_u64(heard + REPL_QUIET_NS, clock_now(g->c->env->clock).v);
 	return (struct mono_ns){heard};
 }
+
+uint64_t ping_silence_ns(const struct group *g)
+{
+	struct mono_ns heard = ping_last_heard(g); /* first, because it can read the clock */
+
+	return clock_now(g->c->env->clock).v - heard.v;
+}

@@ -41,7 +41,7 @@ static bool is_alive(const struct group *g)
 	struct conductor_peer *p = group_peer(g, g->view.primary);
 
 	return p != NULL && p->up && !p->gone && g->primary.heard.v != 0 &&
-	       clock_now(c->env->clock).v - ping_last_heard(g).v < c->o.timers.drop_ms * MS_NS;
+	       ping_silence_ns(g) < c->o.timers.drop_ms * MS_NS;
 }
 
 /*
