@@ -19,6 +19,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/err.h"
 #include "engine/shard/ops/request_role.h"
+#include "engine/shard/ops/snapshot_space.h"
 
 #define TIMEOUT_MS_DEFAULT 30000u
 #define TIMEOUT_MS_MAX 600000u
@@ -216,12 +217,19 @@ bool command_events_next(struct session *s)
 	return true;
 }
 
+static void measure_snapshots(const struct admin_server *shard, void *unused)
+{
+	snapshot_space_want(shard->o.conductor, true);
+}
+
 void serve_status(struct session *s, const Adm__StatusRequest *m, uint32_t timeout_ms)
 {
 	struct group_status g;
 
 	if (m->group[0] != '\0' && !command_find_group(s, m->group, &g))
 		return;
+	if (m->measure_snapshots)
+		admin_visit_all(s->server, measure_snapshots, NULL);
 	snprintf(s->only, sizeof(s->only), "%s", m->group);
 	s->last[0] = '\0';
 	s->repeat = m->watch;

@@ -47,6 +47,9 @@ static Adm__Usage *group_usage_of(struct arena *a, const struct group_usage *u)
 	if (m == NULL)
 		return NULL;
 	m->live = u->live_bytes;
+	m->snapshots = u->snapshot_bytes;
+	m->snapshots_known = u->snapshots_known;
+	m->snapshots_pending = u->snapshots_pending;
 	m->journal = u->journal_bytes;
 	m->reserved = u->reserved_bytes;
 	m->writable = u->writable_bytes;

@@ -32,6 +32,7 @@
 struct publisher {
 	struct ticker ticker;
 	const struct admin_server *server;
+	json_t *totals;
 };
 
 struct desk {
@@ -72,8 +73,9 @@ static void desk_explain(const struct desk_opts *o, const char *which, int rc)
 
 static uint32_t publish(struct ticker *t)
 {
-	dashboard_publish(container_of(t, struct publisher, ticker)->server, t->loop,
-			  PUBLISH_TIMEOUT_S);
+	struct publisher *p = container_of(t, struct publisher, ticker);
+
+	dashboard_publish(p->server, t->loop, PUBLISH_TIMEOUT_S, &p->totals);
 	return PUBLISH_INTERVAL_S;
 }
 
@@ -181,8 +183,10 @@ const char *desk_metrics_fault(const struct desk *d)
 
 void desk_stop(struct desk *d, struct completion *done)
 {
-	if (d->publisher != NULL && ticker_stop(&d->publisher->ticker))
+	if (d->publisher != NULL && ticker_stop(&d->publisher->ticker)) {
+		json_decref(d->publisher->totals);
 		free(d->publisher);
+	}
 	d->publisher = NULL;
 	supervisor_stop(d->supervisor);
 	http_server_stop(d->http);

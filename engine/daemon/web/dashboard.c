@@ -39,7 +39,7 @@ static const struct {
 	{&adm__problem__descriptor, " cause severity text advice site "},
 	{&adm__store__descriptor, " size state room usage "},
 	{&adm__usage__descriptor,
-	 " live snapshots journal metadata reserved writable provisioned limit "},
+	 " live snapshots snapshots_known journal metadata reserved writable provisioned limit "},
 	{&adm__quorum__descriptor, " state leader members "},
 	{&adm__member__descriptor, " name reachable "},
 	{&adm__group__descriptor,
@@ -73,7 +73,7 @@ struct survey {
 	struct member_status witness;
 	struct event events[EVENT_CLASS_AUDIT * EVENTS_PER_CLASS];
 	uint32_t event_count;
-	struct failover failover;
+	json_t *failover;
 	const struct page_links *links_source; /* NULL: only a sample is wanted */
 	struct page_links links;
 	double lag_s[LAG_KINDS];
@@ -155,12 +155,16 @@ json_t *dashboard_message_json(const ProtobufCMessage *m)
 	return json;
 }
 
-static void find_failover(struct survey *s, const struct event_history *history)
+/* A site that was away logs a move only when it returns.  The new primary logs it when it happens. */
+json_t *dashboard_failover_json(const struct admin_server *admin)
 {
-	struct failover *f = &s->failover;
-	uint64_t since = s->time.v - FAILOVER_SHOWN_NS;
+	const struct event_history *history = &admin_options(admin)->shards->events->history;
+	uint64_t since = clock_wall(admin_clock(admin)).v - FAILOVER_SHOWN_NS;
+	char from[SITE_NAME_BYTES_MAX + 1], to[SITE_NAME_BYTES_MAX + 1];
+	struct failover found = {0}, *f = &found;
 	const struct event *e;
 
+	event_history_sync(history);
 	for (uint32_t i = 0; (e = event_history_recent(history, EVENT_CLASS_FAILOVER, i)) != NULL &&
 			     e->time.v >= since;
 	     i++) {
@@ -173,6 +177,13 @@ static void find_failover(struct survey *s, const struct event_history *history)
 		f->groups++;
 		since = e->time.v - FAILOVER_BURST_NS;
 	}
+	if (f->groups == 0 ||
+	    sscanf(f->latest.reason, "granted to site %32[^,]" EVENT_REPLACING "%32s", to, from) !=
+		    2)
+		return json_null();
+	return json_pack("{sf so so so si}", "time", (double)f->latest.time.v / 1e9, "group",
+			 text_to_json(f->latest.group), "from", text_to_json(from), "to",
+			 text_to_json(to), "groups", (int)f->groups);
 }
 
 static void collect_site(void *arg)
@@ -192,7 +203,8 @@ static void collect_site(void *arg)
 	admin_site_report(s->admin, &s->report);
 	history = &s->options.shards->events->history;
 	event_history_sync(history);
-	find_failover(s, history);
+	if (s->links_source != NULL)
+		s->failover = dashboard_failover_json(s->admin);
 	for (enum event_class which = 0; which < EVENT_CLASS_AUDIT; which++) {
 		for (uint32_t i = 0; i < EVENTS_PER_CLASS; i++) {
 			const struct event *e = event_history_recent(history, which, i);
@@ -358,21 +370,6 @@ static bool add_io(struct survey *s, json_t *page)
 	       json_object_set_new(page, "io", dashboard_sample_json(&sample)) == 0;
 }
 
-static bool add_failover(const struct failover *f, json_t *page)
-{
-	char from[SITE_NAME_BYTES_MAX + 1], to[SITE_NAME_BYTES_MAX + 1];
-
-	if (f->groups == 0 ||
-	    sscanf(f->latest.reason, "granted to site %32[^,]" EVENT_REPLACING "%32s", to, from) !=
-		    2)
-		return true;
-	return json_object_set_new(
-		       page, "failover",
-		       json_pack("{sf so so so si}", "time", (double)f->latest.time.v / 1e9,
-				 "group", text_to_json(f->latest.group), "from", text_to_json(from),
-				 "to", text_to_json(to), "groups", (int)f->groups)) == 0;
-}
-
 static json_t *links_to_json(const struct page_links *links)
 {
 	json_t *list = json_array();
@@ -511,12 +508,14 @@ char *dashboard_json(const struct admin_server *admin, struct call_queue *engine
 		page = json_pack("{so ss sf so}", "site", text_to_json(s->options.site), "version",
 				 s->options.version, "time", (double)s->time.v / 1e9, "links",
 				 links_to_json(&s->links));
-	if (page != NULL && (admin_is_site(&s->options) ? add_status(s, page) && add_io(s, page) &&
-								  add_events(s, page) &&
-								  add_failover(&s->failover, page)
-							: add_witness(s, page)))
+	if (page != NULL &&
+	    (admin_is_site(&s->options)
+		     ? add_status(s, page) && add_io(s, page) && add_events(s, page) &&
+			       json_object_set(page, "failover", s->failover) == 0
+		     : add_witness(s, page)))
 		text = json_dumps(page, JSON_COMPACT);
 	json_decref(page);
+	json_decref(s->failover);
 	arena_fini(&s->arena);
 	free(s);
 	return text;

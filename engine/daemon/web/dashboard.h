@@ -55,6 +55,9 @@ bool dashboard_site_problems(const struct admin_server *admin, struct call_queue
 bool dashboard_cluster_problems(const struct admin_server *admin, struct call_queue *engine,
 				uint32_t timeout_s, json_t *list);
 
+/* The latest move of a primary that this site has seen, or null.  For the engine's thread. */
+json_t *dashboard_failover_json(const struct admin_server *admin);
+
 /* Only the fields that may be published.  NULL without memory. */
 json_t *dashboard_message_json(const ProtobufCMessage *m);
 json_t *dashboard_problem_json(const char *group, const Adm__Problem *problem);

@@ -103,16 +103,16 @@ static json_t *site_to_json(const Adm__ClusterSite *s)
 static json_t *group_to_json(const Adm__ClusterGroup *g)
 {
 	return json_pack(
-		"{so so sb sI so so so sI sI sb ss so so sb sb sb so so sf}", "second_peer",
+		"{so so sb so so so sI sI sb ss so so sb sb sb so so sf}", "second_peer",
 		text_to_json(g->second_peer), "problem",
 		dashboard_message_json((const ProtobufCMessage *)g->problem), "unavailable",
-		g->unavailable, "bytes", (json_int_t)g->bytes, "name", text_to_json(g->name),
-		"primary", text_to_json(g->primary), "peer", text_to_json(g->peer), "in_sync",
-		(json_int_t)g->in_sync, "wanted", (json_int_t)cluster_group_copies(g), "placed",
-		g->copies != 0, "move", g->move, "move_from", text_to_json(g->move_from), "move_to",
-		text_to_json(g->move_to), "move_queued", g->move_queued, "same_zone", g->same_zone,
-		"blocked", g->blocks, "note", text_to_json(g->note), "recovery_site",
-		text_to_json(g->recovery_site), "recovery_age_seconds", g->recovery_age_seconds);
+		g->unavailable, "name", text_to_json(g->name), "primary", text_to_json(g->primary),
+		"peer", text_to_json(g->peer), "in_sync", (json_int_t)g->in_sync, "wanted",
+		(json_int_t)cluster_group_copies(g), "placed", g->copies != 0, "move", g->move,
+		"move_from", text_to_json(g->move_from), "move_to", text_to_json(g->move_to),
+		"move_queued", g->move_queued, "same_zone", g->same_zone, "blocked", g->blocks,
+		"note", text_to_json(g->note), "recovery_site", text_to_json(g->recovery_site),
+		"recovery_age_seconds", g->recovery_age_seconds);
 }
 
 static bool append_site_problems(json_t *list, const Adm__ClusterReply *r)
@@ -129,7 +129,7 @@ static bool append_site_problems(json_t *list, const Adm__ClusterReply *r)
 static json_t *cluster_to_json(const Adm__ClusterReply *r, const char *filter)
 {
 	json_t *sites = json_array(), *groups = json_array(), *problems = json_array();
-	json_int_t unavailable = 0, impaired = 0, bytes = 0, matches = 0;
+	json_int_t unavailable = 0, impaired = 0, matches = 0;
 	bool failed = !append_site_problems(problems, r);
 
 	for (size_t i = 0; i < r->n_sites; i++)
@@ -142,7 +142,6 @@ static json_t *cluster_to_json(const Adm__ClusterReply *r, const char *filter)
 				continue;
 			unavailable += g->unavailable;
 			impaired += !g->unavailable && severity >= SEVERITY_WARNING;
-			bytes += (json_int_t)g->bytes;
 			if (g->problem != NULL && json_array_size(problems) <= ROWS_MAX)
 				failed |= json_array_append_new(
 						  problems,
@@ -156,10 +155,9 @@ static json_t *cluster_to_json(const Adm__ClusterReply *r, const char *filter)
 		json_decref(groups);
 		groups = NULL;
 	}
-	return json_pack("{sb so so so sI sI sI sI sI}", "confirmed", r->confirmed, "sites", sites,
+	return json_pack("{sb so so so sI sI sI sI}", "confirmed", r->confirmed, "sites", sites,
 			 "groups", groups, "problems", problems, "total", (json_int_t)r->n_groups,
-			 "matches", matches, "unavailable", unavailable, "impaired", impaired,
-			 "bytes", bytes);
+			 "matches", matches, "unavailable", unavailable, "impaired", impaired);
 }
 
 /* NULL if that has failed, or if this site knows no cluster. */

@@ -15,6 +15,7 @@
 #include "engine/os/uring/call.h"
 #include "engine/shard/ops/catalog.h"
 #include "engine/shard/ops/clients.h"
+#include "engine/shard/ops/snapshot_space.h"
 #include "proto/deleted.h"
 
 #define ROWS_MAX 200u
@@ -22,6 +23,7 @@
 
 struct listing {
 	const struct admin_server *admin;
+	struct conductor *conductor; /* of the shard that is being visited */
 	const char *filter;
 	json_t *volumes, *snapshots, *clients;
 	bool failed, incomplete;
@@ -92,6 +94,16 @@ static int without_deleted_volumes(const struct group_catalog *g, struct snapsho
 	return kept;
 }
 
+static json_t *owned_json(const struct listing *l, const struct group_catalog *g,
+			  const struct snapshot_status *s)
+{
+	uint64_t bytes;
+
+	return l->filter[0] == '=' && snapshot_space_own(l->conductor, &g->uuid, &s->uuid, &bytes)
+		       ? json_integer((json_int_t)bytes)
+		       : json_null();
+}
+
 static void add_snapshots(struct listing *l, const struct group_catalog *g)
 {
 	struct snapshot_status *all = NULL;
@@ -106,10 +118,11 @@ static void add_snapshots(struct listing *l, const struct group_catalog *g)
 		count = SNAPSHOTS_PER_GROUP;
 	for (int i = 0; i < count && !is_full(l->snapshots); i++)
 		add_row(l, l->snapshots,
-			json_pack("{so so ss sI sI sI sI sI}", "group", text_to_json(g->name),
-				  "name", text_to_json(all[i].name), "state",
-				  snapshot_state(&all[i]), "time_ns", (json_int_t)all[i].time.v,
-				  "used", (json_int_t)all[i].used_bytes, "volumes",
+			json_pack("{so so so ss sI sI sI sI sI}", "owned",
+				  owned_json(l, g, &all[i]), "group", text_to_json(g->name), "name",
+				  text_to_json(all[i].name), "state", snapshot_state(&all[i]),
+				  "time_ns", (json_int_t)all[i].time.v, "used",
+				  (json_int_t)all[i].used_bytes, "volumes",
 				  (json_int_t)all[i].volume_count, "clones",
 				  (json_int_t)all[i].clones, "held_until_s",
 				  (json_int_t)(all[i].held_until.v / SEC_NS)));
@@ -136,14 +149,15 @@ static void collect_shard(const struct admin_server *shard, void *arg)
 	struct listing *l = arg;
 	struct group_catalog g = {0};
 
+	l->conductor = admin_options(shard)->conductor;
 	while (!(is_full(l->volumes) && is_full(l->snapshots)) &&
-	       conductor_catalog_next(admin_options(shard)->conductor, &g)) {
+	       conductor_catalog_next(l->conductor, &g)) {
 		if (g.replica == NULL || !matches(l->filter, g.name))
 			continue;
 		add_volumes(l, &g);
 		add_snapshots(l, &g);
 	}
-	conductor_activity(admin_options(shard)->conductor, "", add_client, l);
+	conductor_activity(l->conductor, "", add_client, l);
 }
 
 static void collect(void *arg)

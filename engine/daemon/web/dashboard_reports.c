@@ -16,17 +16,24 @@
 #include "engine/daemon/admin/status.h"
 #include "engine/daemon/web/event_json.h"
 #include "engine/os/uring/call.h"
+#include "engine/port/clock.h"
 #include "engine/shard/core/bulletin.h"
+#include "engine/shard/ops/clients.h"
+#include "engine/shard/ops/snapshot_space.h"
 #include "proto/admin/frame.h"
 
 #define ROWS_MAX 200U
+#define BUSY_ROWS_MAX 4096U
+#define LOAD_SPAN_MAX_S 30
+#define ENCODING (JSON_COMPACT | JSON_REAL_PRECISION(13))
 #define GROUPS_BYTES_MAX (BULLETIN_BYTES_MAX / 2) /* the problems take less than the other half */
 
 struct writer {
 	const struct admin_server *admin;
 	bool wanted, failed, last, incomplete;
 	char after[NAME_BYTES_MAX + 1];
-	json_t *problems, *groups;
+	json_t *problems, *groups, *failover, *usage;
+	json_t *totals, *earlier_totals; /* by GROUP/VOLUME, with their time under "" */
 	size_t group_bytes;
 	uint64_t writable_bytes;
 	char *text;
@@ -44,6 +51,15 @@ static void add_problems(struct writer *w, const char *group, size_t count,
 			w->incomplete = true;
 }
 
+/* The live data and the snapshots, as in `df`. */
+static json_t *space_of(const Adm__Usage *u)
+{
+	return u == NULL ? json_null()
+			 : json_pack("[Io]", (json_int_t)u->live,
+				     u->snapshots_known ? json_integer((json_int_t)u->snapshots)
+							: json_null());
+}
+
 /* Such as "running on east", or "" for a volume that no service has. */
 static json_t *service_of(const Adm__Group *g, const char *volume)
 {
@@ -59,6 +75,41 @@ static json_t *service_of(const Adm__Group *g, const char *volume)
 	return json_string("");
 }
 
+static void add_totals(void *arg, const struct volume_activity *v, const struct client_activity *c)
+{
+	const struct io_totals *t = &v->totals;
+	char name[2 * NAME_BYTES_MAX + 2];
+
+	if (c != NULL || v->snapshot[0] != '\0' || t->reads + t->writes == 0)
+		return;
+	snprintf(name, sizeof(name), "%s/%s", v->group, v->volume);
+	json_object_set_new(((struct writer *)arg)->totals, name,
+			    json_pack("[fff]", (double)(t->reads + t->writes),
+				      (double)(t->read_bytes + t->written_bytes),
+				      (double)(v->read_ns + v->write_ns) / 1e9));
+}
+
+static double growth(const struct writer *w, const char *name, size_t index)
+{
+	return json_real_value(json_array_get(json_object_get(w->totals, name), index)) -
+	       json_real_value(json_array_get(json_object_get(w->earlier_totals, name), index));
+}
+
+/* Requests and bytes a second, and the mean latency, since the last bulletin.  Null: not known. */
+static json_t *load_of(const struct writer *w, const char *group, const char *volume)
+{
+	double seconds = growth(w, "", 0), requests;
+	char name[2 * NAME_BYTES_MAX + 2];
+
+	snprintf(name, sizeof(name), "%s/%s", group, volume);
+	requests = growth(w, name, 0);
+	if (w->earlier_totals == NULL || seconds <= 0 || seconds > LOAD_SPAN_MAX_S || requests < 0)
+		return json_null();
+	return requests == 0 ? json_array()
+			     : json_pack("[fff]", requests / seconds, growth(w, name, 1) / seconds,
+					 growth(w, name, 2) / requests);
+}
+
 static void add_group(struct writer *w, const Adm__Group *g)
 {
 	json_t *volumes = json_array(), *entry;
@@ -68,15 +119,17 @@ static void add_group(struct writer *w, const Adm__Group *g)
 		if (strcmp(g->tasks[i]->kind, "backup") == 0 && g->tasks[i]->point_s > backup_s)
 			backup_s = g->tasks[i]->point_s;
 	for (size_t i = 0; i < g->n_volumes; i++)
-		w->failed |= json_array_append_new(
-				     volumes, json_pack("[oIIo]", text_to_json(g->volumes[i]->name),
-							(json_int_t)g->volumes[i]->size,
-							(json_int_t)g->volumes[i]->used,
-							service_of(g, g->volumes[i]->name))) < 0;
-	entry = json_pack("{sI ss sI so}", "rank", 2 * (json_int_t)g->epoch + !g->is_stale,
-			  "primary", g->primary, "backup_s", (json_int_t)backup_s, "volumes",
-			  volumes);
-	w->group_bytes += strlen(g->name) + json_dumpb(entry, NULL, 0, JSON_COMPACT);
+		w->failed |=
+			json_array_append_new(
+				volumes, json_pack("[oIIoo]", text_to_json(g->volumes[i]->name),
+						   (json_int_t)g->volumes[i]->size,
+						   (json_int_t)g->volumes[i]->used,
+						   service_of(g, g->volumes[i]->name),
+						   load_of(w, g->name, g->volumes[i]->name))) < 0;
+	entry = json_pack("{so sI ss sI so}", "space", space_of(g->usage), "rank",
+			  2 * (json_int_t)g->epoch + !g->is_stale, "primary", g->primary,
+			  "backup_s", (json_int_t)backup_s, "volumes", volumes);
+	w->group_bytes += strlen(g->name) + json_dumpb(entry, NULL, 0, ENCODING);
 	w->incomplete |= w->group_bytes > GROUPS_BYTES_MAX;
 	w->failed |= w->group_bytes <= GROUPS_BYTES_MAX &&
 		     json_object_set(w->groups, g->name, entry) < 0;
@@ -96,8 +149,11 @@ static void add_part(void *arg)
 	w->failed |= m == NULL;
 	if (m != NULL) {
 		w->last = m->last;
-		if (m->store != NULL)
+		if (m->store != NULL && w->usage == NULL) {
 			w->writable_bytes = m->store->free;
+			w->usage =
+				dashboard_message_json((const ProtobufCMessage *)m->store->usage);
+		}
 		add_problems(w, "", m->n_problems, m->problems);
 	}
 	for (size_t i = 0; m != NULL && i < m->n_groups; i++) {
@@ -124,22 +180,42 @@ static void offer(void *writer)
 	admin_visit_all(((struct writer *)writer)->admin, offer_to_shard, writer);
 }
 
+static void sample_shard(const struct admin_server *shard, void *writer)
+{
+	snapshot_space_want(admin_options(shard)->conductor, false);
+	conductor_activity(admin_options(shard)->conductor, "", add_totals, writer);
+}
+
+static void sample(void *arg)
+{
+	struct writer *w = arg;
+
+	w->totals = json_pack("{s[f]}", "", (double)clock_now(admin_clock(w->admin)).v / 1e9);
+	w->failover = dashboard_failover_json(w->admin);
+	admin_visit_all(w->admin, sample_shard, w);
+}
+
 void dashboard_publish(const struct admin_server *admin, struct call_queue *engine,
-		       uint32_t timeout_s)
+		       uint32_t timeout_s, json_t **totals)
 {
 	struct writer w = {admin};
 	json_t *bulletin;
 
 	if (call_queue_run(engine, offer, &w, timeout_s) < 0 || !w.wanted)
 		return;
+	w.failed = call_queue_run(engine, sample, &w, timeout_s) < 0;
+	w.earlier_totals = *totals;
 	w.problems = json_array();
 	w.groups = json_object();
 	while (!w.last && !w.failed)
 		if (call_queue_run(engine, add_part, &w, timeout_s) < 0)
 			w.failed = true;
-	bulletin = json_pack("{so so sb sI}", "problems", w.problems, "groups", w.groups,
-			     "incomplete", w.incomplete, "writable", (json_int_t)w.writable_bytes);
-	w.text = bulletin != NULL && !w.failed ? json_dumps(bulletin, JSON_COMPACT) : NULL;
+	json_decref(*totals);
+	*totals = w.totals;
+	bulletin = json_pack("{so? so? so so sb sI}", "failover", w.failover, "usage", w.usage,
+			     "problems", w.problems, "groups", w.groups, "incomplete", w.incomplete,
+			     "writable", (json_int_t)w.writable_bytes);
+	w.text = bulletin != NULL && !w.failed ? json_dumps(bulletin, ENCODING) : NULL;
 	if (w.text != NULL)
 		(void)!call_queue_run(engine, offer, &w, timeout_s);
 	free(w.text);
@@ -151,7 +227,7 @@ struct reader {
 	json_t *texts;	    /* by site; null if it has sent none */
 	json_t *last_texts; /* by site that is down */
 	json_t *problems, *groups, *unknown;
-	json_t *writable; /* by site */
+	json_t *sites; /* by name: its writable space, usage and latest failover */
 	bool found, failed, incomplete;
 };
 
@@ -193,13 +269,17 @@ static void merge_bulletin(struct reader *r, const char *site, const json_t *tex
 {
 	json_t *bulletin = parse_bulletin(text);
 	json_t *problems = json_object_get(bulletin, "problems"), *group;
-	json_t *writable = json_object_get(bulletin, "writable");
 	const char *name;
 
 	if (bulletin == NULL)
 		r->failed |= json_array_append_new(r->unknown, json_string(site)) < 0;
-	if (json_is_integer(writable))
-		r->failed |= json_object_set(r->writable, site, writable) < 0;
+	else
+		r->failed |= json_object_set_new(
+				     r->sites, site,
+				     json_pack("{sO* sO* sO*}", "writable",
+					       json_object_get(bulletin, "writable"), "usage",
+					       json_object_get(bulletin, "usage"), "failover",
+					       json_object_get(bulletin, "failover"))) < 0;
 	r->incomplete |= json_is_true(json_object_get(bulletin, "incomplete"));
 	for (size_t i = 0; i < json_array_size(problems); i++)
 		r->failed |= json_object_set_new(json_array_get(problems, i), "seen_by",
@@ -255,33 +335,48 @@ static json_t *list_unreported(struct reader *r, const Adm__ClusterReply *cluste
 	return names;
 }
 
-/* One row more than the page shows tells it that the list goes on. */
+static json_t *list_space(struct reader *r)
+{
+	json_t *space = json_object(), *group;
+	const char *name;
+
+	json_object_foreach(r->groups, name, group)(void)
+		json_object_set(space, name, json_object_get(group, "space"));
+	return space;
+}
+
+/* One row more than the page shows tells it that the list goes on.  Busy volumes have rows of their own. */
 static json_t *list_volumes(struct reader *r, const char *filter)
 {
-	json_t *rows = json_array(), *group;
+	json_t *rows = json_array(), *group, *v;
+	size_t counts[2] = {0}, i;
 	const char *name;
 
 	json_object_foreach(r->groups, name, group)
 	{
-		const json_t *volumes = json_object_get(group, "volumes");
+		json_array_foreach(json_object_get(group, "volumes"), i, v)
+		{
+			bool is_busy = json_array_size(json_array_get(v, 4)) != 0;
+			const char *volume = json_string_value(json_array_get(v, 0));
+			char path[2 * NAME_BYTES_MAX + 2];
 
-		for (size_t i = 0;
-		     i < json_array_size(volumes) && strcasestr(name, filter) != NULL &&
-		     (json_array_size(rows) <= ROWS_MAX || strcasecmp(name, filter) == 0);
-		     i++) {
-			const json_t *v = json_array_get(volumes, i);
-
+			snprintf(path, sizeof(path), "%s/%s", name, volume != NULL ? volume : "");
+			if (strcasestr(path, filter) == NULL ||
+			    (counts[is_busy]++ > (is_busy ? BUSY_ROWS_MAX : ROWS_MAX) &&
+			     strcasecmp(name, filter) != 0))
+				continue;
 			r->failed |=
 				json_array_append_new(
-					rows, json_pack("{sb ss sO? sO? sO? sO? sO? sI}", "stale",
-							json_object_get(group, "stale") != NULL,
-							"group", name, "name", json_array_get(v, 0),
-							"size", json_array_get(v, 1), "used",
-							json_array_get(v, 2), "service",
-							json_array_get(v, 3), "primary",
-							json_object_get(group, "primary"),
-							"last_backup_s",
-							number_of(group, "backup_s"))) < 0;
+					rows,
+					json_pack(
+						"{sb ss sO? sO? sO? sO? sO? sO? sI}", "stale",
+						json_object_get(group, "stale") != NULL, "group",
+						name, "name", json_array_get(v, 0), "size",
+						json_array_get(v, 1), "used", json_array_get(v, 2),
+						"service", json_array_get(v, 3), "load",
+						json_array_get(v, 4), "primary",
+						json_object_get(group, "primary"), "last_backup_s",
+						number_of(group, "backup_s"))) < 0;
 		}
 	}
 	return rows;
@@ -300,17 +395,17 @@ json_t *dashboard_reports_json(const struct admin_server *admin, struct call_que
 		json_object_foreach(r.texts, site, text) merge_bulletin(&r, site, text);
 		json_object_foreach(r.last_texts, site, text)
 			merge_last_bulletin(&r, text, cluster);
-		page = json_pack("{so sO so sb sO sO}", "unreported_groups",
+		page = json_pack("{so sO so sb sO sO so}", "unreported_groups",
 				 list_unreported(&r, cluster, filter), "problems", r.problems,
 				 "volumes", list_volumes(&r, filter), "incomplete", r.incomplete,
-				 "unknown", r.unknown, "writable", r.writable);
+				 "unknown", r.unknown, "sites", r.sites, "space", list_space(&r));
 	}
 	json_decref(r.texts);
 	json_decref(r.last_texts);
 	json_decref(r.problems);
 	json_decref(r.groups);
 	json_decref(r.unknown);
-	json_decref(r.writable);
+	json_decref(r.sites);
 	if (page != NULL && !r.failed)
 		return page;
 	json_decref(page);

@@ -252,6 +252,13 @@ const struct group_health *summary_health(const struct conductor *c, const struc
 	return &e->summary.health;
 }
 
+uint64_t summary_age_ns(const struct conductor *c, const struct vg_view *v)
+{
+	const struct entry *e = find(c, &v->vg);
+
+	return e != NULL ? now_ns(c) - e->heard.v : 0;
+}
+
 bool summary_is_served_elsewhere(const struct conductor *c, const struct vg_view *v)
 {
 	const struct entry *e = find_answer(c, v, HEALTH_NS);

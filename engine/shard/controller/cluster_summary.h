@@ -45,6 +45,8 @@ bool summary_is_incomplete(struct conductor *c, const struct vg_view *v, uint32_
 bool summary_needs_site(struct conductor *c, const struct vg_view *v, uint32_t site);
 /* The space that another copy needs, from the primary or the local replica.  0: unknown. */
 uint64_t summary_bytes(struct conductor *c, const struct vg_view *v);
+uint64_t summary_age_ns(const struct conductor *c,
+			const struct vg_view *v); /* of the last answer */
 
 void summary_asked(struct conductor *c, const struct link_msg *m, struct cursor *in);
 void summary_answered(struct conductor *c, const struct link_msg *m, struct cursor *in);

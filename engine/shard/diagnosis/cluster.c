@@ -8,6 +8,7 @@
 #include "engine/shard/diagnosis/cluster.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "engine/shard/diagnosis/private.h"
 
@@ -23,12 +24,28 @@ static void check_loss(const struct context *x, const struct loss_facts *loss)
 	REPORT(x, CAUSE_ALL_SITES_DOWN);
 }
 
+/* The reader of a relayed text is at another site. */
+static void name_site(const char *text, const char *site, char *ret, size_t bytes)
+{
+	static const char here[] = "this site";
+	size_t length = 0;
+
+	for (const char *at; length < bytes && (at = strstr(text, here)) != NULL;
+	     text = at + strlen(here))
+		length += (size_t)snprintf(ret + length, bytes - length, "%.*s%s", (int)(at - text),
+					   text, site);
+	if (length < bytes)
+		snprintf(ret + length, bytes - length, "%s", text);
+}
+
 /* The primary can run a later version, whose causes are not in our table. */
 static void pass_on(const struct context *x, const struct group_health *reported)
 {
 	struct finding *f = &x->result->findings[0];
+	char text[sizeof(f->text)];
 
-	REPORT(x, CAUSE_REPORTED, .site = x->subject.primary, .detail = reported->text);
+	name_site(reported->text, x->subject.primary, text, sizeof(text));
+	REPORT(x, CAUSE_REPORTED, .site = x->subject.primary, .detail = text);
 	f->severity = reported->severity < SEVERITY_ERROR ? (enum severity)reported->severity
 							  : SEVERITY_ERROR;
 	snprintf(f->name, sizeof(f->name), "%s", reported->cause);

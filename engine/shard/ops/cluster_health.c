@@ -102,6 +102,8 @@ bool cluster_health_of_group(struct conductor *c, const struct vg_view *v, const
 		facts.reported = summary_health(c, v);
 	}
 	add_recovery_point(c, v, facts.reported, m);
+	if (facts.reported != &own && m->recovery_age_seconds > 0)
+		m->recovery_age_seconds += (double)summary_age_ns(c, v) / 1e9;
 	m->bytes = asked ? summary_bytes(c, v) : 0;
 	m->unavailable = !diagnose_remote_group(&facts, &d);
 	m->blocks |= m->unavailable;

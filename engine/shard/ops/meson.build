@@ -2,7 +2,7 @@
 ops_sources = files(
   'cluster_health.c', 'copy_delete.c', 'label_roles.c', 'request_cluster.c', 'request_move.c', 'request_place.c', 'stop_check.c',
   'adopt.c', 'arguments.c', 'clients.c', 'isr_cause.c', 'lost_group.c', 'objects.c', 'options.c', 'outlook.c', 'record_draft.c', 'redundancy.c', 'relay.c', 'request.c',
-  'former_copy.c', 'unique_data.c', 'unregistered.c', 'standby_admit.c',
+  'former_copy.c', 'snapshot_space.c', 'unique_data.c', 'unregistered.c', 'standby_admit.c',
   'request_absence.c', 'request_force.c', 'fence_record.c', 'request_holder.c', 'request_label.c', 'request_last.c', 'request_local.c', 'request_past.c', 'request_promote.c',
   'request_provision.c', 'request_resync.c', 'request_role.c', 'request_site.c', 'request_snap.c', 'request_space.c',
   'request_group.c', 'request_grow.c', 'request_rename.c', 'request_volume.c', 'scrub.c', 'snapshot_admit.c', 'status.c', 'sweep.c',

@@ -7,6 +7,7 @@
 #include "engine/shard/core/shard.h"
 #include "engine/shard/ops/command.h"
 #include "engine/shard/ops/reclaim.h"
+#include "engine/shard/ops/snapshot_space.h"
 #include "engine/shard/ops/sweep.h"
 
 /* Results of `verify` (engine/shard/ops/verify.c). */
@@ -36,6 +37,7 @@ struct group_ops_state {
 	struct group_reclaim reclaim;
 	struct group_verification verify;
 	struct group_report report;
+	struct space_figure snapshot_space;
 	struct mono_ns
 		switch_all_deadline; /* identifies the last `switchover --all` that tried it */
 };

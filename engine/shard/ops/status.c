@@ -401,6 +401,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->content_generation =
 		r != NULL ? group_content_generation(g, r) : g->view.content_generation;
 	room_group_usage(g, &s->usage);
+	snapshot_space_status(g, &s->usage);
 	s->snapshot_count = r != NULL ? listed_snapshot_count(r) : 0;
 	s->keep_deleted_s = deleted_keep_s(r, 0);
 	s->has_keep_deleted = r != NULL && replica_label(r, NULL, LABEL_KEEP_DELETED) != NULL;
@@ -433,7 +434,7 @@ static void group_fill(struct group *g, struct group_status *s)
 	s->in_sync = vg_sites(&g->view, g->view.isr);
 	s->ack_sites = g->open_epoch != 0 ? g->eff.ack_sites : s->in_sync;
 	if (s->role == GROUP_ROLE_SECONDARY && g->primary.heard.v != 0)
-		s->state_age_ms = (clock_now(c->env->clock).v - ping_last_heard(g).v) / MS_NS;
+		s->state_age_ms = ping_silence_ns(g) / MS_NS;
 	s->limited_by = group_limit(g);
 	s->sickness = group_sickness(g);
 	s->failover_ns = g->ops->report.failover_ns;

@@ -41,6 +41,7 @@ static void jobs_free(struct conductor *c)
 	free(c->task_problems);
 	verifies_free(c);
 	unreadable_free(c);
+	snapshot_space_free(c);
 }
 
 static void jobs_progress(struct conductor *c)
@@ -52,12 +53,13 @@ static void jobs_progress(struct conductor *c)
 	cluster_progress(c);
 	summary_progress(c);
 	copy_search_progress(c);
+	snapshot_space_progress(c);
 }
 
 static bool jobs_are_idle(const struct conductor *c)
 {
 	return scrubs_are_idle(c) && verifies_are_idle(c) && unreadable_is_idle(c) &&
-	       reclaim_is_idle(c);
+	       reclaim_is_idle(c) && snapshot_space_is_idle(c);
 }
 
 static void receive_cluster(struct conductor *c, const struct link_msg *m)

@@ -199,6 +199,7 @@ struct conductor {
 	struct reclaim *reclaim;
 	struct restore_space *restore_space;
 	struct scrubs *scrubs;
+	struct snapshot_space *snapshot_space; /* NULL until somebody asks */
 	struct verifies *verifies;
 	struct unreadable_repair *unreadable; /* NULL: never needed */
 	struct cluster_state *cluster;	      /* opaque below engine/shard/controller */

@@ -222,6 +222,8 @@ struct group_outlook {
 struct group_usage {
 	uint64_t live_bytes, journal_bytes, reserved_bytes, provisioned_bytes, writable_bytes;
 	uint64_t quota_bytes; /* 0: none */
+	uint64_t snapshot_bytes;
+	bool snapshots_known, snapshots_pending;
 	bool quota_reached, store_full, peer_full;
 	const char *destage_stall; /* static text: the cause and the remedy; NULL: none */
 };

@@ -15,6 +15,7 @@
 #include "engine/shard/core/budgets.h"
 #include "engine/store/admission.h"
 #include "engine/store/labels.h"
+#include "engine/shard/ops/snapshot_space.h"
 
 void fake_rooms_init(struct fake_rooms *f)
 {
@@ -309,6 +310,10 @@ bool conductor_volume_times(struct conductor *c, uint32_t group, uint32_t index,
 bool conductor_disk_is_sick(const struct conductor *c)
 {
 	return false;
+}
+
+void snapshot_space_want(struct conductor *c, bool at_once)
+{
 }
 
 uint64_t conductor_reclaimable_bytes(const struct conductor *c)

@@ -2,9 +2,11 @@
 /*
  * `twinshore df`: where the space of this site's store is, in total and by group.
  *
- * The figures come from one status request.  Those of the store add up to its size.
+ * The figures come from a status request.  Those of the store add up to its size.  A site measures its
+ * groups' snapshots only on request, so we repeat the request for a moment while it does.
  */
 #include <string.h>
+#include <time.h>
 
 #include "engine/base/size.h"
 #include "tools/cmd/ctl/cluster_listing.h"
@@ -13,6 +15,9 @@
 #include "tools/cmd/ctl/last_copies.h"
 #include "tools/cmd/ctl/status_query.h"
 #include "tools/lib/cli/json.h"
+
+#define MEASURE_POLLS 20u
+#define MEASURE_POLL_NS (100 * MS_NS)
 
 static void print_size(uint64_t bytes, bool is_limit)
 {
@@ -67,15 +72,16 @@ static void print_text(const struct snapshot *s)
 		if ((int)strlen(s->groups[i]->name) > width)
 			width = (int)strlen(s->groups[i]->name);
 	if (s->group_count > 0)
-		printf("\n%-*s %11s %11s %11s %11s %11s %11s%s\n", width, "GROUP", "PROVISIONED",
-		       "LIVE", "JOURNAL", "RESERVED", "QUOTA", "WRITABLE",
-		       s->head->n_stores > 0 ? "  STORE" : "");
+		printf("\n%-*s %11s %11s %11s %11s %11s %11s %11s%s\n", width, "GROUP",
+		       "PROVISIONED", "LIVE", "SNAPSHOTS", "JOURNAL", "RESERVED", "QUOTA",
+		       "WRITABLE", s->head->n_stores > 0 ? "  STORE" : "");
 	for (size_t i = 0; i < s->group_count; i++) {
 		if ((u = s->groups[i]->usage) == NULL)
 			continue;
 		printf("%-*s", width, s->groups[i]->name);
 		print_size(u->provisioned, false);
 		print_size(u->live, false);
+		printf(" %11s", u->snapshots_known ? SIZE_SHORT(u->snapshots) : "unknown");
 		print_size(u->journal, false);
 		print_size(u->reserved, false);
 		print_size(u->limit, true);
@@ -129,6 +135,8 @@ static void json_site(struct json *j, const struct snapshot *s)
 		if (s->head->n_stores > 0)
 			json_text(j, "store", s->groups[i]->store);
 		json_usage(j, s->groups[i]->usage, "quota");
+		json_number_or_null(j, "snapshots", s->groups[i]->usage->snapshots_known,
+				    s->groups[i]->usage->snapshots);
 		json_close_object(j);
 	}
 	json_close_array(j);
@@ -151,13 +159,58 @@ static void print_site(const struct ctl *ctl, const char *group, const struct sn
 	json_end(&j);
 }
 
+static bool is_measuring(const struct snapshot *s)
+{
+	for (size_t i = 0; i < s->group_count; i++)
+		if (s->groups[i]->usage != NULL && s->groups[i]->usage->snapshots_pending)
+			return true;
+	return false;
+}
+
+static void pause_and_forget(void)
+{
+	(void)nanosleep(&(struct timespec){0, MEASURE_POLL_NS}, NULL);
+	client_forget();
+}
+
+static int ask_cluster(const struct ctl *ctl, struct ts_cluster **ret)
+{
+	for (uint32_t poll = 0;; poll++, pause_and_forget()) {
+		int rc = cluster_ask(
+			ctl, REQUEST_OF(STATUS, status, .measure_snapshots = poll == 0), ret);
+		const struct ts_site *site;
+		bool again = false;
+		struct snapshot s;
+
+		for (size_t i = 0; rc == 0 && (site = ts_cluster_site(*ret, i)) != NULL; i++) {
+			rc = cluster_site_snapshot(ctl, site, &s);
+			again |= is_measuring(&s);
+		}
+		if (rc != 0 || !again || poll == MEASURE_POLLS)
+			return rc;
+	}
+}
+
+static int ask_site(const struct ctl *ctl, const char *group, struct snapshot *ret)
+{
+	for (uint32_t poll = 0;; poll++, pause_and_forget()) {
+		int rc = status_request(ctl,
+					REQUEST_OF(STATUS, status, .group = (char *)group,
+						   .measure_snapshots = poll == 0),
+					ret);
+
+		if (rc != 0 || !is_measuring(ret) || poll == MEASURE_POLLS)
+			return rc;
+	}
+}
+
 static int print_cluster(const struct ctl *ctl)
 {
 	struct ts_cluster *cluster;
 	const struct ts_site *site;
 	struct snapshot s;
 	struct json j;
-	int rc = cluster_ask(ctl, REQUEST_OF(STATUS, status), &cluster);
+	int rc = ask_cluster(ctl, &cluster);
 
 	if (rc == 0 && ctl->json) {
 		json_document(&j, stdout);
@@ -197,7 +250,7 @@ int cmd_df(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (ctl->cluster && group == NULL)
 		return print_cluster(ctl);
-	rc = status_query(ctl, group != NULL ? group : "", &s);
+	rc = ask_site(ctl, group != NULL ? group : "", &s);
 	if (rc == 0)
 		print_site(ctl, group != NULL ? group : "", &s);
 	return rc;

@@ -49,11 +49,16 @@ static int status_send(struct client *c, const char *group, bool watch)
 
 int status_query(const struct ctl *ctl, const char *group, struct snapshot *ret)
 {
+	return status_request(ctl, REQUEST_OF(STATUS, status, .group = (char *)group), ret);
+}
+
+int status_request(const struct ctl *ctl, Adm__Request *request, struct snapshot *ret)
+{
 	struct client c;
 	int rc = client_open(&c, ctl);
 
 	if (rc == 0)
-		rc = status_send(&c, group, false);
+		rc = client_send(&c, request);
 	if (rc == 0)
 		rc = snapshot_take(&c, ret);
 	client_close(&c);

@@ -8,6 +8,7 @@
 
 /* Fetch the status of one group, or of all if `group` is "".  Returns 0 or an exit code. */
 int status_query(const struct ctl *ctl, const char *group, struct snapshot *ret);
+int status_request(const struct ctl *ctl, Adm__Request *request, struct snapshot *ret);
 /* The same where a failure is no error.  The result then has no head and no groups. */
 struct snapshot status_peek(const struct ctl *ctl, const char *group);
 

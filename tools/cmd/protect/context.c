@@ -213,6 +213,22 @@ int view_store_policy(const struct context *c, const struct group_view *g, struc
 	return rc;
 }
 
+/* The backups stay in their target, so status goes on showing the last one, like one that was made by hand. */
+static void keep_last_backup(const struct context *c, const struct group_view *g,
+			     const char *policy)
+{
+	struct outcome last, known;
+	char name[2 * NAME_BYTES];
+	struct ts_error ignored;
+
+	outcome_load(g->labels, PROTECT_UPLOAD, policy, &last);
+	FORMAT(name, "backup.%s", last.target);
+	result_load(c, g, name, &known);
+	last.error[0] = '\0';
+	if (last.point_s > known.point_s)
+		(void)!result_save(c, g, name, &last, &ignored);
+}
+
 int view_remove_policy(const struct context *c, const struct group_view *g, const char *name,
 		       const char *ended_value, struct ts_error *error)
 {
@@ -228,6 +244,7 @@ int view_remove_policy(const struct context *c, const struct group_view *g, cons
 		FORMAT(keys[i], "%s%s", prefixes[i], name);
 		pointers[i] = keys[i];
 	}
+	keep_last_backup(c, g, name);
 	match.key = keys[0];
 	match.value = (char *)member_text(g->labels, keys[0]);
 	match.test = match.value[0] != '\0' ? ADM__LABEL_MATCH__TEST__EQUAL

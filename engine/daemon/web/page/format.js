@@ -8,6 +8,24 @@ export function element(tag, className, ...children) {
   return node;
 }
 
+// Makes `node` equal to `fresh` in place, so that the reader keeps the focus, the selection and the scroll position.
+export function update(node, fresh) {
+  if (node.nodeName !== fresh.nodeName) return node.replaceWith(fresh);
+  if (node.isEqualNode(fresh)) return;
+  if (node.nodeType === Node.TEXT_NODE) {
+    node.data = fresh.data;
+    return;
+  }
+  for (const name of node.getAttributeNames()) if (!fresh.hasAttribute(name)) node.removeAttribute(name);
+  for (const {name, value} of fresh.attributes) {
+    if (name === "style") node.style.cssText = value; // the page's policy forbids setting the attribute
+    else node.setAttribute(name, value);
+  }
+  const [old, children] = [[...node.childNodes], [...fresh.childNodes]];
+  old.slice(children.length).forEach((child) => child.remove());
+  children.forEach((child, i) => old[i] ? update(old[i], child) : node.append(child));
+}
+
 export function colored(color) {
   const node = element("i", "");
   node.style.background = color;

@@ -3,7 +3,7 @@
 // what this site knows.
 import {bytes, count, duration, element, timestamp} from "./format.js";
 import {severityOf, worstFirst} from "./problems.js";
-import {NONE, ROWS_MAX, badge, groupName, link, note, rating, siteName, table} from "./table.js";
+import {NONE, ROWS_MAX, badge, figure, groupName, link, note, rating, siteName, table} from "./table.js";
 
 const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
 const byName = (a, b) => a.name.localeCompare(b.name, "en", {numeric: true});
@@ -20,7 +20,8 @@ function siteRows({site: self, quorum, links, groups: local = [], store, overvie
     const concerns = (problem) => (problem.site || self) === name && (!problem.group || row.state === "down");
     row.severity = severityOf(found.filter(concerns));
     // As in `df`. The overview has only the room for new replicas, which is less.
-    row.writable = name === self ? store?.usage.writable : row.state === "down" ? undefined : overview?.reports?.writable[name];
+    row.writable = name === self ? store?.usage.writable : row.state === "down" ? undefined : overview?.reports?.sites[name]?.writable;
+    row.usage = name === self ? store?.usage : row.state === "down" ? undefined : overview?.reports?.sites[name]?.usage;
     return row;
   }).sort((a, b) => worstFirst(a, b) || a.zone.localeCompare(b.zone) || byName(a, b));
 }
@@ -49,13 +50,23 @@ function groupRows({groups: local, overview, found}, matches) {
   const rows = new Map((overview?.cluster?.groups ?? []).map((entry) => [entry.name, {...entry}]));
   for (const here of local) rows.set(here.name, {primary: here.primary, ...rows.get(here.name), name: here.name, here});
   const worst = new Map([...found].reverse().map((problem) => [problem.group, problem]));
-  return [...rows.values()].filter(({name}) => matches(name)).map((row) => {
+  const owners = new Set(overview?.reports?.volumes.filter(({group, name}) => matches(`${group}/${name}`)).map(({group}) => group));
+  return [...rows.values()].filter(({name}) => matches(name) || owners.has(name)).map((row) => {
     const problem = worst.get(row.name) ?? (row.here?.role === "primary" ? null : row.problem);
     return {...row, problem, severity: problem?.severity ?? "ok"};
-  }).sort((a, b) => worstFirst(a, b) || byName(a, b));
+  }).sort((a, b) => Boolean(b.unavailable) - Boolean(a.unavailable) || worstFirst(a, b) || byName(a, b));
 }
 
-const health = (row) => rating(row.severity, row.problem?.cause ?? "healthy");
+function health(row) {
+  const isOnlyCopy = !(row.wanted > 1 || row.recovery_site || row.here?.peers.length);
+  return row.problem ? rating(row.severity, row.problem.cause) : isOnlyCopy ? rating("notice", "single copy") : rating("ok", "healthy");
+}
+
+// As in `df`: this site's copy, or else the primary's.
+function space({name, here}, overview) {
+  const [live, snapshots] = here ? [here.usage.live, here.usage.snapshots_known ? here.usage.snapshots : null] : overview?.reports?.space[name] ?? [];
+  return [figure(live, bytes), figure(snapshots, bytes)];
+}
 
 function move(row, overview) {
   const local = overview?.store_moves.find(({name}) => name === row.name);
@@ -65,18 +76,17 @@ function move(row, overview) {
 }
 
 // A site that is not an end of the link has only the primary's summary.
-function recoveryPoints(row) {
-  const text = (point, known) => `${point.recovery_site}: ${known ? `${duration(point.recovery_age_seconds)} ago` : "unknown"}`;
+function recoveryPoints(row, overview) {
+  const text = (point, known, late = 0) => `${point.recovery_site}: ${known ? `${duration(point.recovery_age_seconds + late)} ago` : "unknown"}`;
   const own = (row.here?.peers ?? []).filter((peer) => peer.recovery_site).map((peer) => text(peer, peer.recovery_time_ns));
-  return own.join(", ") || (row.recovery_site ? text(row, row.recovery_age_seconds >= 0) : NONE);
+  return own.join(", ") || (row.recovery_site ? text(row, row.recovery_age_seconds >= 0, (performance.now() - overview.asked) / 1000) : NONE);
 }
 
-const PLACEMENT = ["Primary", "Peers", "In sync", "At this site", "Data", "Move", "Recovery point"];
+const PLACEMENT = ["Primary", "Peers", "In sync", "At this site", "Live data", "Snapshots", "Move", "Recovery point"];
 const placement = (row, overview) => [
   row.primary || "unknown", [row.peer, row.second_peer].filter(Boolean).join(", ") || NONE,
   row.wanted ? `${row.in_sync} of ${row.wanted}` : NONE,
-  row.here ? `${row.here.role}, ${row.here.state}` : NONE, row.bytes || row.here ? bytes(row.bytes || row.here.usage.live) : NONE, move(row, overview),
-  recoveryPoints(row),
+  row.here ? `${row.here.role}, ${row.here.state}` : NONE, ...space(row, overview), move(row, overview), recoveryPoints(row, overview),
 ];
 
 export function groups(data, matches) {
@@ -105,7 +115,7 @@ export function group(data, matches) {
   ];
 }
 
-const tile = (title, figure, unit, detail) => element("div", "tile", element("h2", "", title), element("span", "figure", figure), unit, note(detail));
+const tile = (title, value, unit, detail) => element("div", "tile", element("h2", "", title), element("span", "figure", value), unit, note(detail));
 
 function zones(rows) {
   return [...new Set(rows.map((site) => site.zone).filter(Boolean))].sort().map((zone) => {
@@ -114,23 +124,18 @@ function zones(rows) {
   }).join(" · ");
 }
 
-// The cluster has no size for a group whose primary cannot be asked, so this site's copy stands in, as in the table.
-function dataBytes(cluster, local) {
-  const unmeasured = new Set(cluster?.groups.filter((row) => !row.bytes).map((row) => row.name));
-  return (cluster?.bytes ?? 0) + sum(local.filter(({name}) => !cluster || unmeasured.has(name)), (entry) => entry.usage.live);
-}
-
 export function totals(data) {
   const {quorum, groups: local} = data;
   const cluster = data.overview?.cluster;
   const rows = siteRows(data).filter((site) => cluster ? site.mode : site.state !== "unknown");
   const measured = siteRows(data).filter((site) => site.writable >= 0);
+  const used = (kind) => sum(measured, (site) => site.usage?.[kind] ?? 0);
   return [
     cluster ? tile("Groups", `${cluster.total - cluster.unavailable} of ${cluster.total}`, "served", `${cluster.unavailable} unavailable, ${cluster.impaired} impaired`)
       : tile("Groups", local.length, "at this site", `${local.filter((entry) => entry.problems.length).length} with problems`),
     tile("Sites", `${rows.filter((site) => site.state !== "down").length} of ${rows.length}`, "connected", zones(rows)),
     tile("Capacity", bytes(sum(measured, (site) => site.writable)), `writable at ${count(measured.length, "site")}`,
-         `${bytes(dataBytes(cluster, local))} of data, before replication`),
+         `They hold ${bytes(used("live"))} of data and ${bytes(used("snapshots"))} of snapshots, with all replicas`),
     ["alone", "none"].includes(quorum.state) ? ""
       : tile("Quorum", quorum.state, "", `${quorum.members.filter((member) => member.reachable).length} of ${count(quorum.members.length, "member")} reachable`),
   ];

@@ -49,6 +49,7 @@ class Plot {
   }
 
   draw() {
+    if (this.rows.length === 0 || this.canvas.offsetWidth === 0) return; // a plot that is created while hidden gets a fixed size
     this.describe(this.rows.at(-1));
     if (!window.Dygraph) this.canvas.textContent = "The plot library (dygraphs) is not available.";
     else if (this.graph) this.graph.updateOptions({file: this.rows, ...this.ranges()});
@@ -96,9 +97,11 @@ export function addHistory(samples, siteTime) {
   }
 }
 
+export const drawPlots = () => plots.forEach((plot) => plot.draw());
+
 export function addSample(io) {
   record(io, new Date());
-  plots.forEach((plot) => plot.draw());
+  drawPlots();
 }
 
 export function addGap() {

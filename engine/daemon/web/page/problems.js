@@ -23,12 +23,13 @@ export function allProblems({site: self, problems: own, groups = [], overview}) 
   const keys = new Set(found.map(key));
   for (const reported of overview?.reports?.problems ?? []) {
     const problem = {...reported, site: reported.site || reported.seen_by};
+    for (const field of ["text", "advice"]) problem[field] = reported[field].replaceAll("this site", reported.seen_by);
     if (problem.seen_by === self || keys.has(key(problem)) || (!problem.group && down.has(problem.site))) continue;
     keys.add(key(problem));
     found.push(problem);
   }
   const unserved = new Set((overview?.cluster?.groups ?? []).filter((group) => group.unavailable).map((group) => group.name));
-  return found.sort((a, b) => worstFirst(a, b) || unserved.has(b.group) - unserved.has(a.group));
+  return found.sort((a, b) => unserved.has(b.group) - unserved.has(a.group) || worstFirst(a, b));
 }
 
 // The connected sites whose own problems have not arrived.

@@ -18,12 +18,30 @@ export function siteName(name, links, fragment = "") {
   return link(name, url + fragment);
 }
 
-// A cell is a string, a number, an element or a rating.
+// A figure sorts by its value, and an unknown one comes last.
+export const figure = (value, format) => ({value: value ?? -1, text: value === null || value === undefined ? "unknown" : format(value)});
+
+const isFigure = (cell) => typeof cell?.value === "number";
+
+let sortedBy = null; // a heading
+
+export function toggleOrder(heading) {
+  sortedBy = sortedBy === heading ? null : heading;
+}
+
+function headingCell(text, isSortable) {
+  const button = Object.assign(element("button", "", text, sortedBy === text ? " ↓" : ""), {value: text, title: "Sort, largest first"});
+  return isSortable ? button : text;
+}
+
+// A cell is a string, a number, an element, a rating or a figure.
 export function table(headings, rows, empty, more = `${rows.length - ROWS_MAX} more rows; use the filter.`) {
   if (rows.length === 0) return [note(empty)];
-  const line = (tag, cells) => element("tr", "", ...cells.map((cell) => element(tag, "", cell.level ? badge(cell) : cell)));
+  const line = (tag, cells) => element("tr", "", ...cells.map((cell) => element(tag, "", cell.level ? badge(cell) : isFigure(cell) ? cell.text : cell)));
+  const column = headings.indexOf(sortedBy);
+  if (isFigure(rows[0][column])) rows.sort((a, b) => b[column].value - a[column].value);
   return [
-    element("table", "", line("th", headings), ...rows.slice(0, ROWS_MAX).map((row) => line("td", row))),
+    element("table", "", line("th", headings.map((text, i) => headingCell(text, rows.length > 1 && isFigure(rows[0][i])))), ...rows.slice(0, ROWS_MAX).map((row) => line("td", row))),
     rows.length > ROWS_MAX ? note(more) : "",
   ];
 }

@@ -1,0 +1,116 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The figures of the web page and of df are true, and the page can be used with a keyboard and on a phone."""
+import os
+import re
+import time
+
+import pytest
+from selenium.webdriver.common.keys import Keys
+
+from cluster import wait_for
+from job_costs import MIB, settle
+from load import Fio
+from monitoring.test_dashboard import Page
+from volume_data import write_blocks
+
+
+def with_snapshots(c):
+    """`still` has seven unchanged snapshots. One of `busy` owns 8 MiB, and two share another 8."""
+    for group in "busy", "still":
+        wait_for("a group can be created", 60,
+                 lambda group=group: c.run("east", "group", "create", group, "--primary", "east", "--copies", "1")[0] == 0)
+        c.ctl("east", "volume", "create", f"{group}/db", "--size", "32MiB")
+    write_blocks(c, "east", 0, os.urandom(30 * MIB), "still/db")
+    for i in range(7):
+        c.ctl("east", "snapshot", "create", f"still@s{i}")
+    for names in ["own"], ["a", "b"], []:
+        write_blocks(c, "east", 0, os.urandom(8 * MIB), "busy/db")
+        for name in names:
+            c.ctl("east", "snapshot", "create", f"busy@{name}")
+    settle(c)
+
+
+def snapshot_mib(c):
+    return {group["name"]: round(group["snapshots"] / MIB) for group in c.ctl("east", "df")["groups"]}
+
+
+def test_df_gives_each_group_what_its_snapshots_take(cluster):
+    c = cluster(sites=["east"], stores=1)
+    with_snapshots(c)
+    assert snapshot_mib(c) == {"busy": 16, "still": 0}
+    c.ctl("east", "snapshot", "delete", "busy@own")
+    wait_for("the deleted snapshot no longer counts", 30, lambda: snapshot_mib(c) == {"busy": 8, "still": 0})
+
+
+@pytest.mark.full
+def test_the_page_blames_the_right_group_and_volume(cluster):
+    c = cluster(stores=1)
+    with_snapshots(c)
+    with Page(c) as page:
+        page.visit("east")
+        page.shows("#groups", r"still\s+single copy.*\t(29|30)\S* MiB\t[\d.]+ K?i?B\t")
+        page.shows("#groups", r"busy\s.*\t8 MiB\t1[56]\S* MiB\t")
+        assert page.text("#groups .ok") is None
+        page.click("#groups button[value='Live data']")
+        page.shows("#groups a", "still")
+        page.click("#groups button[value='Snapshots']")
+        page.shows("#groups a", "busy")
+        page.click("#groups a")
+        page.shows("#snapshots", r"busy@own\s.*\t8 MiB\t(7.9|8)\S* MiB")
+        page.shows("#snapshots", r"busy@a\s.*\t8 MiB\t[\d.]+ K?i?B\t")
+        page.visit("west")
+        page.shows("#groups", r"busy\s.*\t8 MiB\t1[56]\S* MiB\t")
+        with Fio(c, ["still/db"], ("--rw=randread", "--bs=4k", "--rate_iops=50")):
+            page.shows("#inventory", r"Latency.*\nstill/db\s.*\t[1-9]\d\t[\d.]+ KiB/s\t[\d.]+ [µm]s")
+        page.find_element("id", "filter").send_keys("y/d")
+        wait_for("the filter finds the volume", 30, lambda: re.findall(r"\w+/db", page.text("#inventory")) == ["busy/db"])
+        assert not page.get_log("browser")
+
+
+@pytest.mark.full
+def test_the_page_keeps_the_reader_s_place(cluster):
+    c = cluster(stores=1)
+    c.create()
+    with Page(c) as page, Fio(c, ["pg/db"], ("--rw=randwrite", "--bs=4k", "--rate_iops=50")):
+        page.get(f"http://127.0.0.1:{c.metrics_port('east')}/#group=pg")
+        page.shows("#volumes", "pg/db")
+        page.click("#group a")
+        page.shows("#throughput .plot", r"\d\d:\d\d")
+        assert page.execute_script("return [...document.querySelectorAll('.plot')].every("
+                                   "(plot) => plot.offsetWidth <= plot.parentNode.offsetWidth && plot.offsetHeight < 200)")
+        page.shows("#inventory a", "pg")
+        page.execute_script("const a = document.querySelector('#inventory a'); a.focus(); getSelection().selectAllChildren(a)")
+        before = page.text("#inventory")
+        wait_for("the table is redrawn", 30, lambda: page.text("#inventory") != before)
+        assert page.execute_script("return [document.activeElement.hash, String(getSelection())]") == ["#group=pg", "pg"]
+        page.set_window_size(390, 700)
+        page.execute_script("scrollTo(0, 5000)")
+        page.switch_to.active_element.send_keys(Keys.ENTER)
+        page.shows("body.selected", ".")
+        assert page.execute_script("return scrollY") == 0
+        page.click("#group a")
+        c.kill("west")
+        page.shows("#problems .note", ".")
+        assert page.execute_script("const box = document.querySelector('#problems .note').getBoundingClientRect();"
+                                   "return box.right <= innerWidth && box.top < innerHeight")
+
+
+@pytest.mark.full
+def test_a_returning_site_has_the_time_of_the_failover_and_a_stale_page_its_last_counts(cluster):
+    c = cluster(stores=1)
+    c.create()
+    with Page(c) as page:
+        c.kill("east")
+        page.visit("west")
+        page.shows("#failover", "moved from east to west at")
+        moved = page.text("#failover").partition(":")[2]
+        time.sleep(2)  # the banner has whole seconds
+        c.start("east")
+        c.wait_admin("east")
+        page.visit("east")
+        page.shows("#failover", re.escape(moved))
+        page.shows("#totals", r"Sites\s+2 of 2")
+        c.kill("east")
+        page.is_stale()
+        time.sleep(4)  # until the cluster's data has been asked for again
+        assert re.search(r"Sites\s+2 of 2", page.text("#totals"))
