@@ -267,6 +267,10 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
         m.write_unit("once.service", "Type=oneshot", "ExecStart=/bin/date")
         m.write_unit("enabled.service", "ExecStart=/bin/date", "[Install]", "WantedBy=multi-user.target")
         m.write_unit("broken.service", "ExecStartPre=/bin/false", "ExecStart=/bin/date")
+        m.write_unit("twinshore-guest@.service", "ExecStart=sleep infinity")
+        for name, part in (("uefi", "<os firmware='efi'><nvram>/var/vars.fd</nvram></os>"),
+                           ("tpm", "<devices><tpm><backend type='emulator'/></tpm></devices>")):
+            m.write(f"/etc/libvirt/qemu/{name}.xml", f"<domain><uuid>7</uuid>{part}</domain>")
         m.sh("systemctl enable enabled.service")
         for volume in "listed", "attached", "held":
             bed.ok("volume", "create", f"pg/{volume}", "--size", "8MiB")
@@ -285,6 +289,9 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
                 ("broadcast address", "pg/db", "--address", "10.78.0.255/24"),
                 ("invalid address", "pg/db", "--address", "10.78.0.50/33"),
                 ("another machine on eth1 has", "pg/db", "--address", "10.79.0.1"),
+                ("another machine on eth1 has", "pg/db", "--address", "fd79::1"),
+                ("UEFI variables of uefi are in /var/vars.fd", "pg/db", "--start", "twinshore-guest@uefi"),
+                ("TPM state of tpm is in /var/lib/libvirt/swtpm/7", "pg/db", "--start", "twinshore-guest@tpm"),
                 ("invalid --check", "pg/db", "--check", "a\nb"), ("requires --check", "pg/db", "--check-timeout", "3s"),
                 ("invalid --check", "pg/db", "--check", "echo 'a"),
                 ("pg_isredy is missing", "pg/db", "--check", "pg_isredy -q"),
@@ -314,6 +321,28 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
         definition = m.path("/etc/twinshore/services/pg:db.json")
         definition.write_text(json.dumps({**json.loads(definition.read_text()), "addresses": ADDRESS}))
         assert "Correct the file" in refused(m.ctl("service", "run", "pg/db"), "addresses must be a list")["hint"]
+
+
+def test_add_can_be_repeated_after_the_cluster_has_gained_a_site():
+    with Bed() as bed:
+        bed.add("east")
+        m = bed["east"]
+        m.sh(r"sed -i '/^nbd_sites/s/]/, 10.78.0.9]/' /etc/twinshore/client.yaml; grep 0.9] /etc/twinshore/*.yaml")
+        m.ok("service", "add", "pg/db", *OPTIONS)
+        refused(m.ctl("service", "add", "pg/db", *OPTIONS, "--after", "20s"), "other options: --after")
+
+
+def test_doctor_covers_the_attachments_and_services_of_a_client():
+    with Bed() as bed:
+        bed.add("east")
+        bed.await_service()
+        m = bed["east"]
+
+        def findings():
+            return {(c["check"], c["result"]) for c in m.ctl("doctor")[1]["checks"]}
+        assert findings() == {("attachment", "ok"), ("service", "ok")}
+        m.sh(f"systemctl stop {RUNNER}")
+        assert findings() == {("service", "error")}
 
 
 def test_a_clients_certificate_acts_only_on_the_services_of_its_groups():

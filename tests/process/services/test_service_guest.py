@@ -26,7 +26,7 @@ namespaces = []
 stdio_handler = "file"
 remember_owner = 0
 """
-GUEST = "twinshore-guest@.service"
+GUEST, UNIT = "twinshore-guest@.service", "twinshore-guest@wiki.service"
 
 
 def install_libvirt(m):
@@ -98,3 +98,9 @@ def test_a_guest_boots_on_the_other_host_with_its_writes():
         wait_for("it moves back", 180, lambda: bed.ctl("service", "move", "vms/wiki", "--to", "east")[0] == 0)
         await_writes(east)
         assert west.sh("virsh domstate wiki") == "shut off"
+        bed.ok("service", "maintenance", "vms/wiki")
+        pid = east.sh(f"systemctl stop {UNIT}; virsh -q start wiki >&2; cat /run/libvirt/qemu/wiki.pid")
+        bed.ok("service", "maintenance", "vms/wiki", "--cancel")
+        wait_for("the unit adopts the guest", 180, lambda: east.is_active("system-twinshore\\x2dguest.slice/" + UNIT))
+        await_writes(east)
+        assert east.sh("cat /run/libvirt/qemu/wiki.pid") == pid

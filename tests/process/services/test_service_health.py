@@ -61,6 +61,22 @@ def test_a_crash_loop_moves_it_once_even_if_every_machine_has_it(bed):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("status, pause", [(0, "10ms"), (0, "2s"), (1, "10ms")])
+def test_a_worker_that_has_itself_restarted_moves_it_only_if_it_fails(bed, status, pause):
+    for name in PAIR:
+        bed[name].write_unit("worker.service", f"ExecStart=sh -c 'sleep 4; exit {status}'", "Restart=always",
+                             f"RestartSec={pause}")
+    east, _ = start(bed, "--start", "worker.service", "--health-listen", f"0.0.0.0:{HEALTH_PORT}")
+    if status != 0:
+        bed.await_service(["west"])
+        return
+    answers = []
+    wait_for("it has restarted five times", 120, lambda: answers.append(east.is_healthy()) or int(
+        east.sh("systemctl show -P NRestarts worker.service")) >= 5)
+    assert all(answers) and len(bed.starts()) == 1
+
+
+@pytest.mark.full
 def test_a_shared_crash_that_exhausts_the_start_limit_moves_it_only_once(bed):
     for name in PAIR:
         bed[name].extend_unit(UNIT, "Restart=always", "[Unit]", "StartLimitIntervalSec=1h")

@@ -20,6 +20,7 @@
 #include "tools/lib/cli/name_list.h"
 #include "tools/lib/common/util.h"
 #include "tools/lib/service/address.h"
+#include "tools/lib/service/guest_state.h"
 #include "tools/lib/service/install.h"
 #include "tools/lib/service/runner.h"
 
@@ -249,21 +250,45 @@ static int report(struct service_session *s, const char *verb)
 	return service_session_finish(s, -1);
 }
 
-/* 1 if this machine has exactly this service already. */
-static int check_local(struct service_definition *d, struct ts_error *error)
+/* What the command line leaves to the client configuration may have changed since, and is no difference. */
+static int check_repeated(const struct ctl *ctl, const struct service_definition *d,
+			  struct service_definition *old, struct ts_error *error)
+{
+	char digest[SERVICE_OPTIONS_BYTES_MAX + 1];
+	struct name_list options = {0};
+	struct ts_error guest;
+	const char *option;
+
+	if (ctl_next(ctl, "--site", &(int){0}) == NULL)
+		old->sites = d->sites;
+	if (ctl_next(ctl, "--admin", &(int){0}) == NULL)
+		old->admin = d->admin;
+	if (ctl_next(ctl, "--tls-certs", &(int){0}) == NULL)
+		COPY(old->certs, d->certs);
+	if (service_check_guests(old, &guest) < 0)
+		ctl_note("warning: %s. %s", guest.message, guest.hint);
+	if (service_definition_equal(old, d))
+		return 1;
+	service_options_digest(old, digest);
+	for (size_t at = 0; (option = service_options_next_difference(d, digest, &at)) != NULL;)
+		name_list_add(&options, option);
+	return FAIL_HINT(
+		error, "exists",
+		"Run 'twinshore service remove' here first. Another machine runs the service meanwhile.",
+		"this machine has it with other options: %s",
+		options.count != 0 ? options.text
+				   : "--volume, --machine, --near, --site, --admin or --tls-certs");
+}
+
+/* 1 if this machine has this service already. */
+static int check_local(const struct ctl *ctl, struct service_definition *d, struct ts_error *error)
 {
 	struct service_definition old;
 
 	if (service_resolve(d, error) < 0)
 		return -1;
 	if (service_definition_load(d->group, d->volumes.items[0], &old, error) == 0)
-		return service_definition_equal(&old, d)
-			       ? 1
-			       : FAIL_HINT(
-					 error, "exists",
-					 "Run 'twinshore service remove' here first. Another machine "
-					 "runs the service meanwhile.",
-					 "this machine has it with other options");
+		return check_repeated(ctl, d, &old, error);
 	if (!ts_error_is(error, "not_found"))
 		return -1;
 	if (d->socket[0] == '\0' || d->volumes.count > 1)
@@ -488,7 +513,7 @@ int cmd_service_add(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (take_options(ctl, &o, d, &s.error) < 0 || take_access(ctl, &o, d, &known, &s.error) < 0)
 		return report(&s, "add");
-	rc = check_local(d, &s.error);
+	rc = check_local(ctl, d, &s.error);
 	if (rc < 0 || service_session_open_local(&s, &known) < 0 || await_primary(&s) < 0 ||
 	    check_near(&s) < 0 || check_nbd_ports(&s) < 0 || check_addresses(&s) < 0 ||
 	    register_machine(&s) < 0 || install(&s, rc == 0) < 0)

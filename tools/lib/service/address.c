@@ -26,8 +26,8 @@
 #include "engine/tls/names.h"
 
 #define NETLINK_BYTES 8192
-#define ARP_PROBES 3
-#define ARP_WAIT_NS (100 * MS_NS)
+#define PROBES 3
+#define PROBE_WAIT_NS (100 * MS_NS)
 
 /* One address of an interface. */
 struct interface {
@@ -335,33 +335,73 @@ static void send_arp(const struct service_address *a, unsigned index, const uint
 }
 
 /* A probe as in RFC 5227 has no sender's address, and so changes no neighbor's cache. */
-int service_address_check_unused(const struct service_address *a, struct ts_error *error)
+static bool is_answered_by_arp(int fd, const struct service_address *a, unsigned index,
+			       const uint8_t mac[ETH_ALEN])
 {
-	struct sockaddr_ll to = {
-		.sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ARP), .sll_halen = ETH_ALEN};
+	struct sockaddr_ll to = {.sll_family = AF_PACKET,
+				 .sll_protocol = htons(ETH_P_ARP),
+				 .sll_ifindex = (int)index,
+				 .sll_halen = ETH_ALEN};
 	struct ether_arp answer, probe = {.ea_hdr = {htons(ARPHRD_ETHER), htons(ETH_P_IP), ETH_ALEN,
 						     sizeof(struct in_addr), htons(ARPOP_REQUEST)}};
+
+	memset(to.sll_addr, 0xff, ETH_ALEN);
+	memcpy(probe.arp_sha, mac, ETH_ALEN);
+	memcpy(probe.arp_tpa, a->bytes, sizeof(probe.arp_tpa));
+	(void)!bind(fd, (struct sockaddr *)&to, sizeof(to));
+	(void)sendto(fd, &probe, sizeof(probe), 0, (struct sockaddr *)&to, sizeof(to));
+	sleep_ns(PROBE_WAIT_NS);
+	while (recv(fd, &answer, sizeof(answer), 0) == sizeof(answer))
+		if (memcmp(answer.arp_spa, a->bytes, sizeof(answer.arp_spa)) == 0)
+			return true;
+	return false;
+}
+
+/* A neighbor solicitation as in RFC 4861, 7.2.2, to the address's solicited-node group. */
+static bool is_answered_by_neighbor(int fd, const struct service_address *a, unsigned index,
+				    const uint8_t mac[ETH_ALEN])
+{
+	struct {
+		struct nd_neighbor_solicit head;
+		struct nd_opt_hdr option;
+		uint8_t mac[ETH_ALEN];
+	} probe = {.option = {ND_OPT_SOURCE_LINKADDR, 1}};
+	struct sockaddr_in6 to = {.sin6_family = AF_INET6, .sin6_scope_id = index};
+	struct nd_neighbor_advert answer;
+
+	probe.head.nd_ns_type = ND_NEIGHBOR_SOLICIT;
+	memcpy(&probe.head.nd_ns_target, a->bytes, sizeof(a->bytes));
+	memcpy(probe.mac, mac, ETH_ALEN);
+	(void)inet_pton(AF_INET6, "ff02::1:ff00:0", &to.sin6_addr);
+	memcpy(to.sin6_addr.s6_addr + 13, a->bytes + 13, 3);
+	(void)setsockopt(fd, IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &(int){255}, sizeof(int));
+	(void)sendto(fd, &probe, sizeof(probe), 0, (struct sockaddr *)&to, sizeof(to));
+	sleep_ns(PROBE_WAIT_NS);
+	for (ssize_t bytes; (bytes = recv(fd, &answer, sizeof(answer), 0)) >= 0;)
+		if (bytes == sizeof(answer) && answer.nd_na_type == ND_NEIGHBOR_ADVERT &&
+		    memcmp(&answer.nd_na_target, a->bytes, sizeof(a->bytes)) == 0)
+			return true;
+	return false;
+}
+
+int service_address_check_unused(const struct service_address *a, struct ts_error *error)
+{
+	const int flags = SOCK_CLOEXEC | SOCK_NONBLOCK;
+	uint8_t mac[ETH_ALEN];
 	bool is_used = false;
 	struct interface i;
 	int fd;
 
-	if (a->family != AF_INET || !find_interface(a, false, &i) ||
-	    !find_hardware_address(i.index, probe.arp_sha))
+	if (!find_interface(a, false, &i) || !find_hardware_address(i.index, mac))
 		return 0;
-	fd = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	fd = a->family == AF_INET ? socket(AF_PACKET, SOCK_DGRAM | flags, 0)
+				  : socket(AF_INET6, SOCK_RAW | flags, IPPROTO_ICMPV6);
 	if (fd < 0)
 		return FAIL(error, "io", "cannot probe the address %s: %s", a->text,
 			    strerror(errno));
-	to.sll_ifindex = (int)i.index;
-	memset(to.sll_addr, 0xff, ETH_ALEN);
-	memcpy(probe.arp_tpa, a->bytes, sizeof(probe.arp_tpa));
-	(void)!bind(fd, (struct sockaddr *)&to, sizeof(to));
-	for (int round = 0; round < ARP_PROBES && !is_used; round++) {
-		(void)sendto(fd, &probe, sizeof(probe), 0, (struct sockaddr *)&to, sizeof(to));
-		sleep_ns(ARP_WAIT_NS);
-		while (!is_used && recv(fd, &answer, sizeof(answer), 0) == sizeof(answer))
-			is_used = memcmp(answer.arp_spa, a->bytes, sizeof(answer.arp_spa)) == 0;
-	}
+	for (int round = 0; round < PROBES && !is_used; round++)
+		is_used = (a->family == AF_INET ? is_answered_by_arp
+						: is_answered_by_neighbor)(fd, a, i.index, mac);
 	close(fd);
 	return is_used ? FAIL_HINT(error, "in_use", "Choose an address that no machine has.",
 				   "another machine on %s has the address %s", i.name, a->text)

@@ -338,6 +338,17 @@ void service_definition_delete(const struct service_definition *d)
 	(void)unlink(path);
 }
 
+bool service_has_path(const struct service_definition *d, const char *path)
+{
+	for (uint32_t i = 0; i < d->mounts.count; i++) {
+		const char *mount = d->mounts.items[i];
+
+		if (mount[0] != '\0' && starts_with(path, mount) && path[strlen(mount)] == '/')
+			return true;
+	}
+	return false;
+}
+
 bool service_definition_equal(const struct service_definition *a,
 			      const struct service_definition *b)
 {

@@ -64,6 +64,7 @@ MUST_CHECK int service_definition_save(const struct service_definition *d, struc
 void service_definition_delete(const struct service_definition *d);
 bool service_definition_equal(const struct service_definition *a,
 			      const struct service_definition *b);
+bool service_has_path(const struct service_definition *d, const char *path); /* on a volume */
 
 /* Digests of the options that should be the same on all machines.  They are too short to reveal a value. */
 void service_options_digest(const struct service_definition *d,

@@ -23,6 +23,7 @@
 
 #include "engine/os/posix/file.h"
 #include "tools/lib/common/child.h"
+#include "tools/lib/service/guest_state.h"
 #include "tools/lib/service/health_port.h"
 #include "tools/lib/service/primary.h"
 #include "tools/lib/service/resources.h"
@@ -343,17 +344,6 @@ static int check_health_port(const char *text, struct ts_error *error)
 	return 0;
 }
 
-static bool is_on_a_volume(const struct service_definition *d, const char *path)
-{
-	for (uint32_t i = 0; i < d->mounts.count; i++) {
-		const char *mount = d->mounts.items[i];
-
-		if (mount[0] != '\0' && starts_with(path, mount) && path[strlen(mount)] == '/')
-			return true;
-	}
-	return false;
-}
-
 /*
  * A check that cannot run looks like a long recovery, and on a standby nobody would see it before a takeover.  It must
  * not run without the volumes, so we only parse it, and look for its first program where the runner will.
@@ -377,7 +367,7 @@ static int check_command(const struct service_definition *d, struct ts_error *er
 	FORMAT(program, "%.*s", (int)strcspn(d->check, " "), d->check);
 	shell.argv = (const char *[]){"/bin/sh", "-c", search, program, NULL};
 	if (program[0] == '\0' || strpbrk(program, SHELL_SYNTAX) != NULL ||
-	    is_on_a_volume(d, program) || child_run(&shell, error) == 0)
+	    service_has_path(d, program) || child_run(&shell, error) == 0)
 		return 0;
 	return FAIL_HINT(
 		error, "invalid",
@@ -389,7 +379,8 @@ int service_check_machine(const struct service_definition *d, struct ts_error *e
 {
 	struct service_address address;
 
-	if (check_other_services(d, error) < 0 || check_health_port(d->health_listen, error) < 0 ||
+	if (check_other_services(d, error) < 0 || service_check_guests(d, error) < 0 ||
+	    check_health_port(d->health_listen, error) < 0 ||
 	    (d->check[0] != '\0' && check_command(d, error) < 0))
 		return -1;
 	for (uint32_t i = 0; i < d->units.count; i++)
@@ -521,6 +512,9 @@ static int write_drop_in(const struct service_definition *d, uint32_t index, str
 				    "AssertPathExists=" DEVICE_DIRECTORY "/%s/%s\n", d->group,
 				    d->volumes.items[i]);
 	}
+	if (unit_has_type(unit, ".service"))
+		format_into(text + strlen(text), sizeof(text) - strlen(text), "%s",
+			    UNIT_NOTES_CLEAN_EXITS);
 	FORMAT(path, UNIT_DIRECTORY "/%s.d", unit);
 	if (mkdir(path, 0755) < 0 && errno != EEXIST)
 		return FAIL_ERRNO(error, "create", path);
@@ -555,6 +549,14 @@ int service_install(const struct service_definition *d, struct ts_error *error)
 	if (systemctl("enable", unit, SYSTEMCTL_MS, error) < 0)
 		return -1;
 	return systemctl("start", unit, SYSTEMCTL_MS, error);
+}
+
+bool service_runner_is_active(const struct service_definition *d)
+{
+	char unit[SERVICE_UNIT_BYTES];
+	struct ts_error ignored;
+
+	return systemctl("is-active", service_unit(d, unit), SYSTEMCTL_MS, &ignored) == 0;
 }
 
 int service_stop_runner(const struct service_definition *d, struct ts_error *error)

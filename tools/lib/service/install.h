@@ -15,5 +15,6 @@ MUST_CHECK int service_install(const struct service_definition *d, struct ts_err
 MUST_CHECK int service_stop_runner(const struct service_definition *d, struct ts_error *error);
 /* After the runner has stopped. */
 MUST_CHECK int service_uninstall(const struct service_definition *d, struct ts_error *error);
+bool service_runner_is_active(const struct service_definition *d);
 
 #endif

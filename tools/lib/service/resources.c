@@ -393,14 +393,25 @@ static bool start_fsck(struct resources *r, enum step_kind kind, uint32_t index)
 	return true;
 }
 
+/*
+ * XFS refuses a filesystem whose UUID is already mounted, as it is by a clone.  Other filesystems refuse the option
+ * that lifts this, and only now is the type known.
+ */
 static bool start_mount(struct resources *r, uint32_t index)
 {
+	static const char script[] =
+		"systemctl start \"$0\" && exit\n"
+		"d=/run/systemd/system/$(systemd-escape --path --suffix=mount \"$0\").d\n"
+		"if test -e \"$d/xfs.conf\"; then rm \"$d/xfs.conf\"; systemctl daemon-reload; fi\n"
+		"test \"$(blkid -p -o value -s TYPE \"$1\")\" = xfs && mkdir -p \"$d\" || exit\n"
+		"printf '[Mount]\\nOptions=%s,nouuid\\n' \"$(systemctl show -P Options \"$0\")\" >\"$d/xfs.conf\"\n"
+		"systemctl daemon-reload; exec systemctl start \"$0\"";
 	const char *path = r->definition->mounts.items[index];
 	struct command_line c = {0};
 
 	if (path[0] == '\0' || check_mount(r, index))
 		return false;
-	ADD(&c, "systemctl", "start", path);
+	ADD(&c, "/bin/sh", "-c", script, path, r->attachments[index].device);
 	service_task_start(&r->task, c.argv);
 	return true;
 }

@@ -10,11 +10,13 @@
 
 #include <stdlib.h>
 
+#include "engine/os/posix/file.h"
+
 #define ANSWER_NS (60 * SEC_NS)
 #define STATUS_AFTER_SIGTERM "143" /* of Java and shells; systemd calls such a stop a failure */
 #define STATUS_NO_SPACE "28"	   /* ENOSPC, from ERRNO= of sd_notify(3) */
 #define PROPERTIES \
-	"--property=LoadState,ActiveState,SubState,ExecMainStatus,StatusErrno,Job,NRestarts,InvocationID,ConsistsOf,Wants,Requires"
+	"--property=LoadState,ActiveState,SubState,Result,ExecMainStatus,StatusErrno,Job,NRestarts,InvocationID,ConsistsOf,Wants,Requires"
 
 const char *unit_property(const char *properties, const char *name)
 {
@@ -99,6 +101,19 @@ static enum unit_state state_of(struct watched_unit *u, const char *properties, 
 									   : UNIT_BUSY;
 }
 
+/* Whether the run that we last saw has ended with success, as a worker does that has itself restarted. */
+static bool has_exited_cleanly(const struct watched_unit *u, const char *properties,
+			       enum unit_state state)
+{
+	char path[PATH_BYTES], noted[sizeof(u->invocation) + 1] = "";
+
+	if (state == UNIT_RESTARTING)
+		return has_word(properties, "Result", "success");
+	FORMAT(path, UNIT_CLEAN_EXIT_PREFIX "%s", u->name);
+	return file_read(path, noted, sizeof(noted) - 1) > 0 &&
+	       strncmp(noted, u->invocation, sizeof(u->invocation) - 1) == 0;
+}
+
 /* NRestarts increases only after RestartSec, and returns to 0 at a start by hand. */
 static void read_unit(struct unit_watch *w, uint32_t index, const char *properties)
 {
@@ -116,15 +131,20 @@ static void read_unit(struct unit_watch *w, uint32_t index, const char *properti
 	const char *value = unit_property(properties, "InvocationID");
 	char invocation[SERVICE_TEXT_BYTES];
 
-	if (u->was_seen && crashes > u->crashes) {
+	if (u->was_seen && crashes != u->crashes)
+		u->recycles = crashes == u->crashes + 1 && has_exited_cleanly(u, properties, state);
+	if (u->was_seen && crashes > u->crashes && !u->recycles) {
 		s->crashes += crashes - u->crashes;
 		FORMAT(s->crash_reason, "%s keeps crashing", u->name);
 	}
 	if (unit_property_next(&value, invocation) && strcmp(invocation, u->invocation) != 0)
-		s->starts += u->was_seen && u->was_active;
+		s->starts += u->was_seen && u->was_active && !u->recycles;
 	COPY(u->invocation, invocation);
 	u->crashes = crashes;
 	u->was_seen = true;
+	u->recycles &= state == UNIT_RESTARTING || state == UNIT_BUSY;
+	if (u->recycles)
+		state = UNIT_UP;
 	if (state > s->state) {
 		s->state = state;
 		s->is_member = index >= w->named;

@@ -8,6 +8,11 @@
 #include "tools/lib/service/verdict.h"
 
 #define WATCHED_UNITS_MAX 40U
+/* For a drop-in.  systemd forgets how a unit has ended as soon as it has started it again. */
+#define UNIT_CLEAN_EXIT_PREFIX SERVICE_RUN_DIRECTORY "/clean-exit."
+#define UNIT_NOTES_CLEAN_EXITS                                                       \
+	"[Service]\nExecStopPost=-+/bin/sh -c 'test $$SERVICE_RESULT != success || " \
+	"echo $$INVOCATION_ID 2>/dev/null >\"$$0\"' " UNIT_CLEAN_EXIT_PREFIX "%n\n"
 
 struct unit_watch {
 	uint32_t named, count; /* the members of targets follow the units of the definition */
@@ -16,6 +21,7 @@ struct unit_watch {
 		uint32_t crashes;
 		bool is_part; /* it stops with the service */
 		bool was_seen, was_active;
+		bool recycles; /* it has exited with success, and systemd is starting it again */
 	} units[WATCHED_UNITS_MAX];
 	struct service_task task;
 	uint64_t asked_ns;
