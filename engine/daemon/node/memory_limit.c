@@ -3,7 +3,7 @@
  * The memory limit of the daemon's cgroup.
  *
  * Buffers and caches become resident only under load, so a daemon whose `memory` exceeds the limit starts
- * normally and is killed later.  Each store takes `memory`.  Connections, socket buffers and the agent come on
+ * normally and is killed later, or stalls at memory.high.  Each store takes `memory`.  Connections, socket buffers and the agent come on
  * top, so a lowered default leaves an eighth of the limit to them, and at least HEADROOM_BYTES.
  *
  * A container may have its own cgroup mounted as the root while /proc names it by the host's path.  We read
@@ -38,13 +38,14 @@ static uint64_t read_limit(const char *mount, const char *cgroup, const char *fi
 }
 
 /* Consumes `cgroup`. */
-static uint64_t lowest_limit(const char *mount, char *cgroup, const char *file)
+static uint64_t lowest_limit(const char *mount, char *cgroup, const char *const *files)
 {
-	uint64_t limit = read_limit(mount, cgroup, file);
+	uint64_t limit = UINT64_MAX;
 
-	for (char *slash; (slash = strrchr(cgroup, '/')) != NULL;) {
-		*slash = '\0';
-		limit = min_u64(limit, read_limit(mount, cgroup, file));
+	for (char *end = strchr(cgroup, '\0'); end != NULL; end = strrchr(cgroup, '/')) {
+		*end = '\0';
+		for (const char *const *file = files; *file != NULL; file++)
+			limit = min_u64(limit, read_limit(mount, cgroup, *file));
 	}
 	return limit;
 }
@@ -67,10 +68,14 @@ uint64_t memory_limit_read(void)
 			continue;
 		rest[strcspn(rest, "\n")] = '\0';
 		if (controllers[0] == '\0')
-			limit = min_u64(limit, lowest_limit("/sys/fs/cgroup", rest, "memory.max"));
+			limit = min_u64(limit, lowest_limit("/sys/fs/cgroup", rest,
+							    (const char *[]){"memory.max",
+									     "memory.high", NULL}));
 		else if (strcmp(controllers, "memory") == 0)
-			limit = min_u64(limit, lowest_limit("/sys/fs/cgroup/memory", rest,
-							    "memory.limit_in_bytes"));
+			limit = min_u64(
+				limit,
+				lowest_limit("/sys/fs/cgroup/memory", rest,
+					     (const char *[]){"memory.limit_in_bytes", NULL}));
 	}
 	(void)fclose(cgroups);
 	return limit;

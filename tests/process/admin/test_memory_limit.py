@@ -43,6 +43,14 @@ def test_the_default_is_lowered_to_fit_the_limit(cluster, tmp_path):
         assert ("memory limit" in check.stderr) == warns, check.stderr
 
 
+def test_the_default_also_fits_the_limit_at_which_the_kernel_throttles(cluster, tmp_path):
+    c = cluster(sites=["east"], memory=None, stores=1)
+    (tmp_path / "memory.high").write_text(f"{160 << 20}\n")
+    check = subprocess.run([c.bin("twinshored"), "--config", c.path("east", "config"), "--check"], text=True,
+                           capture_output=True, check=True, preexec_fn=limited_to(tmp_path, 768))
+    assert re.search(r"^memory: 96 ?MiB", check.stdout, re.MULTILINE), check.stdout
+
+
 @pytest.mark.parametrize("mib, warns", [(256, True), (1024, False)])
 def test_a_configured_size_is_kept_and_reported_if_it_exceeds_the_limit(cluster, tmp_path, mib, warns):
     c = cluster(memory="512MiB", stores=1, before_exec={"east": limited_to(tmp_path, mib)})
