@@ -48,6 +48,12 @@ static void carry_free(struct session *s)
 	s->carry = NULL;
 }
 
+void carry_cancel(struct session *s)
+{
+	if (s->carry != NULL && s->carry->read != NULL)
+		archive_read_cancel(s->carry->read);
+}
+
 bool carry_close(struct session *s)
 {
 	struct carry *c = s->carry;

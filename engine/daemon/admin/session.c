@@ -319,6 +319,7 @@ static void session_step(struct op *op)
 	}
 	members_end(s);
 	look_cancel(s);
+	carry_cancel(s);
 	channel_shut(&s->channel);
 	if (op->waits == 0 && forward_close(s) && carry_close(s))
 		session_free(s); /* last: s is gone */

@@ -110,6 +110,7 @@ void carry_import(struct session *s, const Adm__SnapshotImport *m);
 void carry_lend(struct session *s, struct arena *arena); /* before a request is decoded */
 bool carry_next(struct session *s);  /* the next answer; false: wait */
 bool carry_close(struct session *s); /* nothing of it is in flight.  False: wait, then again */
+void carry_cancel(struct session *s);
 void carry_abandon(struct session *s);
 
 /* Encode and send; the session closes when it cannot. */

@@ -221,6 +221,11 @@ void archive_read_rename(struct archive_read *a, const char *name)
 		snprintf(a->new_name, sizeof(a->new_name), "%s", name);
 }
 
+void archive_read_cancel(struct archive_read *a)
+{
+	archive_slots_cancel(a->slots);
+}
+
 void archive_read_resumable(struct archive_read *a, const char *token, uint64_t position)
 {
 	if (!a->begun)

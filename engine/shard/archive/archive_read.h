@@ -45,6 +45,7 @@ void archive_read_status(const struct archive_read *a, struct archive_read_statu
 
 /* Nothing is being fed.  What is not complete goes; done when it has, and `a` with it. */
 void archive_read_close(struct archive_read **a, struct completion *done);
+void archive_read_cancel(struct archive_read *a);   /* its client has left; a long feed fails */
 void archive_read_abandon(struct archive_read **a); /* the world is dead: memory only */
 
 #endif

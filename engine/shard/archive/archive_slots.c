@@ -14,6 +14,7 @@
 #include "engine/base/err.h"
 
 #define SLOTS 32u
+#define LONG_HOLE_BLOCKS ((UINT64_C(1) << 40) / BLOCK_BYTES)
 #define RETRY_NS (100 * MS_NS)
 #define STALL_NS (20 * SEC_NS)
 #define PIECE_BLOCKS_MAX (IO_BYTES_MAX / BLOCK_BYTES)
@@ -181,6 +182,14 @@ static void slot_step(struct op *op)
 	}
 	s->busy = false;
 	op_wake(s->all->wake);
+}
+
+/* Anything shorter may end, so that the import stays resumable. */
+void archive_slots_cancel(struct archive_slots *slots)
+{
+	for (uint32_t i = 0; i < SLOTS && slots->rc == 0; i++)
+		if (slots->slots[i].busy && slots->slots[i].hole.count > LONG_HOLE_BLOCKS)
+			slots->rc = -ERR_CANCELED;
 }
 
 bool archive_slots_are_idle(const struct archive_slots *slots)

@@ -40,6 +40,7 @@ void archive_slot_data(struct archive_slot *slot, struct replica *staging, bool 
 void archive_slot_hole(struct archive_slot *slot, struct replica *staging,
 		       const struct archive_hole *hole);
 
+void archive_slots_cancel(struct archive_slots *slots); /* nobody awaits the result */
 bool archive_slots_are_idle(const struct archive_slots *slots);
 /* The lowest position of a frame that is not in the maps yet, and at most `limit`. */
 uint64_t archive_slots_position(const struct archive_slots *slots, uint64_t limit);

@@ -106,6 +106,10 @@ void archive_read_close(struct archive_read **a, struct completion *done)
 	completion_fire(done, 0);
 }
 
+void archive_read_cancel(struct archive_read *a)
+{
+}
+
 void archive_read_abandon(struct archive_read **a)
 {
 	free(*a);
