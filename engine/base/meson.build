@@ -19,6 +19,7 @@ base_sources = files(
   'placeholder.c',
   'quantity.c',
   'rate_hours.c', 'size.c',
+  'shell_word.c',
   'suggest.c',
   'utf8.c',
   'uuid.c',

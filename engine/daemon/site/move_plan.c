@@ -11,6 +11,7 @@
 
 #include "engine/base/plural.h"
 #include "engine/base/saturate.h"
+#include "engine/base/shell_word.h"
 #include "engine/base/size.h"
 #include "engine/daemon/site/shard_state.h"
 #include "engine/quorum/rules/move.h"
@@ -340,7 +341,7 @@ static int cancel(struct shard_directory *d, const char *group, bool dry_run,
 	if (m->by_drain && !m->cancelled)
 		return block(ret, -ERR_INVALID,
 			     "it would start again; run 'twinshore store drain %s --cancel'",
-			     ret->from);
+			     SHELL_WORD(ret->from));
 	m->cancelled |= !dry_run;
 	op_wake(&set->moves.op);
 	describe(m, ret);

@@ -259,7 +259,7 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
 	const char *path = is_witness ? WITNESS_CONFIG : SITE_CONFIG;
 	const struct opt opts[] = {{"--config", &path, NULL}, {NULL, NULL, NULL}};
 	struct doctor d = {.ctl = ctl};
-	bool is_routed;
+	bool is_routed, is_named, is_client = false;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
 	if (rc != 0)
@@ -271,8 +271,11 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
 		json_array(&d.json, "checks");
 	}
 	is_routed = ctl->cluster || ctl->on != NULL;
-	if ((!is_routed || ctl_next(ctl, "--config", &(int){0}) != NULL ||
-	     (ctl->cluster && access(path, F_OK) == 0)) &&
+	is_named = ctl_next(ctl, "--config", &(int){0}) != NULL;
+	if (ctl->on == NULL && !is_named)
+		is_client = doctor_check_client(&d);
+	if ((is_named || (!is_routed && !is_client) ||
+	     (ctl->on == NULL && access(path, F_OK) == 0)) &&
 	    check_config(&d, path)) {
 		doctor_check_host(&d);
 		doctor_check_peers(&d);

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/base/shell_word.h"
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
 #include "engine/config/config_access.h"
@@ -438,10 +439,10 @@ static void show_next_steps(const struct init_plan *plan, const char *typed_dir)
 			       m->address.host);
 		} else {
 			if (m->role != INIT_WITNESS)
-				printf("  twinshore store format %s/%s/store --size 1GiB\n", dir,
-				       m->name);
-			printf("  %s --config %s/%s/%s &\n", init_program_name(m), dir, m->name,
-			       init_config_name(m));
+				printf("  twinshore store format %s/%s/store --size 1GiB\n",
+				       SHELL_WORD(dir), m->name);
+			printf("  %s --config %s/%s/%s &\n", init_program_name(m), SHELL_WORD(dir),
+			       m->name, init_config_name(m));
 		}
 		if (plan->existing != NULL)
 			init_print_site_add(stdout, m);

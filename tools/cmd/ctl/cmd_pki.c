@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "engine/base/err.h"
+#include "engine/base/shell_word.h"
 #include "engine/base/size.h"
 #include "engine/os/posix/file.h"
 #include "engine/tls/names.h"
@@ -144,7 +145,7 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 		printf("# Next, for each site and the witness: twinshore pki site %s NAME "
 		       "ADDRESS...\n"
 		       "# Keep %s private. No site needs it.\n",
-		       p->dir, key_path);
+		       SHELL_WORD(p->dir), key_path);
 	else if (r->kind == PKI_SITE)
 		printf("# Copy ca.pem, %s.pem and %s.key to /etc/twinshore on %s.\n"
 		       "# Make the key readable only by the daemon, and add this to its "

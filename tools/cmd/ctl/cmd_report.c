@@ -5,7 +5,7 @@
  * Each member is the output of a query that a viewer may run, made by running this program again, so
  * the archive cannot contain volume data or a secret setting.  A query that fails leaves its error in
  * the member.  We add each site's recent log, and of this machine
- * the journal and the configuration, without the webhook's URL.
+ * the journal, the attachments and the configuration, without the webhook's URL.
  */
 #include <limits.h>
 #include <stdlib.h>
@@ -17,6 +17,7 @@
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/report_archive.h"
 #include "tools/cmd/ctl/status_query.h"
+#include "tools/lib/service/definition.h"
 
 #define EXPLAINED_MAX 32U
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
@@ -179,9 +180,15 @@ static void add_machine(struct report *r)
 	report_add_output(&r->archive, "machine/version.txt", WORDS(r->program, "--version"),
 			  timeout_ms);
 	report_add_output(&r->archive, "machine/kernel.txt", WORDS("uname", "-srvm"), timeout_ms);
-	if (r->config == NULL)
+	report_add_output(&r->archive, "machine/attached.json",
+			  WORDS(r->program, "--json", "attached"), timeout_ms);
+	if (r->config != NULL)
+		add_configuration(r);
+	else if (access(ATTACHMENT_FOLDER, F_OK) < 0 && access(SERVICE_CONFIG_DIRECTORY, F_OK) < 0)
 		return;
-	add_configuration(r);
+	report_add_output(&r->archive, "machine/units.txt",
+			  WORDS("systemctl", "--no-pager", "--all", "list-units", "twinshore*"),
+			  timeout_ms);
 	report_add_output(&r->archive, "machine/journal.txt",
 			  WORDS("journalctl", "--no-pager", "--output=short-iso-precise",
 				"--lines=20000", "--unit=twinshore*"),

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "engine/base/err.h"
+#include "engine/base/shell_word.h"
 #include "engine/store/check.h"
 #include "engine/store/inspect.h"
 #include "tools/cmd/ctl/commands.h"
@@ -128,7 +129,7 @@ static int check_told(const struct ctl *ctl, const char *path, const struct look
 	else if ((c->bad_count != 0 || c->lost_page) && !c->unsure && !l->repair)
 		ctl_note("no data is affected; leaked space, which remains when a corrupt map page "
 			 "is replaced, is freed by 'twinshore store check %s --repair'",
-			 path);
+			 SHELL_WORD(path));
 	return c->bad_count == 0 ? CTL_DONE : CTL_FAILED;
 }
 

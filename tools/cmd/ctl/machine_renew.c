@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/base/shell_word.h"
 #include "engine/tls/revocation.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/machine.h"
@@ -93,7 +94,7 @@ static int renew_own(struct session *s, struct machine *m, const struct renewal 
 		session_warn(
 			s,
 			"%s is skipped, because the certificate at %s is revoked; name its present machine with --ssh, or readmit that one with 'twinshore machine renew %s %s'",
-			m->name, machine_destination(s, m), s->directory, m->name);
+			m->name, machine_destination(s, m), SHELL_WORD(s->directory), m->name);
 		return 0;
 	}
 	if (r->only_due && !interrupted && days_left(m, m->cert) > DUE_DAYS)

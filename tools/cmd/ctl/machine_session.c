@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/base/shell_word.h"
 #include "engine/tls/revocation.h"
 #include "tools/cmd/ctl/machine.h"
 #include "tools/lib/cli/confirm.h"
@@ -98,8 +99,8 @@ const char *session_command(struct session *s, const char *verb, const char *arg
 {
 	const char *directory = starts_with(verb, "pki") ? s->ca_dir : s->directory;
 
-	return TEXT(s, "'twinshore %s %s%s%s'", verb, directory, arguments[0] != '\0' ? " " : "",
-		    arguments);
+	return TEXT(s, "'twinshore %s %s%s%s'", verb, SHELL_WORD(directory),
+		    arguments[0] != '\0' ? " " : "", arguments);
 }
 
 bool session_confirm(struct session *s)

@@ -103,7 +103,7 @@ static int directory_put(struct bucket *b, const char *key, const struct blob *b
 	FORMAT(path, "%s/%s", b->target->location, key);
 	bucket_pace(b, blob->bytes);
 	if (check_mounted(b, error) < 0 ||
-	    file_publish(path, blob->data, blob->bytes, exclusive, error) < 0)
+	    file_publish_to_group(path, blob->data, blob->bytes, exclusive, error) < 0)
 		return -1;
 	return check_mounted(b, error);
 }

@@ -253,12 +253,37 @@ static int run_process(struct profile *p, struct ts_error *error)
 	return 0;
 }
 
+/* These come with a copy from a web page or another system, and cannot be seen. */
+static int check_characters(const struct s3_credentials *keys, struct ts_error *error)
+{
+	const char *const values[][2] = {{"AWS_ACCESS_KEY_ID", keys->access_key},
+					 {"AWS_SECRET_ACCESS_KEY", keys->secret_key},
+					 {"AWS_SESSION_TOKEN", keys->token}};
+	static const char *const invisible[][2] = {
+		{"\xc2\xa0", "a no-break space (U+00A0)"},
+		{"\xe2\x80\xaf", "a narrow no-break space (U+202F)"},
+		{"\xe2\x80\x8b", "a zero-width space (U+200B)"},
+		{"\xef\xbb\xbf", "a byte order mark (U+FEFF)"},
+		{"\xe2\x80\x9c", "a curly quote (U+201C)"},
+		{"\r", "a carriage return"},
+		{"\n", "a line feed"}};
+
+	for (size_t v = 0; v < ARRAY_COUNT(values); v++)
+		for (size_t i = 0; i < ARRAY_COUNT(invisible); i++)
+			if (strstr(values[v][1], invisible[i][0]) != NULL)
+				return FAIL_HINT(error, "credentials",
+						 "Type the key again, without that character.",
+						 "cannot use the S3 credentials: %s contains %s",
+						 values[v][0], invisible[i][1]);
+	return 0;
+}
+
 static int fetch(const struct backup_target *t, struct profile *p, struct ts_error *error)
 {
 	if (profile_load(t, p, error) < 0)
 		return -1;
 	if (p->keys.access_key[0] != '\0' && p->keys.secret_key[0] != '\0')
-		return 0;
+		return check_characters(&p->keys, error);
 	if (p->process[0] != '\0' && t->shared && t->credentials_file[0] != '\0')
 		return FAIL_HINT(
 			error, "config",
@@ -313,7 +338,7 @@ static int load_environment(struct s3_credentials *ret, struct ts_error *error)
 		return FAIL_HINT(
 			error, "config", HINT,
 			"cannot find S3 credentials: AWS_SECRET_ACCESS_KEY is not set in the environment");
-	return 0;
+	return check_characters(ret, error);
 }
 
 int s3_credentials_load(const struct backup_target *t, struct s3_credentials *ret,

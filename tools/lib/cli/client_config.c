@@ -11,6 +11,7 @@
 #include "tools/lib/cli/client_config.h"
 
 #include <libgen.h>
+#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -207,8 +208,22 @@ static int read_file(struct reader *r)
 	return 0;
 }
 
+/* Under sudo, the invoking user's.  On a site's machine root has the daemon's socket, which may allow more. */
+static const char *path_before_sudo(struct region *memory)
+{
+	const char *name = getenv("SUDO_USER");
+	struct passwd entry, *user = NULL;
+	char text[2 * PATH_MAX];
+
+	if (name != NULL && geteuid() == 0 && access(SITE_CONFIG, F_OK) < 0)
+		(void)getpwnam_r(name, &entry, text, sizeof(text), &user);
+	return user != NULL
+		       ? region_format(memory, "%s/.config/twinshore/client.yaml", user->pw_dir)
+		       : "";
+}
+
 /* "" if there is none. */
-static const char *default_path(struct region *memory)
+static const char *default_path(struct region *memory, bool *ret_borrowed)
 {
 	const char *named = getenv("TWINSHORE_CLIENT_CONFIG"), *base = getenv("XDG_CONFIG_HOME");
 	const char *home = getenv("HOME"), *own = "";
@@ -221,6 +236,10 @@ static const char *default_path(struct region *memory)
 		own = region_format(memory, "%s/.config/twinshore/client.yaml", home);
 	if (access(own, F_OK) == 0)
 		return own;
+	own = path_before_sudo(memory);
+	*ret_borrowed = access(own, F_OK) == 0;
+	if (*ret_borrowed)
+		return own;
 	return access(CLIENT_CONFIG_SYSTEM, F_OK) == 0 ? CLIENT_CONFIG_SYSTEM : "";
 }
 
@@ -229,7 +248,7 @@ const struct client_config *client_config_load(const char *path)
 	static struct reader r;
 
 	r = (struct reader){.memory = r.memory};
-	r.path = path != NULL ? path : default_path(&r.memory);
+	r.path = path != NULL ? path : default_path(&r.memory, &r.config.is_borrowed);
 	r.config.path = r.path;
 	r.config.is_named = path != NULL || getenv("TWINSHORE_CLIENT_CONFIG") != NULL;
 	r.config.invalid = r.path[0] != '\0' && read_file(&r) < 0;
@@ -238,7 +257,8 @@ const struct client_config *client_config_load(const char *path)
 
 const struct client_config *client_config_for_attach(const struct client_config *loaded)
 {
-	return loaded->has_nbd_keys || loaded->is_named || access(CLIENT_CONFIG_SYSTEM, F_OK) < 0
+	return (loaded->has_nbd_keys && !loaded->is_borrowed) || loaded->is_named ||
+			       access(CLIENT_CONFIG_SYSTEM, F_OK) < 0
 		       ? loaded
 		       : client_config_load(CLIENT_CONFIG_SYSTEM);
 }

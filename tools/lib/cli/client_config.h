@@ -7,6 +7,7 @@
 
 #include "tools/lib/client/twinshore.h"
 
+#define SITE_CONFIG "/etc/twinshore/twinshored.yaml"
 #define CLIENT_CONFIG_SYSTEM "/etc/twinshore/client.yaml"
 
 /* A text is NULL if the file does not set it. */
@@ -18,6 +19,7 @@ struct client_config {
 	bool cluster;
 	bool has_nbd_keys; /* also if they are invalid */
 	bool is_named;	   /* by an option or a variable */
+	bool is_borrowed;  /* from the user who has run sudo */
 	bool invalid;	   /* `error` says why */
 	struct ts_error error;
 };

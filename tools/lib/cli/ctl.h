@@ -10,12 +10,12 @@
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
 #include "engine/base/version.h"
+#include "tools/lib/cli/client_config.h"
 
 struct json;
 
 #define CTL_VERSION TWINSHORE_VERSION
 #define ADMIN_DEFAULT "/run/twinshore/admin.sock"
-#define SITE_CONFIG "/etc/twinshore/twinshored.yaml"
 #define WITNESS_CONFIG "/etc/twinshore/witness.yaml"
 #define CTL_ARGS_MAX 16u
 #define CTL_VALUES_MAX 128

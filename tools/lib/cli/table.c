@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "engine/base/plural.h"
+#include "engine/base/shell_word.h"
 #include "engine/base/size.h"
 #include "engine/shard/option/message.h"
 #include "tools/lib/client/twinshore.h"
@@ -158,7 +159,7 @@ static void site_line(FILE *out, const Adm__StatusReply *h)
 			fprintf(out,
 				"  ! no group is moving; 'twinshore store drain %s --dry-run' "
 				"names the obstacles\n",
-				h->stores[i]->path);
+				SHELL_WORD(h->stores[i]->path));
 	for (size_t i = 0; i < h->n_store_moves; i++) {
 		fputs(h->store_moves[i]->blocked ? "  ! " : "  ", out);
 		store_move_print(out, h->store_moves[i]);

@@ -175,15 +175,20 @@ int64_t member_number(const json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
-static void inherit_owner(int fd, const char *parent)
+/* NFS may refuse either.  `mode` has the bits that a setgid parent may pass on, or is 0. */
+static void inherit_owner(int fd, const char *parent, mode_t mode)
 {
 	struct stat st;
 
-	if (geteuid() == 0 && stat(parent, &st) == 0)
-		(void)!fchown(fd, st.st_uid, st.st_gid); /* NFS may refuse */
+	if (stat(parent, &st) < 0)
+		return;
+	if (geteuid() == 0)
+		(void)!fchown(fd, st.st_uid, st.st_gid);
+	if (mode != 0 && (st.st_mode & S_ISGID) != 0)
+		(void)fchmod(fd, mode & (st.st_mode | S_IRWXU));
 }
 
-int directory_create(const char *path, struct ts_error *error)
+static int create_directories(const char *path, bool shares, struct ts_error *error)
 {
 	char copy[PATH_MAX];
 	const char *parent;
@@ -195,16 +200,21 @@ int directory_create(const char *path, struct ts_error *error)
 		return FAIL_ERRNO(error, "access", path);
 	COPY(copy, path);
 	parent = dirname(copy);
-	if (directory_create(parent, error) < 0)
+	if (create_directories(parent, shares, error) < 0)
 		return -1;
 	if (mkdir(path, 0700) < 0)
 		return errno == EEXIST ? 0 : FAIL_ERRNO(error, "create", path);
 	fd = open(path, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (fd < 0)
 		return FAIL_ERRNO(error, "open", path);
-	inherit_owner(fd, parent);
+	inherit_owner(fd, parent, shares ? 02770 : 0);
 	close(fd);
 	return file_sync_folder_of(path) < 0 ? FAIL_ERRNO(error, "flush", parent) : 0;
+}
+
+int directory_create(const char *path, struct ts_error *error)
+{
+	return create_directories(path, false, error);
 }
 
 static int write_durably(int fd, const char *data, size_t bytes)
@@ -219,8 +229,8 @@ static int write_durably(int fd, const char *data, size_t bytes)
 	return fsync(fd);
 }
 
-int file_publish(const char *path, const void *data, size_t bytes, bool exclusive,
-		 struct ts_error *error)
+static int publish(const char *path, const void *data, size_t bytes, bool exclusive, bool shares,
+		   struct ts_error *error)
 {
 	char copy[PATH_MAX], temporary[PATH_MAX];
 	const char *parent;
@@ -228,13 +238,13 @@ int file_publish(const char *path, const void *data, size_t bytes, bool exclusiv
 
 	COPY(copy, path);
 	parent = dirname(copy);
-	if (directory_create(parent, error) < 0)
+	if (create_directories(parent, shares, error) < 0)
 		return -1;
 	FORMAT(temporary, "%s/.part-XXXXXX", parent);
 	fd = mkostemp(temporary, O_CLOEXEC);
 	if (fd < 0)
 		return FAIL_ERRNO(error, "create", path);
-	inherit_owner(fd, parent);
+	inherit_owner(fd, parent, shares ? 0660 : 0);
 	rc = write_durably(fd, data, bytes);
 	/* A network filesystem may send the data, or report its failure, only now. */
 	if (close(fd) < 0 || rc < 0 || file_rename(temporary, path, exclusive) < 0 ||
@@ -245,6 +255,18 @@ int file_publish(const char *path, const void *data, size_t bytes, bool exclusiv
 		unlink(temporary);
 	}
 	return rc;
+}
+
+int file_publish(const char *path, const void *data, size_t bytes, bool exclusive,
+		 struct ts_error *error)
+{
+	return publish(path, data, bytes, exclusive, false, error);
+}
+
+int file_publish_to_group(const char *path, const void *data, size_t bytes, bool exclusive,
+			  struct ts_error *error)
+{
+	return publish(path, data, bytes, exclusive, true, error);
 }
 
 int document_save(const char *path, json_t *document, struct ts_error *error)

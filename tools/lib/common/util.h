@@ -47,6 +47,9 @@ MUST_CHECK int directory_create(const char *path, struct ts_error *error); /* wi
 /* Write a file atomically and durably.  With `exclusive`, an existing file gives "exists". */
 MUST_CHECK int file_publish(const char *path, const void *data, size_t bytes, bool exclusive,
 			    struct ts_error *error);
+/* The same, but below a setgid directory the file and its new directories get that group's access. */
+MUST_CHECK int file_publish_to_group(const char *path, const void *data, size_t bytes,
+				     bool exclusive, struct ts_error *error);
 MUST_CHECK int document_save(const char *path, json_t *document,
 			     struct ts_error *error); /* takes it */
 json_t *document_load(const char *path, struct ts_error *error);
