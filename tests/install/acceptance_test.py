@@ -137,8 +137,7 @@ class Acceptance:
             m.run("want=$(($(wc -l < /run/acknowledged) + 10))",
                   until("systemctl -q is-active writer || exit; test $(wc -l < /run/acknowledged) -ge $want"),
                   on="client")
-        install, check, restart_witness, show = manual("operate/upgrade.md", "Upgrade by hand")
-        restart_sites, = manual("operate/maintenance.md", "Stop a machine")
+        install, check, restart_witness, restart_sites, show = manual("operate/upgrade.md", "Upgrade by hand")
         with self.machines(client="client") as m:
             self.set_up_old_cluster(m)
             m.run("touch /run/acknowledged", "systemd-run --unit writer sh -e /root/writer", on="client")

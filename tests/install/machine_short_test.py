@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""`machine add` and `machine upgrade` with the real sshd, systemd and apt, but without a release build.
+"""`machine add`, `machine upgrade` and `machine reboot` with the real sshd, systemd and apt, but without a release build.
 
 usage: machine_short_test.py TEST_BUILD [--verbose]
 
@@ -10,7 +10,9 @@ get this machine's copies of the libraries that they lack. machine_test.py cover
 import json
 import re
 import shutil
+import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from machines import ROOT, SERVERS, UNITS, argument_parser, inside, play_isolated, server_system
 from cluster import find_bin
@@ -66,6 +68,40 @@ class Scenes:
         sh(["dpkg-deb", "-Znone", "--build", str(self.work / "stage"), str(to / "apt")])
         write_repositories(to, "bookworm", None)
 
+    @staticmethod
+    def reboot(m):
+        def boots():
+            return {name: m.run("cat /proc/sys/kernel/random/boot_id", on=name) for name in ("desk", *SERVERS)}
+
+        def run_and_restart(command):
+            """systemd-nspawn leaves the reboot to its caller."""
+            with ThreadPoolExecutor() as pool:
+                running = pool.submit(subprocess.run, m.ssh_command("desk", command), capture_output=True, text=True)
+                while not wait([running], 0.1).done:
+                    for name in [name for name in SERVERS if m.running[name].poll() is not None]:
+                        m.power_off(name)
+                        m.start(name)
+            return running.result().stdout + running.result().stderr
+
+        before, command = boots(), "twinshore machine reboot cluster --run 'test ! -e /etc/bad; date >> /root/patched'"
+        m.desk("twinshore site safe-to-stop witness", "twinshore volume create pg/loose --size 8MiB")
+        m.run("twinshore attach pg/loose --socket /run/loose.sock", on="east")
+        said = m.desk("! twinshore machine reboot cluster east")
+        expect("an attachment stops it", "pg/loose is attached there outside a service" in said, said)
+        m.run("twinshore detach pg/loose", on="east")
+        m.run("touch /etc/bad", on="west")
+        said = run_and_restart(command)
+        expect("a failed patch stops it", "run the command at west" in said and boots()["west"] == before["west"], said)
+        m.run("rm /etc/bad", on="west")
+        said += run_and_restart(command)
+        expect("it continues", "all machines have rebooted" in said, said)
+        expect("only the workstation has not", boots().items() & before.items() == {("desk", before["desk"])})
+        for name in SERVERS:
+            m.run("test $(wc -l < /root/patched) = 1", on=name)
+        service, = json.loads(m.desk("twinshore --json service list 2> /dev/null"))["services"]
+        expect("the service has moved twice", service["machine"] == "east" and said.count("move the service") == 2, said)
+        m.desk("twinshore --on east wait pg --for primary --timeout 1s")
+
     def upgrade_and_add(self):
         with Containers(self.system, self.work / "machines", ADDRESSES, self.verbose) as m:
             self.make_release(m.work / "desk/root/release", self.version)
@@ -90,6 +126,7 @@ class Scenes:
             m.desk("twinshore machine upgrade cluster")
             m.run("test /proc/$(systemctl show -P MainPID twinshore-service@pg:db)/exe -ef /usr/bin/twinshore",
                   on="west")
+            self.reboot(m)
             # The unit's sandbox makes /data read-only, unless the command adds an exception.
             m.desk(f"twinshore machine add cluster --site north={ADDRESSES['north']} --release release "
                    "--store /data/twinshore/store")

@@ -161,15 +161,17 @@ class Machines(contextlib.ExitStack):
             self.callback(self._ssh, name, "-Oexit")
             wait_for(f"{name} boots", SECONDS, lambda name=name: is_up(name))
 
+    def ssh_command(self, name, command, seconds=SECONDS):
+        return ["timeout", "--foreground", str(seconds), "ssh", "-F", "none", "-i", self.work / "key",
+                "-o", f"UserKnownHostsFile={self.work / 'known_hosts'}", "-o", "BatchMode=yes",
+                "-o", "ControlMaster=auto", "-o", f"ControlPath={self.work / name}.ssh", "-o", "ControlPersist=10m",
+                f"root@{self.addresses[name]}", command]
+
     def _ssh(self, name, command, seconds=SECONDS):
         """The exit status, which is 124 after a timeout, and the output."""
         with open(self.work / "output", "w+", encoding="utf-8", errors="replace") as output:
-            status = subprocess.call(
-                ["timeout", "--foreground", str(seconds), "ssh", "-F", "none", "-i", self.work / "key",
-                 "-o", f"UserKnownHostsFile={self.work / 'known_hosts'}", "-o", "BatchMode=yes",
-                 "-o", "ControlMaster=auto", "-o", f"ControlPath={self.work / name}.ssh", "-o", "ControlPersist=10m",
-                 f"root@{self.addresses[name]}", command],
-                stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+            status = subprocess.call(self.ssh_command(name, command, seconds),
+                                     stdin=subprocess.DEVNULL, stdout=output, stderr=output)
             output.seek(0)
             return status, output.read()
 

@@ -283,7 +283,8 @@ def on_the_pair(script):
 
 @pytest.mark.full
 def test_rolling_restart_and_power_down():
-    on_the_pair(commands(read("docs/operate/maintenance.md")))
+    restart = blocks(read("docs/operate/upgrade.md", "Upgrade by hand"))[3].commands
+    on_the_pair(f"{restart}\n" + commands(read("docs/operate/maintenance.md")))
 
 
 @pytest.mark.full

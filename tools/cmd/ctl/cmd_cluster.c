@@ -610,6 +610,8 @@ int cmd_site_safe_to_stop(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (given == NULL && cluster_entry_is_arbitrary(ctl))
 		return ctl_usage(ctl, "name the site that you want to stop");
+	if (given != NULL && (rc = stop_check_other_member(ctl, site)) >= 0)
+		return rc;
 	rc = ask_about_stop(ctl, given != NULL ? site : (char *)".", &r);
 	return rc != 0 ? rc : report_stop(ctl, given != NULL ? site : r->site, r);
 }

@@ -21,5 +21,7 @@ void cluster_sites_without_zone(const Adm__ClusterReply *r, struct name_list *re
 
 struct json;
 void cluster_group_json(struct json *j, const Adm__ClusterGroup *g);
+/* stop_member.c.  The exit status of `site safe-to-stop`, or -1 if the name is no witness's and no service machine's. */
+int stop_check_other_member(const struct ctl *ctl, const char *name);
 
 #endif

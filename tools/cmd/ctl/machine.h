@@ -60,6 +60,11 @@ struct machine {
 	/* For machine_upgrade.c. */
 	bool is_upgraded, shares_machine; /* the latter: with an earlier name */
 	int rank;
+
+	/* For machine_reboot.c. */
+	bool is_selected;
+	const char *boot;	     /* the kernel's boot ID; NULL if the machine was not asked */
+	json_t *services, *attached; /* its definitions of services, and its attachments */
 };
 
 struct session {
@@ -339,6 +344,12 @@ MUST_CHECK int server_install(struct session *s, struct admission *a);
 
 /* machine_renew.c.  Replaces the certificate in the CA's directory, except in a dry run. */
 MUST_CHECK int machine_reissue(struct session *s, const struct machine *m);
+
+/* machine_upgrade.c.  Waits until all members are up and all groups are in sync. */
+MUST_CHECK int machine_await_health(struct session *s, struct machine *m);
+/* Hands over a site's groups, and checks that it can stop.  The second function undoes that, for any machine. */
+MUST_CHECK int machine_vacate_site(struct session *s, struct machine *m);
+MUST_CHECK int machine_restore_site(struct session *s, struct machine *m);
 
 /* machine_workstation.c */
 MUST_CHECK int workstation_check(struct session *s);

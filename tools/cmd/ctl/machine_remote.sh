@@ -598,6 +598,20 @@ list_services() {
 	done
 }
 
+describe_boot() {
+	fact boot </proc/sys/kernel/random/boot_id
+	list_services
+	! have twinshore || twinshore attached --json | fact attached
+}
+
+run_patch() {
+	must sh -ec "$patch"
+}
+
+reboot_machine() {
+	[ "$(cat /proc/sys/kernel/random/boot_id)" != "$boot" ] || must systemctl --no-block reboot
+}
+
 running_version() {
 	pid=$(systemctl show --property MainPID --value "$1")
 	[ "$pid" = 0 ] || version_of "/proc/$pid/exe"

@@ -333,6 +333,23 @@ static int upgrade_server(struct session *s, struct machine *m)
 	return leave_maintenance(s, m) < 0 ? -1 : machine_remember(s, m, WORDS("restarting", ""));
 }
 
+int machine_await_health(struct session *s, struct machine *m)
+{
+	return session_wait(s, HEALTH_MS, is_healthy, m);
+}
+
+int machine_vacate_site(struct session *s, struct machine *m)
+{
+	if (!s->dry_run && (await_sound_stores(s, m) < 0 || check_clients(s, m) < 0))
+		return -1;
+	return stop_safely(s, m);
+}
+
+int machine_restore_site(struct session *s, struct machine *m)
+{
+	return leave_maintenance(s, m);
+}
+
 /* The order of restarts.  One that was interrupted ends first. */
 static int rank(const struct session *s, const struct machine *m)
 {

@@ -88,6 +88,7 @@ static void survey(const struct service_visitor *v)
 struct site_question {
 	const char *site;
 	struct name_list *needing;
+	bool by_name, found;
 };
 
 static bool has_state(const Adm__ServiceMachine *m, const char *state)
@@ -98,23 +99,24 @@ static bool has_state(const Adm__ServiceMachine *m, const char *state)
 /* Without a report that names its site, a machine is recognized by its name. */
 static void note_need(void *question, const char *group, const Adm__Service *s)
 {
-	const struct site_question *q = question;
+	struct site_question *q = question;
 	bool is_used = false, owns = false, has_other = false;
 	char text[SERVICE_TEXT_BYTES];
 
-	for (size_t i = 0; i < s->n_machines && !s->stopped; i++) {
+	for (size_t i = 0; i < s->n_machines; i++) {
 		const Adm__ServiceMachine *m = s->machines[i];
 		bool is_fit = has_state(m, "standby") || has_state(m, "starting") ||
 			      has_state(m, "running") || has_state(m, "maintenance");
 
-		if (strcmp(m->site[0] != '\0' ? m->site : m->name, q->site) != 0) {
+		if (strcmp(m->site[0] != '\0' && !q->by_name ? m->site : m->name, q->site) != 0) {
 			has_other |= is_fit;
 			continue;
 		}
+		q->found = true;
 		owns |= strcmp(m->name, s->machine) == 0 && !has_state(m, "silent");
 		is_used |= owns || is_fit || has_state(m, "unknown");
 	}
-	if (!is_used || (has_other && !(owns && s->maintenance_due_ns != 0)))
+	if (!is_used || s->stopped || (has_other && !(owns && s->maintenance_due_ns != 0)))
 		return;
 	FORMAT(text, "%s/%s (%s)", group, s->name,
 	       has_other			  ? "it is in maintenance there"
@@ -127,6 +129,15 @@ void services_needing_site(const struct ctl *ctl, const char *site, struct name_
 {
 	*ret = (struct name_list){0};
 	survey(&(struct service_visitor){ctl, note_need, &(struct site_question){site, ret}});
+}
+
+bool services_needing_machine(const struct ctl *ctl, const char *machine, struct name_list *ret)
+{
+	struct site_question q = {machine, ret, .by_name = true};
+
+	*ret = (struct name_list){0};
+	survey(&(struct service_visitor){ctl, note_need, &q});
+	return q.found;
 }
 
 static void note_existence(void *exists, const char *group, const Adm__Service *s)

@@ -20,6 +20,8 @@ void services_visit(const struct service_visitor *v, const struct snapshot *all,
 		    bool has_local);
 /* The services that would not continue without the machine of that site, each with the cause. */
 void services_needing_site(const struct ctl *ctl, const char *site, struct name_list *ret);
+/* The same for the machine of that name.  False if no service has it. */
+bool services_needing_machine(const struct ctl *ctl, const char *machine, struct name_list *ret);
 /* After a change of an allow list. */
 void warn_of_excluded_machines(const struct ctl *ctl);
 
