@@ -101,6 +101,7 @@ subdir('engine/daemon/node')
 subdir('tools')
 if get_option('tests')
   subdir('tests')
+  subdir('bench/micro')
   subdir('bench/store')
 else
   subdir('tests/process') # the writer of tools/quickstart

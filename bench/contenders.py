@@ -52,7 +52,7 @@ class Contender:
         def is_ready():
             if p.poll() is not None:
                 raise Failed(f"{args[0]} ended with {p.returncode}: see {self.path('log')}")
-            return os.path.exists(ready)
+            return os.path.lexists(ready)
         wait_for(f"{args[0]} listens", 20, is_ready)
 
     def pids(self):
@@ -146,6 +146,16 @@ class QemuPair(Contender):
                   "--nbd-server", f"addr.type=unix,addr.path={near}",
                   "--export", "type=nbd,id=e,node-name=q,name=,writable=on"], near)
         time.sleep(0.3)
+
+
+class Floor(Contender):
+    """A minimal synchronous pair, without TLS, checksums or a map: micro/floor.c."""
+    name = "floor"
+
+    def start(self):
+        program, port = os.path.join(self.build, "bench/micro/floor"), self.path("port")
+        self.run([program, "secondary", self.disk("disk-far"), port], port)
+        self.run([program, "primary", self.disk("disk"), self.path("nbd"), os.readlink(port)], self.path("nbd"))
 
 
 class Twinshore(Contender):
@@ -324,5 +334,5 @@ class AttachDirect(AttachTls):
         return ["--direct"]
 
 
-ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Single, Sync, SyncTls, AttachTls]
+ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Floor, Single, Sync, SyncTls, AttachTls]
 BY_NAME = ALL + [NbdkitMemory, SyncLibaio, AttachLocal, AttachDirect]  # the rest only when asked for

@@ -37,6 +37,7 @@ class Shape:
     ratio_min: float = 0.7
     seconds_max: int = 120
     repeats: bool = False  # the same writes, until seconds_max
+    sparse: bool = False  # the store
 
     def scaled(self, divisor: int) -> "Shape":
         return replace(self, store=max(self.store // divisor, 2 * GIB), written=self.written // divisor,
@@ -44,7 +45,7 @@ class Shape:
                        seconds_max=max(self.seconds_max // divisor, 20))
 
 
-SHAPES = {THIN: Shape("512MiB", 8 * GIB, 256 * GIB, 3 * GIB),
+SHAPES = {THIN: Shape("512MiB", 320 * GIB, 256 * GIB, 3 * GIB, sparse=True),
           MAP: Shape("64MiB", 8 * GIB, 64 * GIB, 3 * GIB, filled=64 * KIB, ratio_min=0.8),
           SOAK: Shape("512MiB", 24 * GIB, 256 * GIB, 18 * GIB, seconds_max=600, repeats=True),
           RESTART: Shape("512MiB", 8 * GIB, 256 * GIB, 256 * MIB),
@@ -60,7 +61,7 @@ class Pair(Sync):
 
     def start(self) -> None:
         self.cluster = Cluster(self.build, size=str(self.shape.store), memory=self.shape.memory, base=self.dir,
-                               stores=1, tls=False)
+                               stores=1, tls=False, sparse=self.shape.sparse)
         self.cluster.__enter__()
         self.cluster.create(size=str(SMALL))
 
@@ -273,10 +274,12 @@ def summary(case: str, name: str, turns: list[Result]) -> None:
         print(f"  the first pass took {median('first_pass_seconds'):.0f} s at {median('first_pass_iops'):.0f} IOPS; "
               f"the volumes hold {median('data_mib'):.0f} MiB")
     met = median("ratio") >= SHAPES[case].ratio_min and (
-        median("amplification") <= 2.8 if case == MAP else slowest <= 1000 and drops == 0)
+        median("amplification") <= 2.8 if case == MAP else slowest <= 1000 and drops == 0) and (
+        case != THIN or median("amplification") <= 3)
     if name == "sync":
         print(f"bar: {case}: at least {SHAPES[case].ratio_min} of 512 MiB, "
-              f"{'at most 2.8 bytes per byte' if case == MAP else 'no write over 1 s, no peer drop'}: "
+              f"{'at most 2.8 bytes per byte' if case == MAP else 'no write over 1 s, no peer drop'}"
+              f"{', at most 3 bytes per byte' if case == THIN else ''}: "
               f"{'met' if met else 'NOT MET'}")
 
 

@@ -195,14 +195,14 @@ class Cluster:
                  joining=(), stores=2, sizes=None, tls=True, versions=None, timers="default", config=None,
                  member_config=None, netns=False, rate=None, link=None, nbd_tcp=False, admin_tcp=False, base=None,
                  memory="128MiB", log_level="info", journal=None, io=None, before_exec=None, segment=None, image=None,
-                 stopped=(), crc32c=False):
+                 stopped=(), crc32c=False, sparse=False):
         if stores not in (None, 1, 2) and not isinstance(stores, dict):
             raise ValueError(f"stores is {stores!r}; expected 1, 2 or file names by site")
         if isinstance(quorum, str) and quorum not in ("witness", "etcd"):
             raise ValueError(f"quorum is {quorum!r}; expected 'witness', 'etcd', None or a list of voters")
         self.build = str(build)
         self.builds = {m: str(v) if os.path.isdir(v) else release_build(v) for m, v in (versions or {}).items()}
-        self.sharded = stores == 2
+        self.sharded, self.sparse = stores == 2, sparse
         self.stores = stores if isinstance(stores, dict) else {}
         self.south, self.zones, self.joining = south, zones or {}, joining
         self.size, self.sizes, self.segment = size, sizes or {}, ["--segment", segment] if segment else []
@@ -391,7 +391,7 @@ class Cluster:
         return self.group(site, group).get("store") or self.path(site, "store")
 
     def format_store(self, path, size):
-        options = os.environ.get("TS_FORMAT_OPTIONS", "").split()
+        options = ["--sparse"] if self.sparse else os.environ.get("TS_FORMAT_OPTIONS", "").split()
         if path.endswith("spare"):
             size, options = f"{max(size_bytes(size) * 7 // 8, STORE_BYTES_MIN) >> 20}MiB", ["--sparse"]
         site = os.path.basename(os.path.dirname(path))
