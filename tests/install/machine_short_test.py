@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""`machine add`, `machine upgrade` and `machine reboot` with the real sshd, systemd and apt, but without a release build.
+"""`machine add`, `upgrade` and `reboot` with the real sshd, systemd and apt, but without a release build.
 
 usage: machine_short_test.py TEST_BUILD [--verbose]
 
@@ -91,7 +91,7 @@ class Scenes:
         m.run("twinshore detach pg/loose", on="east")
         m.run("touch /etc/bad", on="west")
         said = run_and_restart(command)
-        expect("a failed patch stops it", "run the command at west" in said and boots()["west"] == before["west"], said)
+        expect("a failed patch stops it", "command at west" in said and boots()["west"] == before["west"], said)
         m.run("rm /etc/bad", on="west")
         said += run_and_restart(command)
         expect("it continues", "all machines have rebooted" in said, said)

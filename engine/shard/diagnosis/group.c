@@ -225,11 +225,13 @@ static void check_links(const struct group_context *x)
 		REPORT_IF(x, !p->connected && p->rejected && !p->too_old, CAUSE_LINK_REJECTED,
 			  .site = site, .evidence = p->link_error);
 		REPORT_IF(x, store_down, CAUSE_PRIMARY_STORE_DOWN, .site = site);
+		REPORT_IF(x, split && p == x->peer && p->store_down && !store_down,
+			  CAUSE_PEER_STORE_DOWN, .site = site);
 		REPORT_IF(x, p == x->primary && p->unlisted, CAUSE_PRIMARY_NOT_LISTED,
 			  .site = site);
 		REPORT_IF(x,
 			  split && p == x->peer && !p->connected && !p->rejected && !store_down &&
-				  quorum_reaches(q, p->site),
+				  !p->store_down && quorum_reaches(q, p->site),
 			  CAUSE_LINK_DOWN, .site = site);
 		REPORT_IF(x, p->too_old, CAUSE_PEER_TOO_OLD, .site = site);
 	}

@@ -97,6 +97,10 @@ static void outlook_stores(const struct group *g, struct group_status *s)
 	s->outlook.primary_store_down = g->open_epoch == 0 && site != NULL && site->up &&
 					!site->gone && !group_peer(g, g->view.primary)->up &&
 					(s->state == GROUP_BLOCKED || s->state == GROUP_ASYNC);
+	for (struct group_peer_status *p = s->peers; p < s->peers + s->peer_count; p++) {
+		site = group_contact(g, p->site);
+		p->store_down = g->open_epoch != 0 && site != NULL && site->up && !site->gone && !group_peer(g, p->site)->up;
+	}
 }
 
 bool outlook_is_lost_by_etcd(const struct group *g)

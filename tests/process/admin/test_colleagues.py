@@ -38,9 +38,9 @@ def test_sudo_finds_the_configuration_of_its_user(tmp_path):
     (tmp_path / ".config/twinshore").mkdir(parents=True)
     (tmp_path / ".config/twinshore/client.yaml").write_text("typo: 1\n")
     (tmp_path / "passwd").write_text(f"root:x:0:0::/root:/bin/sh\nalice:x:1000:1000::{tmp_path}:/bin/sh\n")
-    script = f"mount --bind {tmp_path}/passwd /etc/passwd; unset TWINSHORE_CLIENT_CONFIG XDG_CONFIG_HOME; {TWINSHORE} df"
+    script = f"mount --bind {tmp_path}/passwd /etc/passwd; unset TWINSHORE_CLIENT_CONFIG; {TWINSHORE} df"
     for user, is_read in ("alice", True), ("root", False):
-        done = run("unshare", "--mount", "sh", "-c", script, SUDO_USER=user, HOME="/nonexistent")
+        done = run("unshare", "--mount", "sh", "-c", script, SUDO_USER=user, XDG_CONFIG_HOME="/nonexistent")
         assert (f"{tmp_path}/.config/twinshore/client.yaml" in done.stderr) == is_read, done.stderr
 
 

@@ -35,7 +35,7 @@ def test_mistakes_name_their_cause():
 
 
 def test_help_covers_every_command_and_option():
-    pages = [typed("--help").stdout]
+    pages = [typed("--help").stdout, typed("--help", "all").stdout]
     tables = "".join(path.read_text() for path in ROOT.glob("tools/lib/cli/commands*.tbl"))
     for command in re.findall(r'^COMMAND\("(.*?)"', tables, re.M):
         pages.append(typed(*command.split(), "-h").stdout)
@@ -52,8 +52,10 @@ def test_help_covers_every_command_and_option():
 
 def test_help_opens_with_the_everyday_commands():
     everyday, rest = typed("--help").stdout.split("Everyday commands:\n")[1].split("\n\n", 1)
-    assert len(everyday.splitlines()) == 12 and everyday.startswith("  status ")
-    assert set(everyday.splitlines()) <= set(rest.splitlines())
+    assert 35 <= len(re.findall(r"(?m)^  [a-z]", everyday)) <= 45 and everyday.startswith("  status ")
+    everything = typed("--help", "all").stdout
+    assert set(everyday.splitlines()) <= set(everything.splitlines())
+    assert "quorum recover" in everything and "quorum recover" not in rest
 
 
 def test_limits_are_named():

@@ -94,7 +94,7 @@ def twinshore(*args):
 
 def command_line():
     """An option counts only if the parser accepts it."""
-    overview = twinshore("--help")
+    overview = twinshore("--help", "all")
     commands = re.findall(r"^  ([a-z]+(?: [a-z]+)*)(?:  |$)", overview.split("\nOptions:")[0], re.M)
     yield from (f"option twinshore {option}" for option in re.findall(r"^  (--[a-z-]+)", overview, re.M))
     for command in commands:

@@ -17,8 +17,8 @@ from volume_data import write_blocks
 def with_snapshots(c):
     """`still` has seven unchanged snapshots. One of `busy` owns 8 MiB, and two share another 8."""
     for group in "busy", "still":
-        wait_for("a group can be created", 60,
-                 lambda group=group: c.run("east", "group", "create", group, "--primary", "east", "--copies", "1")[0] == 0)
+        words = "group", "create", group, "--primary", "east", "--copies", "1"
+        wait_for("a group can be created", 60, lambda words=words: c.run("east", *words)[0] == 0)
         c.ctl("east", "volume", "create", f"{group}/db", "--size", "32MiB")
     write_blocks(c, "east", 0, os.urandom(30 * MIB), "still/db")
     for i in range(7):
@@ -63,7 +63,7 @@ def test_the_page_blames_the_right_group_and_volume(cluster):
         with Fio(c, ["still/db"], ("--rw=randread", "--bs=4k", "--rate_iops=50")):
             page.shows("#inventory", r"Latency.*\nstill/db\s.*\t[1-9]\d\t[\d.]+ KiB/s\t[\d.]+ [µm]s")
         page.find_element("id", "filter").send_keys("y/d")
-        wait_for("the filter finds the volume", 30, lambda: re.findall(r"\w+/db", page.text("#inventory")) == ["busy/db"])
+        wait_for("the filter finds it", 30, lambda: re.findall(r"\w+/db", page.text("#inventory")) == ["busy/db"])
         assert not page.get_log("browser")
 
 
@@ -77,12 +77,13 @@ def test_the_page_keeps_the_reader_s_place(cluster):
         page.click("#group a")
         page.shows("#throughput .plot", r"\d\d:\d\d")
         assert page.execute_script("return [...document.querySelectorAll('.plot')].every("
-                                   "(plot) => plot.offsetWidth <= plot.parentNode.offsetWidth && plot.offsetHeight < 200)")
+                                   "(p) => p.offsetWidth <= p.parentNode.offsetWidth && p.offsetHeight < 200)")
         page.shows("#inventory a", "pg")
-        page.execute_script("const a = document.querySelector('#inventory a'); a.focus(); getSelection().selectAllChildren(a)")
+        page.execute_script("const a = document.querySelector('#inventory a'); a.focus();"
+                            "getSelection().selectAllChildren(a)")
         before = page.text("#inventory")
         wait_for("the table is redrawn", 30, lambda: page.text("#inventory") != before)
-        assert page.execute_script("return [document.activeElement.hash, String(getSelection())]") == ["#group=pg", "pg"]
+        assert page.execute_script("return document.activeElement.hash + ' ' + getSelection()") == "#group=pg pg"
         page.set_window_size(390, 700)
         page.execute_script("scrollTo(0, 5000)")
         page.switch_to.active_element.send_keys(Keys.ENTER)

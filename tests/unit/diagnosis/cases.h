@@ -55,6 +55,7 @@ static const struct group_case groups[] = {
 	{CAUSE_LAST_STORE_REPLACED, GROUP_BLOCKED, .o.last_replaced = true},
 	{CAUSE_LINK_REJECTED, GROUP_BLOCKED, .west.rejected = true, .secondary = true},
 	{CAUSE_PRIMARY_STORE_DOWN, GROUP_BLOCKED, .o.primary_store_down = true, .secondary = true},
+	{CAUSE_PEER_STORE_DOWN, GROUP_DEGRADED, .west.store_down = true},
 	{CAUSE_PRIMARY_NOT_LISTED, GROUP_BLOCKED, .west.unlisted = true, .secondary = true},
 	{CAUSE_MEMBER_STATE_LOST, GROUP_DEGRADED, VOTER(WEST, "west", .needs_replacing = true)},
 	{CAUSE_DISK_STALLS, GROUP_IN_SYNC, .g.sickness = {SICKNESS_DISK}},

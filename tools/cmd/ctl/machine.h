@@ -61,6 +61,8 @@ struct machine {
 	bool is_upgraded, shares_machine; /* the latter: with an earlier name */
 	int rank;
 
+	const char *new_store; /* for store_replace.c */
+
 	/* For machine_reboot.c. */
 	bool is_selected;
 	const char *boot;	     /* the kernel's boot ID; NULL if the machine was not asked */
@@ -268,6 +270,10 @@ struct server_plan {
 
 MUST_CHECK int server_plan_choose_model(struct session *s, struct server_plan *plan);
 MUST_CHECK int server_plan_build(struct session *s, struct server_plan *plan);
+
+/* Checks a path and --store-size, and appends the store to `paths` and to the plan.  `bytes` is the default size. */
+MUST_CHECK int server_plan_add_store(struct session *s, struct server_plan *plan, json_t *paths,
+				     const char *path, uint64_t bytes);
 
 /* The plan of a founder, whose configuration `init` has written. */
 MUST_CHECK int server_plan_found(struct session *s, struct server_plan *plan, const char *config);

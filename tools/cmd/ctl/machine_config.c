@@ -266,8 +266,8 @@ static json_t *stores_of(struct session *s, struct machine *site)
 	return session_keep(s, json_pack("[O]", json_object_get(status, "store")));
 }
 
-static int add_store(struct session *s, struct server_plan *plan, json_t *paths, const char *path,
-		     uint64_t bytes)
+int server_plan_add_store(struct session *s, struct server_plan *plan, json_t *paths,
+			  const char *path, uint64_t bytes)
 {
 	const char *size = ctl_next(s->ctl, "--store-size", &(int){0});
 
@@ -313,7 +313,7 @@ static int plan_stores(struct session *s, struct server_plan *plan, json_t *conf
 
 	for (int at = 0; rc == 0 && (path = ctl_next(s->ctl, "--store", &at)) != NULL;)
 		if (starts_with(path, own))
-			rc = add_store(s, plan, paths, path + strlen(own), bytes);
+			rc = server_plan_add_store(s, plan, paths, path + strlen(own), bytes);
 	has_own = json_array_size(paths) != 0;
 	for (int at = 0; rc == 0 && (path = ctl_next(s->ctl, "--store", &at)) != NULL;) {
 		const char *name = TEXT(s, "%.*s", (int)strcspn(path, "="), path);
@@ -321,15 +321,15 @@ static int plan_stores(struct session *s, struct server_plan *plan, json_t *conf
 		if (path[0] == '/' ? !has_own
 				   : !starts_with(path, own) &&
 					     (strchr(path, '=') == NULL || !is_new_site(s, name)))
-			rc = add_store(s, plan, paths, path, bytes);
+			rc = server_plan_add_store(s, plan, paths, path, bytes);
 	}
 	if (json_array_size(paths) != 0)
 		stores = NULL;
 	EACH(store, stores)
 	{
 		if (rc == 0 && !member_flag(store, "draining"))
-			rc = add_store(s, plan, paths, member_text(store, "path"),
-				       (uint64_t)member_number(store, "size"));
+			rc = server_plan_add_store(s, plan, paths, member_text(store, "path"),
+						   (uint64_t)member_number(store, "size"));
 	}
 	if (json_array_size(paths) != 1)
 		json_object_del(config, "store");

@@ -364,8 +364,36 @@ create_stores() {
 	create_state_directories
 	[ -n "$writable" ] || return 0
 	printf '[Service]\nReadWritePaths=%s\n' "${writable# }" >store.conf
-	put store.conf "/etc/systemd/system/$service.service.d/store.conf" 644
+	put store.conf "/etc/systemd/system/$service.service.d/${drop_in:-store}.conf" 644
 	must systemctl daemon-reload
+}
+
+check_new_store() {
+	replacing='' resuming='' mounts=''
+	check_stores
+}
+
+create_new_store() {
+	state='' state_dirs='' site_files='' drop_in=store-$(printf %s "${stores#* }" | cksum | cut -d ' ' -f 1)
+	check_new_store
+	create_stores
+	[ -z "$writable" ] || echo yes | fact sandbox
+}
+
+locate_site_files() {
+	[ -e "$old.taken" ] || [ -e "$old.authority" ] || return 0
+	echo yes | fact beside
+	[ "$(stat -c %d "$(dirname "$old")")" = "$(stat -L -c %d /var/lib/twinshore)" ] || echo yes | fact own_disk
+}
+
+set_stores() {
+	reconfigure config.yaml "$(config_file)"
+}
+
+set_stores_and_restart() {
+	must "$service" --check --config config.yaml
+	put config.yaml "$(config_file)" 644
+	restart_service
 }
 
 # The roster that a site has saved, and its part of the quorum, belong to one membership.

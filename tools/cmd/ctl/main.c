@@ -120,7 +120,7 @@ static int dispatch(struct ctl *ctl, int argc, char **argv)
 	/* No command runs, so there is no option table to parse the arguments with. */
 	ctl->json = has_argument(argv, "--json");
 	if (help || has_argument(argv, "--help") || has_argument(argv, "-h")) {
-		help_print(ctl->command != NULL ? name : command_begins(first) ? first : "");
+		help_print(ctl->command != NULL ? name : command_begins(first) || strcmp(first, "all") == 0 ? first : "");
 		return CTL_DONE;
 	}
 	if (strcmp(name, "version") == 0 || has_argument(argv, "--version") ||

@@ -29,8 +29,48 @@ const struct help_row help_rows[] = {
 };
 
 static const char *const everyday_commands[] = {
-	"status", "explain", "group create",	"volume create", "volume list", "volume resize",
-	"attach", "detach",  "snapshot create", "rollback",	 "switchover",	"df",
+	"status",
+	"explain",
+	"doctor",
+	"df",
+	"top",
+	"events",
+	"report",
+	"group create",
+	"group set",
+	"group delete",
+	"volume create",
+	"volume list",
+	"volume resize",
+	"volume clone",
+	"volume delete",
+	"volume undelete",
+	"attach",
+	"detach",
+	"snapshot create",
+	"snapshot list",
+	"snapshot delete",
+	"rollback",
+	"mount",
+	"switchover",
+	"failover",
+	"policy set",
+	"policy list",
+	"backup target add",
+	"backup list",
+	"backup restore",
+	"drill",
+	"service add",
+	"service list",
+	"service move",
+	"machine create",
+	"machine add",
+	"machine replace",
+	"machine renew",
+	"machine reboot",
+	"machine upgrade",
+	"store replace",
+	"store grow",
 };
 
 const struct help_row *help_command(const char *name)
@@ -116,24 +156,25 @@ static void print_everyday_commands(void)
 	for (size_t i = 0; i < ARRAY_COUNT(everyday_commands); i++)
 		print_item(everyday_commands[i], "", help_command(everyday_commands[i])->text,
 			   SUMMARY_COLUMN);
-	puts("\nAll commands follow, by topic.");
+	puts("\nRun 'twinshore --help all' for all commands, by topic.");
 }
 
 void help_print(const char *topic)
 {
 	const struct help_row *row = help_command(topic);
-	size_t n = strlen(topic);
+	bool is_all = strcmp(topic, "all") == 0;
+	size_t n = is_all ? 0 : strlen(topic);
 
 	if (row != NULL) {
 		print_command(row);
 		return;
 	}
 	puts("Usage: twinshore [OPTIONS] COMMAND [ARGUMENTS]\n");
-	if (n == 0)
+	if (topic[0] == '\0')
 		print_everyday_commands();
 	else
 		puts("Commands:");
-	for (row = help_rows; row->kind != HELP_END; row++) {
+	for (row = help_rows; topic[0] != '\0' && row->kind != HELP_END; row++) {
 		if (row->kind == HELP_SECTION && n == 0)
 			printf("\n%s:\n", row->text);
 		if (row->kind == HELP_COMMAND && strncmp(row->name, topic, n) == 0)

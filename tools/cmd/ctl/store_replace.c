@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `store replace`: give a site another disk, and take a working or dead one out of service.
+ *
+ * The new store joins the site's list first.  A working store is then drained, and leaves the list only when it is
+ * empty.  A dead one leaves at once, after we have asked the other sites what they lack.  Nothing is ever written to
+ * the old disk.  Each step starts from the machine's configuration file, so a repeated command continues.
+ *
+ * A reload is enough, unless the daemon is down, has no working store, or needs a new path in its sandbox.
+ */
+#include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/machine.h"
+
+#define FORMAT_MS (24ULL * 60 * MACHINE_MINUTE_MS) /* a store file is written in full */
+#define OPEN_MS (10ULL * MACHINE_MINUTE_MS)
+#define FAILOVER_NS (15 * SEC_NS)
+
+struct replacement {
+	struct machine *site;
+	const char *old, *fresh, *size;
+	bool accepts_loss;
+	const char *text; /* of the configuration file */
+	json_t *listed;	  /* the stores in it */
+	json_t *status;	  /* of the site; NULL if its daemon does not answer */
+	bool needs_restart, pins_site_files;
+};
+
+static json_t *site_status(struct session *s, struct machine *m)
+{
+	json_t *status = cluster_run(s, m, WORDS("status", "--no-cluster"), NULL);
+
+	return status == NULL && json_object_get(s->refusal, "store") != NULL ? s->refusal : status;
+}
+
+static json_t *stores_in(struct session *s, const json_t *status)
+{
+	json_t *stores = json_object_get(status, "stores");
+
+	return stores != NULL
+		       ? stores
+		       : session_keep(s, json_pack("[O*]", json_object_get(status, "store")));
+}
+
+/* With `path` NULL, any working store. */
+static const json_t *working_store(struct session *s, const json_t *status, const char *path)
+{
+	EACH(store, stores_in(s, status))
+	{
+		if ((path == NULL || same_text(member_text(store, "path"), path)) &&
+		    words_have("ok degraded", member_text(store, "state")))
+			return store;
+	}
+	return NULL;
+}
+
+static bool has_text(json_t *list, const char *text)
+{
+	EACH(item, list)
+	{
+		if (json_is_string(item) && same_text(json_string_value(item), text))
+			return true;
+	}
+	return false;
+}
+
+/* --- what a dead disk takes with it --- */
+
+static void add_contents(struct session *s, const struct machine *m, const json_t *g, json_t *lost)
+{
+	struct machine *primary = machine_named(s, member_text(g, "primary"));
+	const char *name = member_text(g, "name");
+	json_t *list = json_object_get(
+		cluster_run(s, primary, WORDS("snapshot", "list", name), NULL), "snapshots");
+
+	if (list == NULL)
+		json_array_append_new(
+			lost, json_sprintf("group %s, whose primary does not answer", name));
+	EACH(snapshot, list)
+	{
+		json_t *sites = json_object_get(snapshot, "sites");
+
+		if (has_text(json_object_get(snapshot, "flags"), "missing") &&
+		    json_array_size(sites) == (size_t)has_text(sites, m->name))
+			json_array_append_new(lost, json_sprintf("snapshot %s@%s", name,
+								 member_text(snapshot, "name")));
+	}
+	EACH(problem,
+	     json_object_get(item_named(json_object_get(site_status(s, primary), "groups"), name),
+			     "problems"))
+	{
+		if (same_text(member_text(problem, "cause"), "branch-at-peer"))
+			json_array_append_new(lost, json_sprintf("a branch of %s (%s)", name,
+								 member_text(problem, "text")));
+	}
+}
+
+static bool is_on_working_store(struct session *s, const struct replacement *r, const json_t *own)
+{
+	return own != NULL && working_store(s, r->status, member_text(own, "store")) != NULL;
+}
+
+/* A primary that could be replaced has been, so a group that still has this site as its primary has no other current copy. */
+static json_t *list_losses(struct session *s, const struct replacement *r)
+{
+	const char *site = r->site->name;
+	json_t *lost = session_keep(s, json_array()), *own = json_object_get(r->status, "groups");
+	json_t *kept = json_object_get(
+		cluster_run(s, r->site, WORDS("deleted", "list", "--no-cluster"), NULL), "deleted");
+	json_t *drain = cluster_run(s, NULL, WORDS("site", "drain", site, "--dry-run"), NULL);
+
+	EACH(g, json_object_get(drain != NULL ? drain : s->refusal, "groups"))
+	{
+		bool is_listed = false;
+
+		EACH(entry, kept)
+		{
+			is_listed |=
+				same_text(member_text(entry, "kept_in"), member_text(g, "name"));
+		}
+		if (!is_listed && cluster_group(s, member_text(g, "name")) == NULL &&
+		    item_named(own, member_text(g, "name")) == NULL &&
+		    same_text(member_text(g, "primary"), site))
+			json_array_append_new(
+				lost, json_sprintf("the deleted group %s", member_text(g, "name")));
+	}
+	EACH(g, json_object_get(s->status, "groups"))
+	{
+		if (is_on_working_store(s, r, item_named(own, member_text(g, "name"))))
+			continue;
+		if (same_text(member_text(g, "primary"), site))
+			json_array_append_new(lost,
+					      json_sprintf("group %s", member_text(g, "name")));
+		else if (same_text(member_text(g, "peer"), site) ||
+			 same_text(member_text(g, "second_peer"), site) ||
+			 item_named(own, member_text(g, "name")) != NULL)
+			add_contents(s, r->site, g, lost);
+	}
+	EACH(g, own)
+	{
+		if (!is_on_working_store(s, r, g) &&
+		    cluster_group(s, member_text(g, "name")) == NULL)
+			json_array_append_new(
+				lost, json_sprintf("the copy of %s, which the quorum does not list",
+						   member_text(g, "name")));
+	}
+	return lost;
+}
+
+static int check_losses(struct session *s, const struct replacement *r)
+{
+	uint64_t deadline_ns = monotonic_ns() + FAILOVER_NS;
+	const char *names = "";
+	json_t *lost;
+
+	if (cluster_require_quorum(s, TEXT(s, "give up %s", r->old)) < 0)
+		return -1;
+	while (json_array_size(lost = list_losses(s, r)) != 0 && monotonic_ns() < deadline_ns) {
+		sleep_ns(FAILOVER_NS / 5);
+		if (cluster_survey(s) < 0)
+			return -1;
+	}
+	json_object_set(s->result, "lost", lost);
+	EACH(item, lost)
+	{
+		session_warn(s, "only the dead store has %s", json_string_value(item));
+		names = TEXT(s, "%s%s%s", names, names[0] != '\0' ? "; " : "",
+			     json_string_value(item));
+	}
+	if (names[0] == '\0' || r->accepts_loss)
+		return 0;
+	return FAIL_HINT(
+		&s->error, "refused",
+		"Repair or mount the disk, and reload. If it is lost for good, add --accept-loss.",
+		"cannot give up %s: it has the only current copy of %s", r->old, names);
+}
+
+/* --- the configuration file --- */
+
+/* The key's line, and the lines of its value, give way to one line.  Comments elsewhere stay. */
+static const char *with_stores(struct session *s, const struct replacement *r)
+{
+	const char *text = "", *list = session_own(s, json_dumps(r->listed, 0));
+	char *rest = TEXT(s, "%s", r->text);
+	bool is_value = false;
+
+	for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
+		const char *key = line + strspn(line, "\"'");
+		bool is_key = starts_with(key, "store") &&
+			      key[strlen("store") + strspn(key + strlen("store"), "s\"' ")] == ':';
+
+		is_value =
+			is_key || (is_value && line[0] != '\0' && strchr(" -]", line[0]) != NULL);
+		if (is_key)
+			text = TEXT(s, "%sstores: %s\n", text, list);
+		else if (!is_value && (rest != NULL || line[0] != '\0'))
+			text = TEXT(s, "%s%s\n", text, line);
+	}
+	return r->pins_site_files ? TEXT(s, "%ssite_files: \"%s\"\n", text, r->old) : text;
+}
+
+static json_t *other_keys(struct session *s, const char *text)
+{
+	json_t *tree = yaml_tree(s, text);
+
+	for (const char *const *key = WORDS("store", "stores", "site_files"); *key != NULL; key++)
+		json_object_del(tree, *key);
+	return tree;
+}
+
+static int check_layout(struct session *s, const struct replacement *r)
+{
+	const char *text = with_stores(s, r);
+
+	if (json_equal(other_keys(s, text), other_keys(s, r->text)) &&
+	    json_equal(json_object_get(yaml_tree(s, text), "stores"), r->listed))
+		return 0;
+	return FAIL_HINT(&s->error, "config",
+			 "Give that key a line of its own, and repeat this command.",
+			 "cannot edit the stores in the configuration of %s", r->site->name);
+}
+
+static int save_stores(struct session *s, struct replacement *r)
+{
+	r->text = with_stores(s, r);
+	r->pins_site_files = false;
+	return remote_run(s, r->site,
+			  &(struct remote_call){
+				  r->needs_restart ? "set_stores_and_restart" : "set_stores",
+				  "change the list of stores",
+				  .files = WORDS("config.yaml", r->text), .timeout_ms = OPEN_MS});
+}
+
+static void unlist(struct replacement *r, const char *path)
+{
+	for (size_t i = json_array_size(r->listed); i-- > 0;)
+		if (same_text(json_string_value(json_array_get(r->listed, i)), path))
+			json_array_remove(r->listed, i);
+}
+
+/* --- the steps --- */
+
+/* The registry of groups and the vote lie beside the store file that a site began with. */
+static int check_site_files(struct session *s, struct replacement *r)
+{
+	bool is_set = member_text(r->site->config, "site_files")[0] != '\0';
+
+	if (remote_run(s, r->site,
+		       &(struct remote_call){"locate_site_files", "find the site's own files",
+					     WORDS("old", r->old)}) < 0)
+		return -1;
+	if (remote_fact(s, "own_disk")[0] != '\0')
+		return FAIL_HINT(
+			&s->error, "invalid",
+			"Move them first, as twinshored(8) describes under \"The site's own files\".",
+			"cannot replace %s: the site's own files are on the same disk", r->old);
+	if (r->status == NULL && !is_set && !starts_with(r->old, "/dev/") &&
+	    remote_fact(s, "beside")[0] == '\0' && json_array_size(r->listed) == 1)
+		return FAIL_HINT(&s->error, "invalid",
+				 TEXT(s, "Run %s.",
+				      session_command(s, "machine replace",
+						      TEXT(s, "%s --store PATH", r->site->name))),
+				 "cannot replace %s: the site's own files are lost with it",
+				 r->old);
+	r->pins_site_files = !is_set && r->needs_restart && remote_fact(s, "beside")[0] != '\0';
+	return 0;
+}
+
+static int prepare_store(struct session *s, struct replacement *r)
+{
+	json_t *known = stores_in(s, r->status != NULL ? r->status : r->site->report);
+	struct server_plan plan = {.stores = ""};
+	uint64_t bytes = 0;
+
+	EACH(store, known)
+	{
+		if (member_number(store, "size") != 0 &&
+		    (bytes == 0 ||
+		     (r->old != NULL && same_text(member_text(store, "path"), r->old))))
+			bytes = (uint64_t)member_number(store, "size");
+	}
+	if (server_plan_add_store(s, &plan, session_keep(s, json_array()), r->fresh, bytes) < 0 ||
+	    remote_run(s, r->site,
+		       &(struct remote_call){"check_new_store", "check the new store",
+					     WORDS("stores", plan.stores)}) < 0)
+		return -1;
+	if (!session_step(s, r->site, "format %s", r->fresh))
+		return 0;
+	if (remote_run(s, r->site,
+		       &(struct remote_call){"create_new_store", "format the new store",
+					     WORDS("stores", plan.stores),
+					     .timeout_ms = FORMAT_MS}) < 0)
+		return -1;
+	r->needs_restart |= remote_fact(s, "sandbox")[0] != '\0';
+	return 0;
+}
+
+static int is_in_service(struct session *s, struct machine *m)
+{
+	error_set(&s->error, "failed", "", "the store %s is not in service", m->new_store);
+	return working_store(s, site_status(s, m), m->new_store) != NULL;
+}
+
+static int add_store(struct session *s, struct replacement *r, bool drops_old)
+{
+	bool serves = working_store(s, r->status, NULL) != NULL;
+
+	if (drops_old)
+		unlist(r, r->old);
+	json_array_append_new(r->listed, json_string(r->fresh));
+	if (check_layout(s, r) < 0 || prepare_store(s, r) < 0 ||
+	    (r->needs_restart && serves && machine_vacate_site(s, r->site) < 0))
+		return -1;
+	return session_step(s, r->site, "put it into service") ? save_stores(s, r) : 0;
+}
+
+static int drop_store(struct session *s, struct replacement *r, bool works)
+{
+	while (works &&
+	       session_step(s, r->site, "move the groups of %s to the other stores", r->old) &&
+	       cluster_run(s, r->site,
+			   WORDS("store", "drain", r->old, "--wait", "--timeout", "30m"),
+			   NULL) == NULL)
+		if (s->refusal == NULL || !ts_error_is(&s->error, "timeout") ||
+		    s->ctl->timeout_given)
+			return -1;
+	unlist(r, r->old);
+	r->needs_restart = r->status == NULL;
+	if (check_layout(s, r) < 0)
+		return -1;
+	return session_step(s, r->site, "take %s out of service; its content stays as it is",
+			    r->old)
+		       ? save_stores(s, r)
+		       : 0;
+}
+
+static int read_site(struct session *s, struct replacement *r, const char *name)
+{
+	const json_t *listed;
+
+	if (session_open(s) < 0 || cluster_open(s, name) < 0)
+		return -1;
+	if (cluster_site(s, name) == NULL)
+		return FAIL(&s->error, "not_found", "the cluster has no site %.80s", name);
+	r->site = machine_named(s, name);
+	r->site->new_store = r->fresh;
+	if (machine_identify(s, r->site) < 0 ||
+	    remote_run(s, r->site, &(struct remote_call){"probe", "read the configuration"}) < 0)
+		return -1;
+	r->text = remote_fact(s, "config");
+	listed = json_object_get(r->site->config, "stores");
+	r->listed = session_keep(
+		s,
+		json_deep_copy(yaml_list(
+			s, json_object_get(r->site->config, listed != NULL ? "stores" : "store"))));
+	r->status = site_status(s, r->site);
+	r->needs_restart = working_store(s, r->status, NULL) == NULL;
+	if (r->status == NULL && cluster_is_connected(s, r->site))
+		return FAIL(&s->error, "unreachable",
+			    "cannot ask %s for its stores, although it is running", name);
+	return 0;
+}
+
+static int replace_store(struct session *s, struct replacement *r, const char *name)
+{
+	bool drops, works, adds;
+
+	if (r->fresh == NULL)
+		return FAIL(&s->error, "usage", "name the new disk with --store");
+	if (read_site(s, r, name) < 0)
+		return -1;
+	drops = r->old != NULL && has_text(r->listed, r->old);
+	works = drops && working_store(s, r->status, r->old) != NULL;
+	if (works && same_text(r->old, r->fresh))
+		return FAIL_HINT(&s->error, "invalid", "Name the new disk by another path.",
+				 "cannot replace %s by itself: it is in service", r->old);
+	adds = !has_text(r->listed, r->fresh) || (drops && same_text(r->old, r->fresh));
+	if (r->old != NULL && !drops && adds)
+		return FAIL_HINT(
+			&s->error, "not_found",
+			TEXT(s, "Its stores are %s.", session_own(s, json_dumps(r->listed, 0))),
+			"%s has no store %.200s", name, r->old);
+	json_object_set_new(s->result, "changed", json_boolean(!s->dry_run && (adds || drops)));
+	if ((drops && (check_site_files(s, r) < 0 || (!works && check_losses(s, r) < 0))) ||
+	    (adds && add_store(s, r, drops && !works) < 0))
+		return -1;
+	if (!s->dry_run &&
+	    (session_wait(s, OPEN_MS, is_in_service, r->site) < 0 ||
+	     (member_text(r->site->record, "maintenance")[0] != '\0' &&
+	      (machine_await_health(s, r->site) < 0 || machine_restore_site(s, r->site) < 0))))
+		return -1;
+	if (drops && (works || !adds) && drop_store(s, r, works) < 0)
+		return -1;
+	if (!s->ctl->json && !s->dry_run)
+		printf("%s uses %s%s\n", name, r->fresh,
+		       drops && !works ? "; its groups are copied there in the background" : "");
+	return 0;
+}
+
+int cmd_store_replace(struct ctl *ctl, int argc, char **argv)
+{
+	const char *repeated, *words[3] = {NULL};
+	struct replacement r = {0};
+	struct session s = {ctl};
+	const struct opt opts[] = {{"--store", &r.fresh},
+				   {"--store-size", &r.size},
+				   {"--accept-loss", NULL, &r.accepts_loss},
+				   {"--ssh", &repeated},
+				   {"--dry-run", NULL, &s.dry_run},
+				   {NULL}};
+	int rc = ctl_parse(ctl, argc, argv, opts, 2, 3, words);
+
+	s.directory = words[0];
+	r.old = words[2];
+	return rc != 0 ? rc : session_close(&s, replace_store(&s, &r, words[1]));
+}
