@@ -6,6 +6,7 @@ import os
 import select
 import shutil
 import signal
+import signal
 import subprocess
 
 import pytest
@@ -261,6 +262,23 @@ def test_detach_refuses_a_socket_whose_client_would_reconnect(cluster, mode):
         assert h.command("detach", "pg/db")[1]["error"]["code"] == "in_use"
         assert h.command("detach", "pg/db", "--force")[0] == 0
         assert h.attach("--timeout", "8s")[0] == 0
+
+
+@pytest.mark.parametrize("had_client", [True, False])
+def test_detach_remembers_the_client_of_a_helper_that_has_died(cluster, had_client):
+    def saved_clients():
+        with open(f"{h.state}/pg+db", encoding="ascii") as state:
+            return next(line for line in state if line.startswith("clients ")).split()[1]
+
+    c = pair(cluster)
+    with helper(c, "qemu") as h:
+        write(h.start().client, OLD)
+        if not had_client:
+            h.client.close()
+        wait_for("the helper has saved its state", 60, lambda: saved_clients() == str(int(had_client)))
+        os.kill(h.listed()["pid"], signal.SIGKILL)
+        wait_for("it has ended", 60, lambda: h.listed()["state"] == "stopped")
+        assert (h.command("detach", "pg/db")[0] != 0) == had_client
 
 
 @MODES

@@ -115,11 +115,13 @@ int detach_device(const struct ctl *ctl, const char *folder, const struct attach
 	return disconnect(ctl, folder, a);
 }
 
-/* A failed attachment refuses connections, so a client that was handed to a site is not connected. */
+/* A failed attachment refuses connections, so a client that was handed to a site is not connected.
+ * Neither are those of a helper that has died, which may be trying to reconnect. */
 static bool has_clients(const struct attachment *a)
 {
-	return a->running && (a->clients != 0 || (a->state == REMOTE_FAILED && a->cut_pid > 0 &&
-						  (kill(a->cut_pid, 0) == 0 || errno == EPERM)));
+	return (a->clients != 0 && (a->running || a->device[0] == '\0')) ||
+	       (a->state == REMOTE_FAILED && a->cut_pid > 0 &&
+		(kill(a->cut_pid, 0) == 0 || errno == EPERM));
 }
 
 /* A client that reconnects by itself would take the next attachment at this socket for the same disk. */
@@ -130,8 +132,8 @@ static int refuse_clients(const struct ctl *ctl, const char *folder, struct atta
 			return ctl_fail(
 				ctl, CTL_FAILED, "in_use",
 				"Stop them first. After --force, they must not reconnect to a new attachment.",
-				"cannot detach %s: its socket %s has clients", a->volume,
-				a->socket);
+				"cannot detach %s: its socket %s %s", a->volume, a->socket,
+				a->running ? "has clients" : "had clients when its helper ended");
 		(void)poll(NULL, 0, POLL_MS);
 		if (attachment_load(folder, a->key, a) < 0)
 			break;
