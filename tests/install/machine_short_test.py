@@ -99,7 +99,7 @@ class Scenes:
         for name in SERVERS:
             m.run("test $(wc -l < /root/patched) = 1", on=name)
         service, = json.loads(m.desk("twinshore --json service list 2> /dev/null"))["services"]
-        expect("the service has moved twice", service["machine"] == "east" and said.count("move the service") == 2, said)
+        expect("it has moved twice", service["machine"] == "east" and said.count("move the service") == 2, said)
         m.desk("twinshore --on east wait pg --for primary --timeout 1s")
 
     def upgrade_and_add(self):

@@ -6,7 +6,6 @@ import os
 import select
 import shutil
 import signal
-import signal
 import subprocess
 
 import pytest
