@@ -253,7 +253,8 @@ static void check_commands(const char *text, bool may_give_up_data)
 		snprintf(command, sizeof(command), "%.*s", (int)strcspn(text, "'"), text);
 		ck_assert_msg(strstr(command, " --on ") != NULL ||
 				      strstr(command, " --cluster") != NULL ||
-				      strstr(command, " pki ") != NULL,
+				      strstr(command, " pki ") != NULL ||
+				      strstr(command, " store replace DIR {") != NULL,
 			      "'%s' needs --on", command);
 		for (size_t i = 0; i < ARRAY_COUNT(destructive) && !may_give_up_data; i++)
 			ck_assert_msg(strstr(command, destructive[i]) == NULL,

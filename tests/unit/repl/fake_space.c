@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The fake store never runs out of space. */
+/* The fake store never runs out of space, and loses no data. */
 #include "engine/store/admission.h"
+#include "engine/store/audit.h"
 #include "engine/store/watermark.h"
 #include "tests/unit/repl/fake_store.h"
 
@@ -18,4 +19,14 @@ void watermark_raise(struct replica *r)
 
 	replica_status(r, &st);
 	fake_watermark = st.durable;
+}
+
+bool replica_has_lost_data(const struct replica *r)
+{
+	return false;
+}
+
+uint64_t replica_lost_bytes(const struct replica *r)
+{
+	return 0;
 }

@@ -8,7 +8,6 @@
 #include "engine/base/crc.h"
 #include "engine/base/err.h"
 #include "engine/port/clock.h"
-#include "engine/store/audit.h"
 #include "engine/store/journal_run.h"
 #include "engine/store/snapshot.h"
 
@@ -894,14 +893,4 @@ uint32_t snapshot_volumes(const struct snapshot *snap, struct replica_volume *re
 void snapshot_delta(struct snapshot_delta *d)
 {
 	UNREACHABLE("no snapshot is ever opened");
-}
-
-bool replica_has_lost_data(const struct replica *r)
-{
-	return false;
-}
-
-uint64_t replica_lost_bytes(const struct replica *r)
-{
-	return 0;
 }
