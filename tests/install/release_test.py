@@ -7,6 +7,7 @@ usage: release_test.py TEST_BUILD [DIR]
 Without DIR, it first makes a signed release in TEST_BUILD/release. The blank system is a chroot without backports.
 """
 import json
+import fcntl
 import os
 import shutil
 import subprocess
@@ -39,10 +40,12 @@ def make_release(directory, gpg):
 def blank_system(build, to, name="bookworm", *options):
     """`name` starts with the suite."""
     base, suite = build / name, name.partition("-")[0]
-    if not (base / "ready").exists():
-        shutil.rmtree(base, ignore_errors=True)
-        sh(["unshare", "--mount", "debootstrap", "--variant=minbase", *options, suite, str(base), mirror()])
-        (base / "ready").touch()
+    with open(build / f"{name}.lock", "wb") as lock:  # tests that run side by side share the base
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (base / "ready").exists():
+            shutil.rmtree(base, ignore_errors=True)
+            sh(["unshare", "--mount", "debootstrap", "--variant=minbase", *options, suite, str(base), mirror()])
+            (base / "ready").touch()
     sh(["cp", "-a", str(base), str(to)])
     (to / "etc/dpkg/dpkg.cfg.d/fast").write_text("force-unsafe-io\n")
     return to
