@@ -63,7 +63,7 @@ int buf_pool_open(const struct buf_pool_sizes *sizes, struct buf_pool **ret_pool
 		goto err_after_pool;
 	p->arena_bytes = bytes;
 	/* Each buffer of 1 MiB then lies in one huge page, and reaches the disk as one request. */
-	if (posix_memalign(&arena, bytes < HUGE_PAGE_BYTES ? BUF_ALIGN : HUGE_PAGE_BYTES,
+	if (posix_memalign(&arena, sizes->for_disk ? HUGE_PAGE_BYTES : BUF_ALIGN,
 			   bytes == 0 ? BUF_ALIGN : bytes) != 0)
 		goto err_after_bufs;
 	p->arena = arena;

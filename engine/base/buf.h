@@ -33,6 +33,7 @@ struct buf {
 
 struct buf_pool_sizes {
 	uint32_t count[BUF_CLASS_COUNT];
+	bool for_disk; /* aligned to huge pages, which takes up to 2 MiB more of address space */
 };
 
 /* -ERR_NOMEM. Gives *ret_pool; close asserts that every buf is back. */

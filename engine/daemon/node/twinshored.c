@@ -204,6 +204,7 @@ static void daemon_pools(uint64_t memory_bytes, struct uring_options *o)
 	uint64_t middle = rest / 2 >> 16, small = rest / 2 >> 12;
 
 	o->bufs.count[BUF_1M] = (uint32_t)large;
+	o->bufs.for_disk = true;
 	o->bufs.count[BUF_64K] = middle < 64 ? 64 : (uint32_t)middle;
 	o->bufs.count[BUF_4K] = small < 1024 ? 1024 : (uint32_t)small;
 }
