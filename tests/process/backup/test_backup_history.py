@@ -66,6 +66,20 @@ def test_a_change_that_ends_backups_names_the_group():
         assert "no other policy backs up pg" in c.notes("east", "policy", "delete", "pg", "two")
 
 
+def test_the_last_backup_outlasts_its_policy_in_the_status():
+    with Side("a", **ALONE) as c:
+        def backups():
+            return [task["policy"] or "" for task in c.group("east")["tasks"] if task["kind"] == "backup"]
+
+        c.create_local("1MiB")
+        c.add_target("east", str(c.repo))
+        c.do("policy", "set", "pg", "nightly", "--every", "300d", "--keep", "1", "--backup", "t")
+        c.do("policy", "run", "pg", "nightly")
+        c.wait_task("east", "backup", "ok")
+        c.do("policy", "delete", "pg", "nightly")
+        wait_for("it is shown without a policy", 30, lambda: backups() == [""])
+
+
 def test_backups_that_new_labels_end_are_reported_until_accepted_or_for_a_week():
     with SteppedClock() as clock, Side("a", **ALONE) as c:
         def misses():

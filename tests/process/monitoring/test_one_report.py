@@ -99,7 +99,8 @@ def test_the_page_has_the_writable_space_of_status_and_df(cluster):
     wait_for("the page is served", 30, lambda: reports(c)["volumes"])
     wait_for("both agree", 30, lambda: (both := on_both())[0] == both[1] and all(both[0].values()))
     wait_for("each site reports what df shows", 30,
-             lambda: reports(c)["writable"] == {site: c.ctl(site, "df")["writable"] for site in c.sites})
+             lambda: all(reports(c)["sites"].get(site, {}).get("writable") == c.ctl(site, "df")["writable"]
+                         for site in c.sites))
 
 
 def test_expiring_certificates_of_the_witness_a_client_and_the_caller_are_shown(cluster):

@@ -244,7 +244,8 @@ int view_remove_policy(const struct context *c, const struct group_view *g, cons
 		FORMAT(keys[i], "%s%s", prefixes[i], name);
 		pointers[i] = keys[i];
 	}
-	keep_last_backup(c, g, name);
+	if (!ends_backups) /* that has a report of its own */
+		keep_last_backup(c, g, name);
 	match.key = keys[0];
 	match.value = (char *)member_text(g->labels, keys[0]);
 	match.test = match.value[0] != '\0' ? ADM__LABEL_MATCH__TEST__EQUAL
