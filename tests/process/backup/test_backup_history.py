@@ -69,7 +69,7 @@ def test_a_change_that_ends_backups_names_the_group():
 def test_the_last_backup_outlasts_its_policy_in_the_status():
     with Side("a", **ALONE) as c:
         def backups():
-            return [task["policy"] or "" for task in c.group("east")["tasks"] if task["kind"] == "backup"]
+            return [task["policy"] or "" for task in c.group("east")["protection"] if task["kind"] == "backup"]
 
         c.create_local("1MiB")
         c.add_target("east", str(c.repo))

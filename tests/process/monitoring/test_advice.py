@@ -152,11 +152,13 @@ class Operator(Checks):
         c = self.c
         self.ctl("east", "volume", "resize", "pg/db", "--size", "300MiB")
         fill = ["qemu-io", "-f", "raw", "-c", "write 4M 296M", c.uri("east")]
-        self.check("the store fills", subprocess.run(fill, capture_output=True, timeout=90, check=False).returncode)
+        writer = subprocess.Popen(fill, stdout=subprocess.DEVNULL)
+        c.cleanup.callback(writer.kill)
+        wait_for("the store fills", 90, lambda: "store-full" in str(c.group("east")["problems"]))
         os.truncate(c.path("east", "store"), 640 << 20)
         self.follow("east", "store grow")
+        self.check("the waiting write completes", writer.wait(90) == 0)
         self.healthy("east")
-        c.sh(fill)
         self.serves("east")
 
     def pair_primary_lost(self):

@@ -150,7 +150,7 @@ def test_a_stop_is_not_approved_while_all_copies_of_a_group_are_down():
 def test_moves_keep_two_copies_under_load():
     with Pool(3, timers=PATIENT) as c:
         c.add("pg", "--sync", "west")
-        c.add("single")
+        c.add("single", "--copies", "off")
         c.snapshot("east", "early")
         writers = [AttachedWriter(c, group) for group in ("pg", "single")]
         plan = c.ctl("north", "group", "move", "pg", "--dry-run")["groups"][0]

@@ -267,7 +267,7 @@ def test_a_lagging_copy_resumes_with_the_newest_name_and_allow_list(cluster):
     c.kill("west")
     c.wait("east", "degraded", "logs")
     c.ctl("east", "group", "set", "logs", "--allow", "10.1.0.0/16")
-    c.ctl("east", "group", "delete", "pg", "--purge", "--force")
+    c.ctl("east", "group", "delete", "pg", "--force")
     c.kill("east")
     shutil.rmtree(c.path("west", "quorum"))
     resume(c, "west")
