@@ -154,7 +154,7 @@ class Operator(Checks):
         fill = ["qemu-io", "-f", "raw", "-c", "write 4M 296M", c.uri("east")]
         writer = subprocess.Popen(fill, stdout=subprocess.DEVNULL)
         c.cleanup.callback(writer.kill)
-        wait_for("the store fills", 90, lambda: "store-full" in str(c.group("east")["problems"]))
+        wait_for("the store fills", 90, lambda: "writes-waiting" in str(c.group("east")["problems"]))
         os.truncate(c.path("east", "store"), 640 << 20)
         self.follow("east", "store grow")
         self.check("the waiting write completes", writer.wait(90) == 0)

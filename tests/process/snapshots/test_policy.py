@@ -61,7 +61,8 @@ def test_a_policy_and_its_backups_continue_after_a_failover():
         expect("the backup is current", c.content("west", "copy") == c.content("west"))
         expect("the copy has no policy", [p["group"] for p in c.ctl("west", "policy", "list")["policies"]] == ["pg"])
         c.ctl("west", "policy", "delete", "pg", "p")
-        wait_for("status forgets it", 60, lambda: c.group("west")["protection"] == [])
+        wait_for("status keeps only its last backup", 60,
+                 lambda: [(t["kind"], t["policy"] or "") for t in c.group("west")["protection"]] == [("backup", "")])
 
 
 def test_a_run_just_after_a_schedule_change_takes_a_new_snapshot():

@@ -79,6 +79,7 @@ def test_good_peer_takes_over_from_a_corrupt_journal():
 
 def accept_loss(c):
     c.ctl("east", *c.ctl("east", "explain", "pg")["advice"][-1].split("'")[1].split()[1:])
+    c.ctl("east", "volume", "readmit", "pg/db")  # the loss has displaced its writer
     c.do_io("east", *blocks("read", 1, 50), *blocks("write", 101, 110))
     c.kill("east")
     c.start("east")
