@@ -146,7 +146,7 @@ def leave_last_copies(bed, percent, is_labeled):
     for volume in "pg/first", "pg/second":
         bed.fill("east", volume, bed.share(percent))
         copies.append(run(bed))
-        bed.ctl("east", "volume", "delete", volume)
+        bed.ctl("east", "volume", "delete", volume, "--purge")
     if is_labeled:
         run(bed)
     bed.until("the labels", lambda: len(bed.ctl("east", "df")["last_copies"]) == 1 + is_labeled)

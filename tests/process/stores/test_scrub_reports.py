@@ -51,4 +51,5 @@ def test_a_later_snapshot_inherits_the_unreadable_block_of_a_deleted_one(cluster
         wait_for(f"{heir} is listed", 30, lambda name=heir: listed() == {name})
     assert read_blocks(c, "east", BAD, volume="pg/db@third") is None
     c.ctl("east", "snapshot", "delete", "pg@third")
-    wait_for("nothing is unreadable", 30, lambda: not listed() and not c.group("east")["reason"])
+    wait_for("nothing is unreadable", 30,
+             lambda: not listed() and [p["cause"] for p in c.group("east")["problems"]] == ["single-copy"])
