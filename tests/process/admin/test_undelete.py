@@ -252,7 +252,7 @@ def test_the_oldest_entries_yield_before_a_write_fails():
 def test_a_delete_works_in_a_full_store():
     with Side("a", alone=True, stores=1, size="128MiB") as c:
         c.create_local("1MiB")
-        c.do("group", "set", "pg", "--keep-deleted", "1d")
+        c.do("group", "set", "pg", "--keep-deleted", "1d", "--on-full", "enospc")
         fill(c, "pg/thick", 16, "--reserve")
         with pytest.raises(nbd.Error):
             fill(c, "pg/big", 128)
