@@ -15,7 +15,7 @@ const char *shell_word(const char *text, char ret[SHELL_WORD_BYTES])
 	*at++ = '"';
 	for (; *text != '\0' && at < ret + SHELL_WORD_BYTES - sizeof("\"\\!\"\""); text++) {
 		if (*text == '!') { /* bash expands it within double quotes */
-			at = stpcpy(at, "\"\\!\"");
+			at = mempcpy(at, "\"\\!\"", 4);
 			continue;
 		}
 		if (strchr("\"$`\\", *text) != NULL)
