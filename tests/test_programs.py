@@ -67,6 +67,7 @@ PROGRAMS = [
     *((f"service-model-{seed}", "operations root", f"{SERVICE} --seeds {seed}") for seed in range(2, 10)),
     *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
     *((f"advice-{seed}", "operations", f"{ADVICE} --seeds {seed}") for seed in (2, 4, 9, 14)),
+    ("kernel-large-file", "timing", f"{KERNEL} 6.1 --only mount"),
     ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),
     ("package", "package", "tests/install/install_test.py BUILD package"),
     ("release", "package", "tests/install/release_test.py BUILD"),

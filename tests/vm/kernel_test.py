@@ -16,7 +16,7 @@ from machine import Machine, Skipped, initramfs, kernel, outcome, put, sh  # als
 from kernels import KERNELS
 from attach.test_follow import client_certs
 from cluster import Cluster
-from scenes import play
+from scenes import expect_timing, play
 from tls_scene import HOST
 
 # /dev/nbdN is volume pg/vN.  With TLS, the helper of a direct device has to forward.
@@ -70,7 +70,7 @@ def until(condition):
 
 
 def write_large_file(b):
-    """XFS sends large requests.  A starved site splits them, so commit_test.c checks what the store then writes."""
+    """XFS sends large requests, which the store writes once.  A starved site splits them; see commit_test.c."""
     def written():
         return sum(times * b.c.metric(site, f"twinshore_{name}_bytes_total")
                    for name, times in (("journal", 2), ("journal_chunk", 1)))
@@ -78,7 +78,9 @@ def write_large_file(b):
     before = written()
     b.sh("yes | head -c 1048576 > /tmp/piece; for i in $(seq 24); do cat /tmp/piece; done > /mnt/1/large",
          "sync /mnt/1/large; set -- $(cat /sys/block/nbd1/stat); [ $5 -lt 64 ]")
-    return (written() - before) / (24 << 20)
+    ratio = (written() - before) / (24 << 20)
+    expect_timing("most of a large file is written once", 1 <= ratio <= 1.25, ratio)
+    return ratio
 
 
 def mount(b):
