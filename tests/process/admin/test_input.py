@@ -78,7 +78,7 @@ def test_limits_are_named():
 def test_manual_pages_have_the_version():
     version = typed("--version").stdout.split()[1]
     pages = list(Path(BUILD, "tools/deploy/man").glob("twinshore*.[0-9]"))
-    expect("every page has the version", len(pages) == 9 and
+    expect("every page has the version", len(pages) == 11 and
            all(f'"Twinshore {version}"' in p.read_text() for p in pages))
 
 
