@@ -2,7 +2,7 @@
 /*
  * What a site reports about its machine, so that `machine replace` can restore it.
  *
- * The report is a JSON document in the cluster's settings; docs/internals/settings.md lists its members.  The
+ * The report is a JSON document in the cluster's settings; ../settings/README.md lists its members.  The
  * configuration is read at the start and after a reload, so an edit counts once it is applied.  The stores and the
  * certificates change without a reload, and are read for each report.  A store that is not open keeps its last facts.
  */
