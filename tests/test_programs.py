@@ -20,6 +20,7 @@ RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
 KEPT_SPACE = "tests/process/stores/kept_space_test.py BUILD"
 SERVICE = "tests/process/services/service_model_test.py BUILD"
 KERNEL = "tests/vm/kernel_test.py BUILD"
+DEFAULT_DEVICE = "tests/vm/default_device_test.py BUILD"
 FULL_STORE = "tests/vm/full_store_test.py BUILD"
 PROGRAMS = [
     ("lint", "lint", "tools/dev/lint --build BUILD"),
@@ -31,6 +32,8 @@ PROGRAMS = [
     ("csi-encryption-short", "", "tests/csi/encryption_test.py BUILD a_filesystem_is_encrypted_expanded_and_trimmed"),
     ("kernel-6.1", "", f"{KERNEL} 6.1"),
     ("kernel-6.12-freezing", "may_skip", f"{KERNEL} 6.12-freezing"),  # only Debian 12's backports have it
+    ("default-device", "",
+     f"{DEFAULT_DEVICE} --only wake_ups,disk_requests,saved_modes,rival_writer,rewind,full_store"),
     ("full-store", "", f"{FULL_STORE} 6.1 --wait 0 --only wait"),
     ("failover", "root", f"{FAILOVER} --rounds 12"),
     ("many-100", "", "tests/process/failover/many_test.py BUILD --groups 100"),
@@ -89,6 +92,7 @@ PROGRAMS = [
     ("vm-nfs", "vm", "tests/vm/nfs_test.py BUILD"),
     ("vm-stop", "vm", "tests/vm/stop_test.py BUILD"),
     ("vm-lvm", "vm", "tests/vm/lvm_test.py BUILD"),
+    ("vm-default-device", "vm", DEFAULT_DEVICE),
     ("vm-direct", "vm", "tests/vm/direct.py BUILD"),
     ("vm-local-path", "vm", "tests/vm/local_path.py BUILD"),
     ("vm-power-cut", "vm", "tests/vm/power_cut_test.py BUILD"),

@@ -232,7 +232,9 @@ def test_direct_is_a_property_of_the_volume(pool, csi):
     expect("the node is told", volume.volume_context == direct, volume)
     expect("it shares the group", group_of(plain) == group_of(volume.volume_id))
     clone = csi.CreateVolume(**volume_request("clone", source=volume.volume_id, parameters={"direct": "false"})).volume
-    expect("a clone follows its own class", "direct" not in clone.volume_context, clone)
+    expect("a clone follows its own class", clone.volume_context["direct"] == "false", clone)
+    default = csi.CreateVolume(**volume_request("default", source=clone.volume_id)).volume
+    expect("also if that says nothing", "direct" not in default.volume_context, default)
     csi.refuses("ALREADY_EXISTS", "CreateVolume", **volume_request("v"))
     csi.refuses("INVALID_ARGUMENT", "CreateVolume", "false|true", **volume_request("w", parameters={"direct": "yes"}))
 

@@ -37,7 +37,7 @@ class Direct(Scenes):
     def compared(self):
         self.m.wait("up", 300)
         took = []
-        for attach in (DEVICE, DIRECT):
+        for attach in (DEVICE + " --no-direct", DIRECT):
             self.m.do("attach", attach, self.sites)
             took.append(self.one_write())
             self.m.do("detach")

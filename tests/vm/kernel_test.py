@@ -19,8 +19,8 @@ from cluster import Cluster
 from scenes import expect_timing, play
 from tls_scene import HOST
 
-# /dev/nbdN is volume pg/vN.  With TLS, the helper of a direct device has to forward.
-DEVICES = (("ext4", ""), ("xfs", ""), ("ext4", "--direct"), ("xfs", "--direct"),
+# /dev/nbdN is volume pg/vN.  The helper forwards by default, because the sites are remote, and with TLS.
+DEVICES = (("ext4", "--no-direct"), ("xfs", ""), ("ext4", "--direct"), ("xfs", "--direct"),
            ("ext4", "--direct --tls-certs /certs"))
 EACH = f"for i in {' '.join(map(str, range(len(DEVICES))))}; do"
 MIB = {"ext4": 16, "xfs": 300}
@@ -86,6 +86,7 @@ def write_large_file(b):
 def mount(b):
     b.attach()
     b.sh("grep -x 'path direct' /run/twinshore/attached/pg+v2 && grep -x 'forwarded 1' /run/twinshore/attached/pg+v4",
+         "grep -x 'direct 0' /run/twinshore/attached/pg+v0 && grep -x 'forwarded 1' /run/twinshore/attached/pg+v1",
          *(f"mkdir /mnt/{i} && mount -t {kind} /dev/nbd{i} /mnt/{i}" for i, (kind, _) in enumerate(DEVICES)))
     b.check_queues()
     ratio = write_large_file(b)
@@ -123,7 +124,7 @@ def growth(b):
 
 def killed_helper(b):
     """The shorter timeout only spares the 30 s after which the driver resends."""
-    b.sh("for i in 0 1; do echo 3000 > /sys/block/nbd$i/queue/io_timeout; done")
+    b.sh("echo 3000 > /sys/block/nbd0/queue/io_timeout")
     b.await_writes()
     b.sh("killall -9 twinshore", until("! pidof twinshore > /dev/null"))
     b.attach()
@@ -147,7 +148,7 @@ def lost_socket(b):
 
 def lost_direct_socket(b):
     drop_socket(b, 4)
-    b.sh(until("grep -qx 1000 /sys/block/nbd4/queue/io_timeout"))
+    b.sh(until("grep -qx 400 /sys/block/nbd4/queue/io_timeout"))
 
 
 def verify(b):
@@ -179,6 +180,7 @@ def stores(b):
                 b.sh(until(f"{ctl} df > /dev/null"), f"{ctl} group create g",
                      f"{ctl} volume create g/v --size 1MiB")
             b.sh("twinshore attach g/v --device /dev/nbd0 --site unix:/run/nbd --timeout 2m --no-busy-poll",
+                 "grep -x 'path direct' /run/twinshore/attached/g+v",
                  f"dd if=/tmp/data of=/dev/nbd0 bs=64k seek={turn} oflag=direct",
                  *(f"dd if=/dev/nbd0 bs=64k skip={n} count=1 iflag=direct | cmp - /tmp/data" for n in range(turn + 1)),
                  "twinshore detach g/v && kill $site && wait $site")

@@ -31,7 +31,7 @@ class Scenes:
 
     def begin(self):
         self.m.wait("up", 180)
-        self.m.do("attach", "pg/db --device /dev/nbd0", self.sites)
+        self.m.do("attach", "pg/db --device /dev/nbd0 --no-direct", self.sites)
         self.m.do("mkfs")
         self.m.do("write")
         self.m.some()
@@ -99,7 +99,7 @@ class Scenes:
         self.m.do("run", "echo 5000 > /sys/block/nbd0/queue/io_timeout")
         self.m.some()  # what has the old one is answered
         self.m.do("crash-helper")
-        self.m.do("serve", "pg/db --device /dev/nbd0", self.sites)
+        self.m.do("serve", "pg/db --device /dev/nbd0 --no-direct", self.sites)
         self.m.some()
 
     def verified(self):

@@ -600,7 +600,7 @@ static struct tls *tls_of(struct env *env, const struct pki_pair *own, enum iden
 	return t;
 }
 
-static void setup_tls(void)
+static void setup_forwarder(bool only_local)
 {
 	struct remote_opts r = {.volume = "g/v",
 				.sites = {"10.0.0.1:1", "10.0.0.1:2"},
@@ -608,8 +608,11 @@ static void setup_tls(void)
 				.local_path = true,
 				.silent_ns = 10 * SEC_NS,
 				.session = {{1}}};
-	const struct direct_opts o = {
-		.volume = "g/v", .forwarder = "unix:/helper", .session = {{1}}, .silent_ns = 10 * SEC_NS};
+	const struct direct_opts o = {.volume = "g/v",
+				      .forwarder = "unix:/helper",
+				      .only_local = only_local,
+				      .session = {{1}},
+				      .silent_ns = 10 * SEC_NS};
 	struct nbd_server_opts opts;
 	const struct certs *certs;
 	struct env *west;
@@ -634,11 +637,21 @@ static void setup_tls(void)
 	op_init(&kernel.op, here->ready, kernel_step);
 	ck_assert_int_eq(remote_open(here, &r, &owner, &remote), 0);
 	ck_assert_int_eq(direct_open(here, &o, remote, &kernel.port, &owner, &direct), 0);
-	host.export = (struct export){.remote = remote, .name = "g/v"};
+	host.export = (struct export){.remote = remote, .name = "g/v", .opens_when_failed = only_local};
 	nbd_server_opts_init(&opts);
 	opts.addresses[opts.address_count++] = o.forwarder;
 	opts.buf_reserve = 0;
 	ck_assert_int_eq(nbd_server_open(here, export_bdev(&host.export), &opts, &host.forwarder), 0);
+}
+
+static void setup_tls(void)
+{
+	setup_forwarder(false);
+}
+
+static void setup_default(void)
+{
+	setup_forwarder(true);
 }
 
 static void tls_end(struct tls **t, struct env *env)
@@ -715,6 +728,32 @@ START_TEST(a_forwarded_write_is_answered_before_the_driver_reaches_the_site)
 }
 END_TEST
 
+static int refuse_as_busy(struct direct_driver *port, struct net_conn **conn,
+			  const struct talk *terms, char reason[DIRECT_REASON_BYTES])
+{
+	return -ERR_BUSY;
+}
+
+/* The device is at the local site, or at the helper; or it does not give up its connection. */
+START_TEST(after_a_loss_a_default_device_is_connected_to_the_helper)
+{
+	put(0, 1);
+	if (_i == 1) {
+		take_over(0, false);
+		put(0, 2);
+	}
+	if (_i == 2)
+		kernel.port.take = refuse_as_busy;
+	sites[_i != 1].volume->info.content_generation++;
+	take_over(_i == 1, false);
+	run_for(10 * SEC_NS);
+	ck_assert_int_eq(kernel.ended, _i == 2);
+	ck_assert_int_eq(view().state, _i == 2 ? DIRECT_OVER : DIRECT_JOINED);
+	ck_assert(view().forwarded);
+	ck_assert_str_eq(path(), "");
+}
+END_TEST
+
 /* Nobody listens there; somebody sends other bytes than the proof; somebody sends nothing. */
 START_TEST(an_unusable_local_socket_leads_back_to_tls)
 {
@@ -761,5 +800,11 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(tc, a_forwarded_write_is_answered_before_the_driver_reaches_the_site);
 	tcase_add_loop_test(tc, an_unusable_local_socket_leads_back_to_tls, 0, 3);
 	tcase_add_loop_test(tc, a_storm_leaves_every_write_in_its_place, 0, 10);
+	tc = tcase_create("default");
+	suite_add_tcase(s, tc);
+	tcase_add_checked_fixture(tc, setup_default, teardown_tls);
+	tcase_set_timeout(tc, 60);
+	tcase_add_test(tc, the_helper_forwards_only_while_the_primary_is_remote);
+	tcase_add_loop_test(tc, after_a_loss_a_default_device_is_connected_to_the_helper, 0, 3);
 	return s;
 }

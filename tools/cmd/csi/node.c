@@ -279,6 +279,8 @@ static int parse_staging(struct call *call, const Csi__V1__NodeStageVolumeReques
 		pairs_get(context, CONTEXT_ENCRYPTED_TOKEN)[0] != '\0' ||
 		streq(pairs_get(PAIRS(request, volume_context), CONTEXT_ENCRYPTION), "luks2");
 	staged->direct = streq(pairs_get(PAIRS(request, volume_context), CONTEXT_DIRECT), "true");
+	staged->no_direct =
+		streq(pairs_get(PAIRS(request, volume_context), CONTEXT_DIRECT), "false");
 	staged->device_read_only = pairs_get(context, CONTEXT_READ_ONLY)[0] != '\0';
 	staged->read_only = access->read_only |= staged->device_read_only;
 	staged->fs_type = access->fs_type;

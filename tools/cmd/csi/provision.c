@@ -266,6 +266,8 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 		PUT(call, &create, labels, LABEL_ENCRYPTION, class->encryption.text);
 	if (class->direct.value != 0)
 		PUT(call, &create, labels, LABEL_DIRECT, "true");
+	else if (class->direct.text[0] != '\0')
+		PUT(call, &create, labels, LABEL_NO_DIRECT, "true");
 	rc = clones ? prepare_clone(call, order, &source, &create)
 		    : range_choose(call, order->range, order->bytes_min, DEFAULT_BYTES,
 				   &create.bytes);

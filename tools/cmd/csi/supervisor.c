@@ -146,9 +146,9 @@ static int attach(struct call *call, const Staging__Volume *staged,
 		add_option(call, &command, "--tls-certs", pool->nbd_certs);
 	if (staged->device_read_only)
 		add_option(call, &command, "--read-only", NULL);
-	/* An earlier supervisor may have attached it without, and a device cannot change its mode. */
-	if (resumed != NULL ? resumed->direct : staged->direct)
-		add_option(call, &command, "--direct", NULL);
+	/* A device cannot change its mode, and keeps it without an option. */
+	if (resumed == NULL && (staged->direct || staged->no_direct))
+		add_option(call, &command, staged->direct ? "--direct" : "--no-direct", NULL);
 	return command_run(call, &command);
 }
 

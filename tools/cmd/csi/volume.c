@@ -45,6 +45,8 @@ Csi__V1__Volume *volume_describe(struct call *call, const Adm__Object *object)
 		    call_printf(call, "%s", label_of(object, LABEL_ENCRYPTION)));
 	if (label_of(object, LABEL_DIRECT)[0] != '\0')
 		PUT(call, volume, volume_context, CONTEXT_DIRECT, "true");
+	else if (label_of(object, LABEL_NO_DIRECT)[0] != '\0')
+		PUT(call, volume, volume_context, CONTEXT_DIRECT, "false");
 	return volume;
 }
 

@@ -113,7 +113,8 @@ int boot_unit_plan(const struct ctl *ctl, const struct attachment *a, const char
 	add_option(&w, "--tls-certs", o->certs_are_configured ? NULL : if_set(a->certs));
 	add_option(&w, "--holder-token", if_set(a->holder_token));
 	add_option(&w, "--timeout", ctl->timeout_given ? timeout : NULL);
-	add_option(&w, "--direct", flag(a->direct));
+	add_option(&w, "--direct", flag(attachment_is_direct(a)));
+	add_option(&w, "--no-direct", flag(o->no_direct));
 	add_option(&w, "--read-only", flag(a->read_only));
 	add_option(&w, "--no-follow", flag(a->no_follow));
 	add_option(&w, "--no-local-path", flag(a->no_local_path));

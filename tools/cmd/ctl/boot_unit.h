@@ -18,7 +18,7 @@ struct boot_unit {
 struct boot_options {
 	const char *device;				     /* as typed, or NULL */
 	const char *socket_group, *socket_mode, *read_ahead; /* or NULL */
-	bool no_busy_poll;
+	bool no_busy_poll, no_direct;
 	bool sites_are_configured, certs_are_configured; /* in the machine's client configuration */
 };
 

@@ -155,6 +155,23 @@ static int check_direct(const struct ctl *ctl)
 	return rc < 0 ? ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "", "%s", reason) : 0;
 }
 
+/*
+ * Without --direct or --no-direct, a device bypasses the helper for a local primary, if its driver allows that.
+ * With a read-only /sys, as in some containers, each failover would then take 30 s.
+ */
+static int take_mode(const struct ctl *ctl, bool direct, bool no_direct, bool has_device,
+		     struct attachment *a)
+{
+	char reason[DIRECT_REASON_BYTES];
+
+	if (direct && no_direct)
+		return ctl_usage(ctl, "--direct cannot be combined with --no-direct");
+	a->keeps_mode = !direct && !no_direct && has_device;
+	a->only_local = a->keeps_mode && driver_check(reason) == 0 && access("/sys/block", W_OK) == 0;
+	a->direct = direct || a->only_local;
+	return direct && has_device ? check_direct(ctl) : 0;
+}
+
 /* With --device auto, use the device that the attachment has by now, if any. */
 static void learn_device(const char *folder, struct attachment *a)
 {
@@ -366,11 +383,18 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 		memcpy(a->socket, old.socket, sizeof(a->socket)); /* cut by release 0.1.0 */
 	if (old.direct && old.socket[0] == '\0') /* up to release 0.6.0 */
 		memcpy(old.socket, a->socket, sizeof(old.socket));
+	if (a->keeps_mode) {
+		a->direct = old.direct;
+		a->only_local = old.only_local;
+	}
 	if (strcmp(old.socket, a->socket) != 0 || strcmp(old.device, a->device) != 0 ||
-	    old.direct != a->direct || old.read_only != a->read_only)
+	    old.direct != a->direct || old.only_local != a->only_local ||
+	    old.read_only != a->read_only)
 		return ctl_fail(ctl, CTL_FAILED, "exists", "Detach it first.",
 				"%s is already attached at %s%s%s", a->volume, attached_place(&old),
-				old.direct ? " (--direct)" : "",
+				attachment_is_direct(&old)		  ? " (--direct)"
+				: !old.direct && old.device[0] != '\0' ? " (--no-direct)"
+									  : "",
 				old.read_only ? " (--read-only)" : "");
 	/* Another node may have written in between, so the device's cache cannot be trusted. */
 	if (strcmp(old.holder_token, a->holder_token) != 0)
@@ -477,12 +501,12 @@ static int take_read_ahead(struct start *s)
 	return ctl_usage(s->ctl, "--read-ahead takes a multiple of 4KiB from 0 to 1GiB");
 }
 
-static void configure_queue(const struct start *s, bool in_helper)
+static void configure_queue(const struct start *s)
 {
 	struct attachment a = s->a;
 
 	learn_device(s->opts.folder, &a);
-	device_queue_configure(device_index(a.device), s->read_ahead_bytes, in_helper ? 0 : 5000);
+	device_queue_configure(device_index(a.device), s->read_ahead_bytes, 5000);
 }
 
 static void await_link(struct start *s)
@@ -561,18 +585,18 @@ static int use_device(struct start *s)
 /* In the foreground: say so when the device is there, or end the helper. */
 static void finish_foreground(struct start *s)
 {
+	bool has_device = s->a.device[0] != '\0';
 	int rc;
 
-	if (needs_device(s)) {
+	if (has_device) { /* the helper has to answer meanwhile */
 		s->worker = fork();
 		if (s->worker != 0)
 			return;
 	}
 	rc = use_device(s);
 	if (rc == 0) {
-		configure_queue(s, !needs_device(s));
-		if (needs_device(s)) /* only then is this not the helper */
-			await_link(s);
+		configure_queue(s);
+		await_link(s);
 		uring_notify("READY=1");
 		say_attached(s);
 	} else {
@@ -582,7 +606,7 @@ static void finish_foreground(struct start *s)
 		(void)kill(getppid(), SIGTERM);
 	}
 	fflush(stdout);
-	if (needs_device(s))
+	if (has_device)
 		_exit(rc);
 }
 
@@ -730,7 +754,7 @@ static int attach_in_background(struct start *s, const struct boot_unit *unit)
 	}
 	if (rc < 0)
 		return explain(s->ctl, &s->a, rc);
-	configure_queue(s, false);
+	configure_queue(s);
 	await_link(s);
 	learn_device(s->opts.folder, &s->a);
 	helper_unit_guard(attached_place(&s->a), s->opts.folder);
@@ -758,7 +782,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	const char *volume, *site = NULL, *socket = NULL, *device = NULL, *certs = NULL;
 	const char *folder = ATTACHMENT_FOLDER, *token = NULL, *cache = NULL;
 	bool foreground = false, direct = false, read_only = false, no_busy_poll = false;
-	bool at_boot = false, force = false;
+	bool at_boot = false, force = false, no_direct = false;
 	struct start s = {.ctl = ctl, .told = -1, .a.unique_backend = true};
 	const struct opt opts[] = {
 		{"--socket-group", &s.socket_group},	 {"--socket-mode", &s.socket_mode},
@@ -769,7 +793,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 		{"--holder-token", &token, NULL}, {"--site-cache", &cache, NULL},
 		{"--no-busy-poll", NULL, &no_busy_poll}, {"--at-boot", NULL, &at_boot},
 		{"--no-local-path", NULL, &s.a.no_local_path}, {"--read-ahead", &s.read_ahead},
-		{"--force", NULL, &force}, {NULL}};
+		{"--force", NULL, &force}, {"--no-direct", NULL, &no_direct}, {NULL}};
 	char full[PATH_MAX], full_cache[PATH_MAX], full_socket[PATH_MAX];
 	struct boot_options boot;
 	struct boot_unit unit;
@@ -779,14 +803,13 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0 || (rc = take_volume(ctl, volume, token, &s.a)) != 0 ||
 	    (rc = check_socket_access(&s, socket)) != 0 || (rc = take_read_ahead(&s)) != 0)
 		return rc;
-	s.a.direct = direct;
 	s.a.no_follow = ctl->no_follow;
 	s.a.read_only |= read_only;
 	folder = absolute(folder, full);
 	if (at_boot && (foreground || cache != NULL || strcmp(folder, ATTACHMENT_FOLDER) != 0))
 		return ctl_usage(ctl, "--at-boot cannot be combined with --foreground, --state or --site-cache");
 	boot = (struct boot_options){at_boot && socket == NULL && device == NULL ? DEVICE_AUTO : device,
-				     s.socket_group, s.socket_mode, s.read_ahead, no_busy_poll};
+				     s.socket_group, s.socket_mode, s.read_ahead, no_busy_poll, no_direct};
 	attach_sites_init(&s.known, ctl);
 	if (site == NULL &&
 	    (rc = take_config(ctl, socket != NULL || device != NULL, &certs, &s.a, &boot)) != 0)
@@ -794,7 +817,7 @@ int cmd_attach(struct ctl *ctl, int argc, char **argv)
 	device = boot.device;
 	if (device != NULL)
 		prepare_device(&s.a, foreground, at_boot);
-	if ((direct && device != NULL && (rc = check_direct(ctl)) != 0) ||
+	if ((rc = take_mode(ctl, direct, no_direct, device != NULL, &s.a)) != 0 ||
 	    (cache != NULL && (rc = check_site_cache(ctl, cache, folder)) != 0) ||
 	    (rc = take_sites(ctl, &s.a)) != 0 || (rc = take_certs(ctl, certs, &s.a)) != 0)
 		return rc;

@@ -15,7 +15,7 @@ void attached_places_json(struct json *j, const struct attachment *a)
 {
 	json_text_or_null(j, "socket", a->socket);
 	json_text_or_null(j, "device", a->device);
-	json_bool(j, "direct", a->direct);
+	json_bool(j, "direct", attachment_is_direct(a));
 	json_bool(j, "read_only", a->read_only);
 }
 
@@ -55,7 +55,7 @@ static void show_json(struct json *j, const struct attachment *a)
 static void show(const struct attachment *a)
 {
 	printf("%-24s %-8s %s%s", a->volume, state_of(a), attached_place(a),
-	       a->direct ? " (direct)" : "");
+	       attachment_is_direct(a) ? " (direct)" : "");
 	if (!a->running)
 		printf("  (its helper is not running; attach it again or detach it)\n");
 	else if (attachment_waits_for_space(a))

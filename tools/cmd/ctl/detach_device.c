@@ -55,6 +55,12 @@ static int refuse_waiting(const struct ctl *ctl, const struct attachment *a)
 			"cannot detach %s: %s", a->volume, a->waiting_for_space);
 }
 
+/* With --direct, a plain detach does not wait for a site unless the helper forwards. */
+static bool awaits_site(const struct attachment *a)
+{
+	return a->only_local || !attachment_bypasses_helper(a);
+}
+
 /* A device in use is flushed too, because twinshore-attach@ stops the helper after a refusal. */
 static int disconnect_unused(const struct ctl *ctl, const char *folder, const struct attachment *a)
 {
@@ -64,7 +70,7 @@ static int disconnect_unused(const struct ctl *ctl, const char *folder, const st
 	struct attachment now;
 
 	/* A flush would wait for a stopped helper, and for a direct device that has no site. */
-	if (a->running && (!attachment_bypasses_helper(a) || a->state == REMOTE_SERVED))
+	if (a->running && (awaits_site(a) || a->state == REMOTE_SERVED))
 		rc = attachment_flush(folder, a, flush, reason);
 	if (rc == -ERR_TIMEOUT && attachment_load(folder, a->key, &now) == 0 &&
 	    attachment_waits_for_space(&now))
@@ -102,8 +108,7 @@ static bool wait_for_site(const char *folder, const struct attachment *a, uint32
 int detach_device(const struct ctl *ctl, const char *folder, const struct attachment *a, bool force,
 		  bool no_flush)
 {
-	if (!force && a->running && !attachment_bypasses_helper(a) &&
-	    !wait_for_site(folder, a, ctl->timeout_ms))
+	if (!force && a->running && awaits_site(a) && !wait_for_site(folder, a, ctl->timeout_ms))
 		return ctl_fail(ctl, CTL_TIMEOUT, "timeout",
 				"Use --force to detach it without flushing.",
 				"cannot flush %s: no site serves %s", a->device, a->volume);

@@ -29,6 +29,7 @@ struct attachment {
 	char socket[ATTACHMENT_PATH_BYTES];
 	char device[16]; /* /dev/nbdN, "", or DEVICE_AUTO while the kernel has not chosen one */
 	bool direct;	 /* where possible, the device or else the socket's clients bypass the helper */
+	bool only_local; /* with `direct`: a primary on another machine stays behind the helper */
 	bool read_only;
 	char holder_token[TALK_TOKEN_BYTES + 1]; /* hexadecimal, or "" */
 	bool unique_backend; /* false if release 0.1.0 made it: see attachment_backend */
@@ -54,6 +55,7 @@ struct attachment {
 	uint32_t clients; /* of the socket */
 	int cut_pid;	  /* a client that it has disconnected, and that may be trying to return */
 	/* not in the file */
+	bool keeps_mode; /* the command has chosen none, so it resumes an attachment in any */
 	bool running; /* a helper holds the lock */
 	int pid;      /* of the helper; 0: none runs, or it is in another PID namespace */
 };
@@ -81,6 +83,12 @@ MUST_CHECK int attachment_socket(const char *folder, const char *volume,
  */
 void attachment_backend(const struct attachment *a, char backend[DEVICE_BACKEND_BYTES]);
 bool attachment_owns_device(const struct attachment *a);
+
+/* Whether it was made with --direct. */
+static inline bool attachment_is_direct(const struct attachment *a)
+{
+	return a->direct && !a->only_local;
+}
 
 /* Whether the device's connection leads to a site, and not to the helper. */
 static inline bool attachment_bypasses_helper(const struct attachment *a)

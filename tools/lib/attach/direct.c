@@ -8,6 +8,8 @@
  *                  ended the last one and all that it had read there (SE1 of engine/nbd/nbd_slot.c); another site serves only when
  *                  the last one is fenced.  So no old copy of a write comes after the one that is sent again.
  *              DI3 No request goes to another volume than the attached one, nor to another content generation: the device ends.
+ *                  With only_local it is first offered the helper's socket, which answers errors.  It then keeps its size, and
+ *                  no other volume can take its number while a container still has its node.
  *              DI4 A connection to the helper's socket is made only after the site has let the driver's slot in, so DI2 holds
  *                  for it too.  It lasts through failovers, until the driver can reach a site by itself.
  *              DI5 The driver gets a site's connection only when the helper has no write of an earlier one left to send.
@@ -34,6 +36,7 @@
 #define RETRY_NS_MIN (10 * MS_NS)
 #define RETRY_NS_MAX (1 * SEC_NS)
 #define WATCH_NS (500 * MS_NS) /* all is well */
+#define ERRORS_NS (2 * SEC_NS) /* DI3: how long that offer lasts */
 #define HURRY_NS (20 * MS_NS)  /* the remote has lost its site: the driver will, too */
 
 enum { WAIT_TIMER = 1 };
@@ -45,7 +48,7 @@ struct direct {
 	const struct remote *remote;
 	struct direct_driver *driver;
 	const char *export_name, *forwarder;
-	bool must_forward, forwarded; /* DI4 */
+	bool only_local, must_forward, forwarded; /* DI4 */
 	uint64_t barrier; /* DI5 */
 	char volume[TALK_VOLUME_BYTES + 1]; /* for the log: without the holder token */
 	struct uuid session;
@@ -54,6 +57,7 @@ struct direct {
 	int rc;
 	char reason[DIRECT_REASON_BYTES];
 	struct mono_ns began; /* this state */
+	struct mono_ns errors_due; /* DI3; 0: the remote has not failed */
 	struct { /* the remote's connection that ours belongs to: DI1 */
 		char site[sizeof(((struct line *)NULL)->address)];
 		uint64_t pauses;
@@ -87,6 +91,7 @@ int direct_open(const struct env *env, const struct direct_opts *o, const struct
 	d->driver = driver;
 	d->export_name = o->volume;
 	d->forwarder = o->forwarder;
+	d->only_local = o->only_local;
 	snprintf(d->volume, sizeof(d->volume), "%.*s", (int)strcspn(o->volume, "+"), o->volume);
 	d->session = o->session;
 	d->gen = o->gen;
@@ -173,10 +178,13 @@ static void part(struct direct *d, const char *why)
 /* Why the connection is not the right one any more, or NULL.  DI1. */
 static const char *is_past(const struct direct *d, const struct remote_view *view)
 {
-	bool follows = view->state == REMOTE_SERVED && (!d->forwarded || view->is_plain); /* DI4 */
+	bool follows = view->state == REMOTE_SERVED &&
+		       (!d->forwarded || (view->is_plain && (view->is_local || !d->only_local))); /* DI4 */
 
 	if (d->state == DIRECT_APART)
 		return NULL;
+	if (view->state == REMOTE_FAILED && !d->forwarded)
+		return "the attachment has failed";
 	if (follows && strcmp(view->site, d->at.site) != 0)
 		return "the primary has changed";
 	/* On the local path, only the remote learns that the site's certificate was revoked. */
@@ -202,15 +210,17 @@ static void dial(struct direct *d, const char *address, const char *name, struct
 
 static void step_apart(struct direct *d, const struct remote_view *view)
 {
-	if (view->state != REMOTE_SERVED || d->line.state != LINE_IDLE ||
+	if (view->state == REMOTE_SEEKING || d->line.state != LINE_IDLE ||
 	    clock_now(d->env.clock).v < d->due.v)
 		return; /* wait: a site, the last connection's end, the time for an attempt */
 	snprintf(d->at.site, sizeof(d->at.site), "%s", view->site);
 	d->at.pauses = view->pauses;
-	d->forwarded = d->must_forward = false;
+	d->forwarded = false;
+	d->must_forward = view->state == REMOTE_FAILED;
 	d->barrier = remote_barrier(d->remote);
 	d->line.local_path = view->is_plain;
-	dial(d, d->at.site, d->export_name, view->tls);
+	if (!d->must_forward)
+		dial(d, d->at.site, d->export_name, view->tls);
 	direct_move(d, DIRECT_TALK);
 }
 
@@ -234,6 +244,10 @@ static void step_talk(struct direct *d, const struct remote_view *view)
 	} else if (l->state == LINE_READY && !line_is_plain(l)) {
 		d->must_forward = true;
 		line_end(&d->line, "the kernel cannot use TLS");
+	} else if (l->state == LINE_READY && !d->forwarded && d->only_local &&
+		   !line_site_is_local(l)) {
+		d->must_forward = true;
+		line_end(&d->line, "the site is on another machine");
 	} else if (l->state == LINE_READY) {
 		d->net = line_take(&d->line);
 		direct_move(d, DIRECT_OFFER);
@@ -257,7 +271,7 @@ static void step_offer(struct direct *d)
 		assert(d->net == NULL);
 		d->reason[0] = '\0';
 		log_info(d->env.log, "attach", "%s: the kernel is connected to %s", d->volume,
-			 d->forwarded ? "the helper, which forwards over TLS" : d->at.site);
+			 d->forwarded ? "the helper" : d->at.site);
 		direct_move(d, DIRECT_JOINED);
 	} else if (rc == -ERR_BUSY) {
 		snprintf(d->reason, sizeof(d->reason), "%s", reason);
@@ -276,11 +290,11 @@ static uint64_t look_ns(const struct direct *d, const struct remote_view *view)
 
 	switch (d->state) {
 	case DIRECT_APART:
-		return view->state != REMOTE_SERVED ? 0 : now.v < d->due.v ? d->due.v - now.v : WATCH_NS;
+		return view->state == REMOTE_SEEKING ? 0 : now.v < d->due.v ? d->due.v - now.v : WATCH_NS;
 	case DIRECT_OFFER: /* rarely more than once: when the driver sits on a connection to a dead site */
 		return now.v - d->began.v > RETRY_NS_MAX ? RETRY_NS_MAX : RETRY_NS_MIN;
 	case DIRECT_JOINED:
-		return view->state == REMOTE_SERVED ? WATCH_NS : HURRY_NS;
+		return view->state == REMOTE_SEEKING ? HURRY_NS : WATCH_NS;
 	case DIRECT_TALK:
 		return WATCH_NS;
 	case DIRECT_OVER:
@@ -320,6 +334,16 @@ static void step_closing(struct direct *d)
 	completion_fire(done, 0);
 }
 
+/* DI3: whether the device of a failed remote gets its errors from the helper, or may still. */
+static bool keeps_device(struct direct *d)
+{
+	struct mono_ns now = clock_now(d->env.clock);
+
+	if (d->errors_due.v == 0)
+		d->errors_due.v = now.v + ERRORS_NS;
+	return d->only_local && ((d->state == DIRECT_JOINED && d->forwarded) || now.v < d->errors_due.v);
+}
+
 static void direct_step(struct op *op)
 {
 	struct direct *d = container_of(op, struct direct, op);
@@ -333,7 +357,7 @@ static void direct_step(struct op *op)
 	if (d->state == DIRECT_OVER)
 		return; /* wait: the end */
 	remote_view(d->remote, &view);
-	if (view.state == REMOTE_FAILED) { /* DI3 */
+	if (view.state == REMOTE_FAILED && !keeps_device(d)) {
 		d->driver->end(d->driver);
 		over(d, -ERR_STALE, view.reason);
 		return;

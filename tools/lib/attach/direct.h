@@ -56,7 +56,8 @@ enum direct_state {
 
 struct direct_opts {
 	const char *volume; /* GROUP/VOLUME */
-	const char *forwarder; /* the address of that socket; may be NULL without TLS */
+	const char *forwarder; /* the address of that socket; may be NULL without TLS and only_local */
+	bool only_local;       /* also use that socket for a site on another machine */
 	struct uuid session;
 	uint64_t gen; /* greater than all that the driver's slot of this session has had */
 	uint64_t silent_ns;

@@ -15,6 +15,9 @@
  *              DR5 A new size, and on some kernels a write to sysfs, waits until all requests are answered, which may need
  *                  this loop.  So neither happens in it.  A new size also blocks every netlink call meanwhile, and is
  *                  therefore set only while the connection stands.
+ *              DR6 The block layer starts an idle queue's timer a second late, so a resend can take LOOK_MS and that second.
+ *                  The driver logs each look at a request, so it looks only every 30 s once writes have waited for space for
+ *                  QUIET_SECONDS.
  * Failure.     What the driver says, as a sentence.
  */
 #include "tools/lib/attach/driver.h"
@@ -37,7 +40,8 @@
 #include "tools/lib/attach/device.h"
 #include "tools/lib/attach/genl.h"
 
-#define LOOK_MS "1000"
+#define LOOK_MS "400"
+#define QUIET_SECONDS 10u
 #define LOST_SECONDS 1u
 #define WAIT_SECONDS (100ull * 365 * 24 * 3600)
 
@@ -54,9 +58,11 @@ struct driver {
 	bool connected;	       /* the device was there: it is not made again */
 	pid_t look_writer;     /* the process that sets LOOK_MS, or 0 */
 	bool look_is_due;
+	bool is_quiet; /* DR6 */
 	uint64_t served_bytes, grown_bytes;
 };
 
+static void set_timeout(const struct driver *d, uint64_t seconds);
 static int driver_take(struct direct_driver *port, struct net_conn **conn, const struct talk *terms,
 		       char reason[DIRECT_REASON_BYTES]);
 static bool driver_stands(struct direct_driver *port);
@@ -145,8 +151,17 @@ void driver_set_size(struct driver *driver, uint64_t bytes)
 
 void driver_allow_stall(struct driver *driver, uint32_t stalled_s)
 {
-	if (driver->conn != NULL)
-		net_allow_stall(driver->conn, stalled_s);
+	bool is_quiet = stalled_s > QUIET_SECONDS;
+
+	if (driver->conn == NULL)
+		return;
+	net_allow_stall(driver->conn, stalled_s);
+	if (is_quiet == driver->is_quiet)
+		return;
+	driver->is_quiet = is_quiet;
+	driver->look_is_due = !is_quiet;
+	if (is_quiet)
+		set_timeout(driver, 0);
 }
 
 void driver_hang_up(struct driver *driver)
@@ -300,6 +315,7 @@ static int driver_take(struct direct_driver *port, struct net_conn **conn, const
 		return there && rc != -ERR_PERMISSION && rc != -ERR_CLOSED ? -ERR_BUSY : rc;
 	}
 	d->look_is_due = true;
+	d->is_quiet = false;
 	set_look(d);
 	d->conn = *conn;
 	*conn = NULL;

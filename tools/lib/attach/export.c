@@ -27,7 +27,7 @@ static int export_find(void *context, const char *name, uint32_t name_bytes,
 	if (v->remote == NULL)
 		return -ERR_CLOSED;
 	remote_view(v->remote, &view);
-	if (view.state == REMOTE_FAILED) {
+	if (view.state == REMOTE_FAILED && !v->opens_when_failed) {
 		snprintf(message, message_bytes, "%s", view.reason);
 		return -ERR_STALE;
 	}

@@ -16,6 +16,7 @@ struct export {
 	struct handoffs *handoffs; /* may be NULL */
 	struct op *owner;	   /* woken when a client comes or goes */
 	char name[3 * NAME_BYTES_MAX + 3];
+	bool opens_when_failed; /* for a device that is to get errors: DI3 of direct.c */
 	bool read_only;
 	struct helper_memory memory;
 	struct list clients; /* private */

@@ -262,6 +262,7 @@ static void open_direct(struct helper *h)
 	struct attachment *a = h->a;
 	const struct direct_opts o = {.volume = h->remote_name,
 				      .forwarder = h->door_address,
+				      .only_local = a->only_local,
 				      .session = a->session,
 				      .gen = a->starts << 32,
 				      .silent_ns = a->silent_ms * MS_NS};
@@ -489,7 +490,9 @@ static int helper_begin(struct helper *h)
 				.pinned_group = h->opts->pinned_group,
 				.pinned_identity = h->opts->pinned_identity,
 				.silent_ns = a->silent_ms * MS_NS,
-				.write_through = a->direct ? WRITE_THROUGH_NEVER : WRITE_THROUGH_IF_FREE,
+				.write_through = a->only_local ? WRITE_THROUGH_IF_REMOTE
+						 : a->direct   ? WRITE_THROUGH_NEVER
+							       : WRITE_THROUGH_IF_FREE,
 				.session = a->session,
 				.gen = ++a->starts << 32, /* above all that earlier helpers had */
 				.export = a->export};
@@ -519,6 +522,7 @@ static int helper_begin(struct helper *h)
 	list_init(&h->export.clients);
 	snprintf(h->export.name, sizeof(h->export.name), "%s", a->volume);
 	h->export.read_only = a->read_only;
+	h->export.opens_when_failed = a->only_local;
 	h->find_ns = h->opts->find_ns;
 	look_later(h);
 	return 0;

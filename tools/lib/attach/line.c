@@ -136,7 +136,8 @@ void line_serve(struct line *l, struct errands *errands)
 	l->errands = errands;
 	l->fill = NULL;
 	l->answers = 0;
-	write_through_begin(&l->write_through, l->talk.fua_is_free);
+	write_through_begin(&l->write_through, l->talk.fua_is_free,
+			    line_site_is_local(l) && line_is_plain(l));
 	line_move(l, LINE_SERVE);
 	op_wake(&l->op);
 }

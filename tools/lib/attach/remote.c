@@ -232,6 +232,7 @@ void remote_view(const struct remote *r, struct remote_view *ret)
 	ret->tls = r->serving->tls;
 	ret->read_only = (r->serving->talk.flags & NBD_FLAG_READ_ONLY) != 0;
 	ret->is_plain = line_is_plain(r->serving);
+	ret->is_local = line_site_is_local(r->serving);
 	ret->takes_handoffs = r->serving->talk.local.answered && ret->is_plain &&
 			      strcmp(ret->path, NBD_PATH_TCP) != 0;
 }
@@ -301,7 +302,8 @@ static bool waits_for_space(const struct remote *r)
 static void watch_space(struct remote *r)
 {
 	struct line *l = r->serving != NULL && r->serving->state == LINE_SERVE ? r->serving : NULL;
-	uint64_t interval_ns = r->is_bypassed ? BYPASSED_HEARTBEAT_NS : 0;
+	bool is_bypassed = r->is_bypassed && l != NULL && l->write_through.is_bypassed;
+	uint64_t interval_ns = is_bypassed ? BYPASSED_HEARTBEAT_NS : 0;
 
 	if (sub_or_zero(clock_now(r->env.clock).v, errands_oldest(&r->errands).v) > ASK_OTHERS_NS)
 		interval_ns = HEARTBEAT_NS;

@@ -57,6 +57,7 @@ struct remote_view {
 	const char *path;   /* SERVED: one of NBD_PATH_... */
 	struct tls *tls;    /* SERVED: for other connections to that site, or NULL */
 	bool is_plain;	    /* SERVED: the data is not encrypted */
+	bool is_local;	    /* SERVED: by a site on this machine */
 	bool read_only;	    /* SERVED: the site refuses writes */
 	bool takes_handoffs; /* SERVED: over a Unix socket, by a site that is new enough */
 	const char *reason; /* else: why, a sentence */

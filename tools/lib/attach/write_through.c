@@ -19,10 +19,14 @@ static bool is_change(const struct volume_io *io)
 	return io->kind == VOLUME_WRITE || io->kind == VOLUME_TRIM || io->kind == VOLUME_ZERO;
 }
 
-void write_through_begin(struct write_through *w, bool fua_is_free)
+void write_through_begin(struct write_through *w, bool fua_is_free, bool is_local)
 {
+	bool is_bypassed =
+		w->mode == WRITE_THROUGH_NEVER || (w->mode == WRITE_THROUGH_IF_REMOTE && is_local);
+
 	*w = (struct write_through){.mode = w->mode,
-				    .enabled = fua_is_free && w->mode != WRITE_THROUGH_NEVER};
+				    .is_bypassed = is_bypassed,
+				    .enabled = fua_is_free && !is_bypassed};
 }
 
 bool write_through_adds_fua(const struct write_through *w, const struct volume_io *io)

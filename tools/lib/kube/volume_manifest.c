@@ -102,6 +102,8 @@ json_t *volume_manifest(const struct volume_record *v, const char *name, const j
 			 member_text(v->labels, "csi/encryption"));
 	if (has_key(v->labels, "csi/direct"))
 		set_text(spec, "csi.volumeAttributes.direct", "true");
+	else if (has_key(v->labels, "csi/no-direct"))
+		set_text(spec, "csi.volumeAttributes.direct", "false");
 	return PACK("{ss ss s{ss s{ss}} sO}", "apiVersion", "v1", "kind", "PersistentVolume",
 		    "metadata", "name", name, "annotations", "pv.kubernetes.io/provisioned-by",
 		    v->driver, "spec", spec);
