@@ -47,6 +47,8 @@
 #include "engine/os/uring/req.h"
 
 #define RETRIES_MAX 1000u
+/* In Linux 6.1, each 4 KiB of a registered buffer is a segment, also in a huge page.  Disks take few in a request. */
+#define FIXED_BYTES_MAX (256u << 10)
 #define LOCK_POLL_MS 100u
 #ifndef XFS_SUPER_MAGIC
 #define XFS_SUPER_MAGIC 0x58465342
@@ -551,7 +553,7 @@ static void transfer_prep_data(struct transfer *t, struct disk_req *req, struct 
 	if (skip > 0 || req->iov_count - i == 1) {
 		uint8_t *data = (uint8_t *)req->iov[i].iov_base + skip;
 		uint32_t bytes = (uint32_t)(req->iov[i].iov_len - skip);
-		int index = uring_fixed_index(t->disk->loop, data, bytes);
+		int index = bytes <= FIXED_BYTES_MAX ? uring_fixed_index(t->disk->loop, data, bytes) : -1;
 
 		if (index >= 0 && write)
 			io_uring_prep_write_fixed(sqe, fd, data, bytes, off, index);
