@@ -11,6 +11,7 @@ import os
 import subprocess
 import sys
 import time
+from unittest import mock
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests/process/lib"))
@@ -224,12 +225,18 @@ class Sync(Twinshore):
     tls, io = False, None
     link: dict[str, int] | None = None
     memory, journal_percent, store_factor = "512MiB", JOURNAL_PERCENT, STORE_FACTOR
+    openssl = ""  # a directory with other libraries than the system's
+
+    def libraries(self):
+        """A context in which programs start with those."""
+        return mock.patch.dict(os.environ, {"LD_LIBRARY_PATH": self.openssl} if self.openssl else {})
 
     def start(self):
         self.cluster = Cluster(self.build, size=str(self.bytes * self.store_factor), memory=self.memory,
                                base=self.dir, tls=self.tls, journal=f"{self.journal_percent}%", stores=1, io=self.io,
                                link=self.link)
-        self.cluster.__enter__()
+        with self.libraries():
+            self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
 
     def uri(self):
@@ -298,7 +305,8 @@ class AttachTls(SyncTls):
         if export != self.export:
             self.attachment.close()
             helper = attached(self.cluster, export, self.options())
-            self.helper, self.helper_uri = self.attachment.enter_context(helper)
+            with self.libraries():
+                self.helper, self.helper_uri = self.attachment.enter_context(helper)
             self.export = export
         return self.helper_uri
 
