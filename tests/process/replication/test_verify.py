@@ -7,37 +7,11 @@ import re
 import struct
 
 from cluster import BUILD, Cluster, Failed, wait_for
+from crcs import crc32c, crc64
 from scenes import Checks, play
 
 MIB = 1 << 20
 BLOCK = 4096
-
-
-def table(poly):
-    t = []
-    for i in range(256):
-        for _ in range(8):
-            i = i >> 1 ^ (poly if i & 1 else 0)
-        t.append(i)
-    return t
-
-
-CRC32C, CRC64 = table(0x82f63b78), table(0xc96c5795d7870f42)
-
-
-def crc(t, mask, seed, data):
-    c = seed ^ mask
-    for b in data:
-        c = t[(c ^ b) & 255] ^ c >> 8
-    return c ^ mask
-
-
-def crc32c(data):
-    return crc(CRC32C, 0xffffffff, 0, data)
-
-
-def crc64(seed, data):
-    return crc(CRC64, (1 << 64) - 1, seed, data)
 
 
 def plant(archive, blocks, digest=None):
