@@ -123,6 +123,7 @@ void command_changed(struct session *s)
 
 	s->state = SESSION_IDLE;
 	s->reply.send = send_reply;
+	s->unchanged = r->done.rc == 0 && r->unchanged;
 	if (r->done.rc == -ERR_REFUSED && r->kind == REQUEST_FAILOVER && role_args(r)->loss.stated)
 		refuse_loss(s, r->done.rc);
 	else if (r->done.rc != 0)

@@ -257,6 +257,7 @@ bool forward_request(struct session *s, const Adm__Request *m)
 		return false;
 	f->group = s->server->o.shards->resolve(s->server->o.shards, s->access.group);
 	f->creating = creates_group(m);
+	f->changed = false;
 	f->to_all = (IS(m, SCRUB) && m->scrub->group[0] == '\0') ||
 		    (IS(m, SWITCHOVER) && m->switchover->all) || IS(m, SITE_MODE);
 	shard = f->to_all ? -ERR_NOT_FOUND : shard_for(s, m);
@@ -282,6 +283,8 @@ static void merge(struct session *s, Adm__Response *r, struct arena *arena)
 	struct forward *f = &s->forward;
 	ProtobufCMessage *result = &r->base;
 
+	f->changed |= !r->unchanged;
+	r->unchanged = !f->changed;
 	if (r->body_case == ADM__RESPONSE__BODY_SCRUB) {
 		r->scrub->bytes = f->scrub.bytes += r->scrub->bytes;
 		r->scrub->bad = f->scrub.bad += r->scrub->bad;

@@ -19,6 +19,7 @@ struct forward {
 	uint8_t *part; /* of an archive on its way through; see carry_lend */
 	/* The merged result of a request to all shards. */
 	struct scrub_totals scrub;
+	bool changed;
 	const char *missed;   /* a store that could not be asked */
 	uint8_t *first_error; /* an encoded frame */
 	size_t first_error_bytes;

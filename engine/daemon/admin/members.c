@@ -189,6 +189,7 @@ bool members_next(struct session *s)
 	members_end(s);
 	channel_deadline(&s->channel, 0);
 	s->state = SESSION_IDLE;
+	s->unchanged = done && a->unchanged;
 	if (done && a->rc == 0)
 		command_done(s);
 	else if (done)

@@ -84,10 +84,14 @@ static void session_send(struct session *s, const ProtobufCMessage *message, boo
 
 void session_answer(struct session *s, const Adm__Response *response)
 {
+	Adm__Response copy = *response;
+
+	copy.unchanged |= s->unchanged;
+	s->unchanged = false;
 	audit_response(s, response);
 	if (!response->more)
 		s->server->admin_requests++;
-	session_send(s, &response->base,
+	session_send(s, &copy.base,
 		     response->more && response->body_case == ADM__RESPONSE__BODY_ARCHIVE_PART);
 }
 

@@ -40,6 +40,7 @@ struct session {
 	struct admin_audit audit;
 	struct conductor_request change;
 	struct reply reply;
+	bool unchanged; /* for the next response */
 	struct forward forward;
 	/* streams */
 	bool repeat;		       /* --watch, --follow */

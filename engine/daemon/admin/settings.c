@@ -52,6 +52,7 @@ void serve_setting_change(struct session *s, const Adm__SettingChange *m, uint32
 	if (port == NULL)
 		return;
 	rc = m->setting != NULL ? port->change(port, m, cause) : -ERR_INVALID;
+	s->unchanged = rc > 0;
 	if (rc < 0)
 		session_refuse(s, rc, "", "cannot change the cluster's settings: %s", cause);
 	else
@@ -69,6 +70,7 @@ void serve_setting_read(struct session *s, const Adm__SettingQuery *m, uint32_t 
 	found = setting_find(port->get(port), m->name);
 	reply.settings = &found;
 	reply.n_settings = found != NULL;
+	s->unchanged = true; /* it is audited like a change */
 	answer(s, &reply);
 }
 

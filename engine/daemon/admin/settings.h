@@ -9,7 +9,7 @@
 #define SETTINGS_CAUSE_BYTES 320U
 
 struct settings_port {
-	/* Stores and applies a change: 0, or an error with its cause. */
+	/* Stores and applies a change: 0, 1 if it was stored already, or an error with its cause. */
 	int (*change)(struct settings_port *p, const Adm__SettingChange *m,
 		      char cause[SETTINGS_CAUSE_BYTES]);
 	/* With the secrets.  The result is valid until the caller returns to its loop. */

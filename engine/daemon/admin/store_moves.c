@@ -137,6 +137,7 @@ void serve_store_move(struct session *s, const Adm__StoreMove *m, uint32_t timeo
 			       m->group, status.note);
 		return;
 	}
+	s->unchanged = m->cancel ? rc < 0 : status.state == STORE_MOVE_DONE;
 	rows_begin(&rows, m->group);
 	if (rc == 0)
 		add_row(&rows, &status);
@@ -161,6 +162,7 @@ void serve_store_drain(struct session *s, const Adm__StoreDrain *m, uint32_t tim
 			       m->cancel ? "cancel the drain of" : "drain", summary.path, note);
 		return;
 	}
+	s->unchanged = summary.draining != m->cancel;
 	rows_begin(&rows, "");
 	rows.reply.pending = rc == -ERR_AGAIN;
 	rows.reply.draining = summary.draining;

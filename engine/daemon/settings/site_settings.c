@@ -230,7 +230,7 @@ static int store_change(struct site_settings *s, Adm__Setting *setting, struct p
 	int rc;
 
 	if (old != NULL && setting_compare_fields(old, setting) == 0)
-		return 0;
+		return 1;
 	setting->version = max_u64(clock_wall(uring_loop_env(s->o.loop)->clock).v / MS_NS,
 				   old != NULL ? old->version + 1 : 1);
 	one.settings = &setting;

@@ -195,8 +195,17 @@ static bool add_site(struct roster_request *q, struct roster *r)
 				    known->address);
 	} else if (!q->ask.update && s.quorum_address[0] != '\0' &&
 		   strcmp(known->quorum_address, s.quorum_address) != 0) {
-		roster_request_fail(q, -ERR_EXISTS, "it already exists, with the quorum address %s",
-				    known->quorum_address);
+		roster_request_fail(
+			q, -ERR_EXISTS,
+			"it already exists, with the quorum address %s; use --update to "
+			"change that",
+			known->quorum_address);
+	} else if (!q->ask.update && q->ask.zone[0] != '\0' && known->zone[0] != '\0' &&
+		   strcmp(known->zone, q->ask.zone) != 0) {
+		roster_request_fail(q, -ERR_EXISTS,
+				    "it already exists, in zone %s; to change that, set 'zone' in "
+				    "its configuration and reload",
+				    known->zone);
 	} else {
 		bool was_leaving = known->leaving;
 

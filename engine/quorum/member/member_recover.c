@@ -439,6 +439,7 @@ bool member_recover_finish(struct member *m, struct roster *next)
 		return false;
 	if (!roster_request_confirm(q, fsm_roster(m->fsm), next))
 		return true;
+	q->changed = true;
 	roster_request_end(q, 0, "%s", "");
 	return false;
 }

@@ -190,7 +190,7 @@ static bool change_vote(struct member *m, struct roster *next)
 	if (s == NULL || q->answer.done || (!add && !can_spare_vote(m, s->name)))
 		return false;
 	if (!roster_request_confirm(q, fsm_roster(m->fsm), next) || s->voter != add || moved) {
-		q->changed |= s->voter != add;
+		q->changed |= s->voter != add || moved;
 		s->voter = add;
 		s->leaving = false;
 		next->vacant = next->vacant && add; /* or the site might get its vote back */

@@ -267,6 +267,7 @@ static int request_adopt(struct conductor_request *r)
 	if (v != NULL && vg_is_primary(v, c->o.site, c->incarnation)) {
 		if (g->open_phase != OPEN_DONE)
 			return -ERR_AGAIN;
+		r->unchanged = s->phase == REQ_NEW;
 		s->phase = REQ_WRITTEN;
 		s->again.v = clock_now(c->env->clock).v + REGISTER_NS;
 		return await_registration(r, g);

@@ -104,8 +104,10 @@ static int request_client_drop(struct conductor_request *r)
 
 	if (g == NULL)
 		return request_fail(r, -ERR_NOT_FOUND, "no group named %s", r->group);
-	if (request_state(r)->phase == REQ_NEW)
+	if (request_state(r)->phase == REQ_NEW) {
 		fence_excluded(g);
+		r->unchanged = !g->io.fence.closing;
+	}
 	request_state(r)->phase = REQ_ASKED;
 	return g->io.fence.closing ? -ERR_AGAIN : 0;
 }

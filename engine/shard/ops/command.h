@@ -28,6 +28,7 @@ struct request_kind {
 	bool local;	    /* it needs no quorum, and takes as long as the client allows */
 	bool writes_record; /* so it waits for the copies that the group requires */
 	bool while_demoted;
+	bool always_changes; /* any other has changed nothing if it succeeds in its first phase */
 };
 /* An array of one, so that the name is a pointer. */
 #define REQUEST_KIND(NAME, ...) const struct request_kind NAME[1] = {{#NAME, __VA_ARGS__}}
@@ -45,6 +46,7 @@ struct conductor_request {
 	enum object_kind object;       /* that `terms` apply to */
 	struct label_terms terms;
 	bool replies_with_object;
+	bool unchanged; /* result: everything was as it asked for */
 	bool force;
 	bool purge;			 /* a deletion ignores --keep-deleted */
 	uint32_t cluster_keep_deleted_s; /* the cluster's setting, or KEEP_DELETED_UNSET */

@@ -64,7 +64,7 @@ static int request_copy_delete(struct conductor_request *r)
 	return delete_leftover(r, g, site);
 }
 
-REQUEST_KIND(REQUEST_COPY_DELETE, "", request_copy_delete);
+REQUEST_KIND(REQUEST_COPY_DELETE, "", request_copy_delete, .always_changes = true);
 
 bool command_copy_delete(struct conductor_request *r, const Adm__CopyDelete *m)
 {

@@ -282,7 +282,7 @@ static int request_delete_lost(struct conductor_request *r)
 	return rc < 0 ? rc : propose_deletion(r, v);
 }
 
-REQUEST_KIND(REQUEST_GROUP_DELETE_LOST, "", request_delete_lost);
+REQUEST_KIND(REQUEST_GROUP_DELETE_LOST, "", request_delete_lost, .always_changes = true);
 
 bool command_group_delete_lost(struct conductor_request *r, const Adm__GroupDeleteLost *m)
 {

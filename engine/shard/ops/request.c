@@ -43,6 +43,7 @@ void conductor_submit(struct conductor *c, struct conductor_request *r)
 	s->group = r->group_uuid;
 	r->c = c;
 	r->text[0] = '\0';
+	r->unchanged = false;
 	op_init(&r->op, c->env->ready, request_step);
 	s->began = clock_now(c->env->clock);
 	s->deadline.v = s->began.v + (r->deadline_ms != 0 ? r->deadline_ms : 30000) * MS_NS;
@@ -114,6 +115,7 @@ static void request_step(struct op *op)
 		return; /* wait: authority, commit, or the deadline (the conductor's ping wakes us) */
 	if (rc == 0)
 		r->text[0] = '\0';
+	r->unchanged |= s->phase == REQ_NEW && !s->forced && !r->kind->always_changes;
 	assert(op->waits == 0);
 	if (s->held != NULL)
 		replica_snapshot_close(&s->held);

@@ -16,11 +16,6 @@
 #include "proto/round.h"
 
 #define SHIP_EVERY_S 900u
-/* A repeated creation must agree with the group in these, even if it does not specify them. */
-#define ALWAYS_COMPARED                                                           \
-	(OPTION_BIT(GROUP_OPTION_MIN_ISR) | OPTION_BIT(GROUP_OPTION_ACK) |        \
-	 OPTION_BIT(GROUP_OPTION_ON_PEER_LOSS) | OPTION_BIT(GROUP_OPTION_EVERY) | \
-	 OPTION_BIT(GROUP_OPTION_COPIES))
 
 static struct vg_config config_wanted(const struct group_args *a, const struct vg_config *now)
 {
@@ -48,16 +43,61 @@ static int request_create_cmd(struct conductor_request *r, struct vg_cmd *cmd)
 	return request_create_sites(r, cmd);
 }
 
-static bool request_same_group(const struct group_args *a, const struct vg_view *v,
-			       const struct vg_cmd *cmd)
+/* `name` may be "". */
+static int check_same_site(struct conductor_request *r, const struct vg_view *v, const char *name,
+			   enum vg_site_mode mode)
 {
-	uint64_t differing = options_differing(&group_option_table, &v->config, &cmd->config);
+	int i = vg_site_index(v, request_site_named(r->c, name));
+	const char *option = mode == VG_SITE_SYNC    ? "--sync"
+			     : mode == VG_SITE_ASYNC ? "--async"
+						     : "--mode snapshot --async";
+
+	if (name[0] == '\0' || (i >= 0 && v->site[i].mode == mode))
+		return 0;
+	return request_fail(r, -ERR_EXISTS,
+			    "cannot create group %s: it exists without %s %s; to change that, run "
+			    "'twinshore group set %s %s %s'",
+			    r->group, option, name, r->group, option, name);
+}
+
+/* Only what the request gives is compared.  The primary is only the first one, so it may be a secondary by now. */
+static int check_same_group(struct conductor_request *r, const struct vg_view *v,
+			    const struct vg_cmd *cmd)
+{
+	const struct group_args *a = group_args(r);
+	bool is_placed = v->config.copies != 0;
+	uint64_t given = a->given;
+	struct option_refusal refusal;
+	int rc = 0;
 
 	/* 0.8.0 stored `enospc` as unset, so the line that created such a group may give either word. */
 	if (v->config.on_full == VG_FULL_UNSET)
-		differing &= ~OPTION_BIT(GROUP_OPTION_ON_FULL);
-	return (differing & (a->given | ALWAYS_COMPARED)) == 0 &&
-	       (v->config.copies != 0 || request_same_sites(v, cmd));
+		given &= ~OPTION_BIT(GROUP_OPTION_ON_FULL);
+	if (vg_is_placeholder(v) || authority_awaits_recovery(r->c->site.authority, &v->vg))
+		return request_fail(
+			r, -ERR_EXISTS,
+			"cannot create group %s: it exists, but has not resumed since the "
+			"quorum was recovered; see 'twinshore quorum status'",
+			r->group);
+	if (options_refuse_creation(&group_option_table, given, &v->config, &a->config, r->group,
+				    &refusal))
+		return request_fail(r, -ERR_EXISTS, "%s", refusal.text);
+	if (!is_placed &&
+	    (a->named_sites_only ? !request_same_sites(v, cmd)
+				 : a->primary_here && vg_site_index(v, r->c->o.site) < 0))
+		return request_fail(r, -ERR_EXISTS,
+				    "cannot create group %s: it already exists at other sites; see "
+				    "'twinshore group show %s'",
+				    r->group, r->group);
+	if (!is_placed)
+		rc = check_same_site(r, v, a->primary_site, VG_SITE_SYNC);
+	if (rc == 0 && !a->default_copies && !a->placed)
+		rc = check_same_site(r, v, a->sync_site, VG_SITE_SYNC);
+	if (rc == 0 && !a->placed)
+		rc = check_same_site(r, v, a->second_sync_site, VG_SITE_SYNC);
+	return rc < 0 ? rc
+		      : check_same_site(r, v, a->async_site,
+					a->mode_snapshot ? VG_SITE_SNAPSHOT : VG_SITE_ASYNC);
 }
 
 static int request_group_create(struct conductor_request *r)
@@ -84,10 +124,8 @@ static int request_group_create(struct conductor_request *r)
 
 		if (g != NULL && currency_awaits_primary(g))
 			return -ERR_AGAIN; /* wait: it may have been deleted while this site was down */
-		if (!request_same_group(group_args(r), v, &cmd))
-			return request_fail(r, -ERR_EXISTS,
-					    "group %s already exists with different parameters",
-					    r->group);
+		if (!uuid_equal(&v->vg, &s->uuid) && check_same_group(r, v, &cmd) < 0)
+			return -ERR_EXISTS;
 		if (!shard_may_act(c, &v->vg))
 			return request_fail(
 				r, -ERR_BUSY,
@@ -172,6 +210,7 @@ bool command_group_create(struct conductor_request *r, const Adm__GroupCreate *m
 	    !request_take_site(r, m->primary_site, a->primary_site) ||
 	    !request_take_options(r, &group_option_table, &m->base, &a->config, &a->given))
 		return false;
+	a->named_sites_only = m->named_sites_only;
 	a->default_copies = !m->named_sites_only && a->sync_site[0] == '\0' &&
 			    a->async_site[0] == '\0' &&
 			    (a->given & OPTION_BIT(GROUP_OPTION_COPIES)) == 0;
@@ -340,7 +379,7 @@ static int request_group_delete(struct conductor_request *r)
 	return request_group_change(r);
 }
 
-REQUEST_KIND(REQUEST_GROUP_DELETE, "group_args", request_group_delete);
+REQUEST_KIND(REQUEST_GROUP_DELETE, "group_args", request_group_delete, .always_changes = true);
 
 bool command_group_delete(struct conductor_request *r, const Adm__GroupDelete *m)
 {

@@ -53,6 +53,7 @@ static int request_store_grow(struct conductor_request *r)
 		rc = store_grow(r->c->store, grow_args(r)->bytes);
 		if (rc < 0)
 			return grow_fail(r, rc, st.bytes);
+		r->unchanged = grow_args(r)->bytes == st.bytes;
 		s->phase = REQ_ASKED;
 	}
 	store_growth(r->c->store, &growth);

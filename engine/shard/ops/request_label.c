@@ -126,7 +126,8 @@ int request_same_labels(struct conductor_request *r, const struct group *g,
 		       ? 0
 		       : request_fail(
 				 r, -ERR_EXISTS,
-				 "cannot create %s: it already exists, and its label %s differs",
+				 "cannot create %s: it already exists, and its label %s differs; "
+				 "change that with 'twinshore label set'",
 				 name, key);
 }
 

@@ -88,6 +88,7 @@ static int request_demote(struct conductor_request *r)
 	handover_keep_demoted(g);
 	op_wake(&g->op);
 	if (vg_is_demoted(&g->view)) {
+		r->unchanged |= request_state(r)->phase == REQ_NEW;
 		request_state(r)->phase = REQ_ASKED;
 		if (undrained_site(g) != 0)
 			return request_fail(

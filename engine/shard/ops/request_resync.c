@@ -92,8 +92,8 @@ static int request_resync(struct conductor_request *r)
 	return -ERR_AGAIN;
 }
 
-REQUEST_KIND(REQUEST_RESYNC, "role_args", request_resync);
-REQUEST_KIND(REQUEST_RESYNC_IN_PLACE, "role_args", request_resync);
+REQUEST_KIND(REQUEST_RESYNC, "role_args", request_resync, .always_changes = true);
+REQUEST_KIND(REQUEST_RESYNC_IN_PLACE, "role_args", request_resync, .always_changes = true);
 
 bool command_resync(struct conductor_request *r, const Adm__Resync *m)
 {

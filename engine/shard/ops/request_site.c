@@ -332,6 +332,7 @@ static int request_pause(struct conductor_request *r)
 			role_args(r)->site, g->name);
 	if (pause == (site_set_has(&g->send.paused, id)))
 		return 0;
+	request_state(r)->phase = REQ_ASKED;
 	group_pause_site(g, id, pause); /* T3 */
 	conductor_event(c, EVENT_POLICY, g, pause ? "streaming" : "paused",
 			pause ? "paused" : "streaming", 0, 0,

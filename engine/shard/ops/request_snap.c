@@ -614,7 +614,8 @@ static void answer_made(struct conductor_request *r, struct reply *to)
 
 REQUEST_KIND(REQUEST_SNAPSHOT_CREATE, "snapshot_args", request_snapshot, .reply = answer_made,
 	     .writes_record = true);
-REQUEST_KIND(REQUEST_SNAPSHOT_DELETE, "snapshot_args", request_snapshot, .writes_record = true);
+REQUEST_KIND(REQUEST_SNAPSHOT_DELETE, "snapshot_args", request_snapshot, .writes_record = true,
+	     .always_changes = true);
 REQUEST_KIND(REQUEST_ROLLBACK, "snapshot_args", request_rollback, rollback_end, answer_made,
 	     .writes_record = true);
 REQUEST_KIND(REQUEST_CLONE, "snapshot_args", request_clone);

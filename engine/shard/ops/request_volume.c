@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/size.h"
 #include "engine/shard/ops/clients.h"
 #include "engine/shard/ops/deleted.h"
 #include "engine/shard/ops/handler.h"
@@ -22,6 +23,34 @@ static const struct replica_volume *volume_in(const struct replica_volume *list,
 		if (!list[i].deleted && strcmp(list[i].name, name) == 0)
 			return &list[i];
 	return NULL;
+}
+
+/* Only what the request gives is compared.  A standby sets the options of its owner afterwards. */
+static int check_same_volume(struct conductor_request *r, const struct group *g,
+			     const struct replica_volume *v)
+{
+	const struct volume_args *w = volume_args(r);
+	struct option_refusal refusal;
+	char name[2 * (NAME_BYTES_MAX + 1)];
+
+	snprintf(name, sizeof(name), "%s/%s", g->name, r->name);
+	if (v->bytes < w->bytes)
+		return request_fail(
+			r, -ERR_EXISTS,
+			"cannot create volume %s: it already exists with --size %s; to change "
+			"that, run 'twinshore volume resize %s --size %llu'",
+			name, SIZE_EXACT(v->bytes), name, (unsigned long long)w->bytes);
+	if (v->bytes != w->bytes || (v->block_bytes != w->block_bytes && !w->any_block_size))
+		return request_fail(
+			r, -ERR_EXISTS,
+			"cannot create volume %s: it already exists with --size %s and "
+			"--block-size %u; a volume can only grow, so choose another name",
+			name, SIZE_EXACT(v->bytes), v->block_bytes);
+	if (r->standby_token[0] == '\0' &&
+	    options_refuse_creation(&volume_option_table, w->given, &v->options, &w->options, name,
+				    &refusal))
+		return request_fail(r, -ERR_EXISTS, "%s", refusal.text);
+	return provision_same_volume(r, g, &v->uuid);
 }
 
 /* What record does the request need?  0: none, it is so already; 1: rec is filled; else the refusal. */
@@ -44,14 +73,7 @@ static int request_volume_record(struct conductor_request *r, struct group *g,
 			"4096) and at most 1 EiB");
 	if (r->kind == REQUEST_VOLUME_CREATE) {
 		if (v != NULL)
-			return v->bytes == w->bytes && v->block_bytes == w->block_bytes &&
-					       (v->options.reserve ||
-						!volume_args(r)->options.reserve)
-				       ? provision_same_volume(r, g, &v->uuid)
-				       : request_fail(
-						 r, -ERR_EXISTS,
-						 "volume %s/%s already exists with different parameters",
-						 g->name, r->name);
+			return check_same_volume(r, g, v);
 		rec->op = RECORD_VOLUME_CREATE;
 		rec->bytes = w->bytes;
 		rec->block_bytes = w->block_bytes;
@@ -196,6 +218,7 @@ bool command_volume_create(struct conductor_request *r, const Adm__VolumeCreate 
 {
 	struct volume_args *a = volume_args(request_of_kind(r, REQUEST_VOLUME_CREATE));
 
+	a->any_block_size = m->block_bytes == 0;
 	a->block_bytes = m->block_bytes == 0 ? BLOCK_BYTES : m->block_bytes;
 	return request_take_name(r, "volume", m->name, r->name) &&
 	       request_require(r, a->block_bytes == 512 || a->block_bytes == BLOCK_BYTES,
@@ -217,6 +240,7 @@ bool command_volume_ensure(struct conductor_request *r, const Adm__VolumeCreate 
 					      "the source of the restore is malformed"))
 		return false;
 	a->bytes = m->bytes;
+	a->any_block_size = m->block_bytes == 0;
 	a->block_bytes = m->block_bytes == 0 && from == NULL ? BLOCK_BYTES : m->block_bytes;
 	if (from != NULL &&
 	    (!request_take_name(r, "group", from->group, a->origin.group) ||

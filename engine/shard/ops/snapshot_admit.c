@@ -76,7 +76,10 @@ static int refuse(struct conductor_request *r, const struct group *g, const char
 		replica_snapshot_limit(group_replica(g), volumes, SNAPSHOT_BY_USER);
 
 	if (rc == -ERR_EXISTS)
-		return request_fail(r, rc, "snapshot %s@%s already exists", g->name, name);
+		return request_fail(
+			r, rc,
+			"snapshot %s@%s already exists; 'snapshot create --if-not-exists' accepts that",
+			g->name, name);
 	if (rc == -ERR_AGAIN)
 		return request_fail(r, rc,
 				    "the latest snapshots of group %s are still being destaged",

@@ -340,3 +340,28 @@ void options_copy(const struct option_table *t, uint64_t mask, void *to, const v
 			memcpy((char *)to + f->offset, (const char *)from + f->offset, f->bytes);
 	}
 }
+
+bool options_refuse_creation(const struct option_table *t, uint64_t mask, const void *has,
+			     const void *wants, const char *name, struct option_refusal *ret)
+{
+	const char *kind = strchr(name, '/') != NULL ? "volume" : "group";
+	char old[OPTION_TEXT_BYTES], new[OPTION_TEXT_BYTES];
+
+	for (; mask != 0; mask &= mask - 1) {
+		const struct option_row *o = &t->rows[__builtin_ctzll(mask)];
+
+		option_format(o, has, old);
+		option_format(o, wants, new);
+		if (strcmp(old, new) == 0)
+			continue;
+		snprintf(ret->text, sizeof(ret->text),
+			 "cannot create %s %.127s: it exists with %.20s %.60s; to change that, run "
+			 "'twinshore %s set %.127s %.20s %.60s'",
+			 kind, name, o->flag, old[0] != '\0' ? old : "off", kind, name, o->flag,
+			 new[0] == '\0'	    ? "off"
+			 : strlen(new) > 60 ? o->syntax
+					    : new);
+		return true;
+	}
+	return false;
+}

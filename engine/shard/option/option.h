@@ -95,6 +95,9 @@ extern const struct option_table group_option_table, volume_option_table;
 struct option_remark {
 	char text[256];
 };
+struct option_refusal {
+	char text[512];
+};
 #define OPTION_REMARK(rc, ...) (snprintf(remark->text, sizeof(remark->text), __VA_ARGS__), rc)
 
 MUST_CHECK int option_parse(const struct option_row *o, const char *text, void *values,
@@ -117,6 +120,12 @@ uint64_t option_effective(const struct option_row *o, uint32_t field, const void
 
 /* The options whose values differ from `other`, or from 0 if that is NULL, except those stored apart. */
 uint64_t options_differing(const struct option_table *t, const void *values, const void *other);
+/*
+ * Whether an existing group or volume lacks a value that its creation asks for in `mask`.  If so, `ret`
+ * gets the refusal, with the command that sets the first such option.
+ */
+bool options_refuse_creation(const struct option_table *t, uint64_t mask, const void *has,
+			     const void *wants, const char *name, struct option_refusal *ret);
 void options_copy(const struct option_table *t, uint64_t mask, void *to, const void *from);
 
 #endif

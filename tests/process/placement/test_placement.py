@@ -100,7 +100,7 @@ def test_groups_are_spread_and_refusals_name_each_site():
         expect("it can state the size", reply.count(b"free of the 1 TiB needed") == 3, reply)
         again = c.ctl("west", "group", "create", "g0", "--copies", "2")
         expect("a creation can be repeated", (again["primary"], again["peer"]) == c.sites_of("g0"), again)
-        c.refuses("east", "different parameters", "group", "create", "g0", "--copies", "1")
+        c.refuses("east", "group set g0 --copies 1", "group", "create", "g0", "--copies", "1")
         c.refuses(placed[0][0], "the cluster chooses them", "group", "set", "g0", "--remove", placed[0][1])
         alone = c.add("alone", "--copies", "1")
         expect("one copy has no peer", alone[1] is None, alone)

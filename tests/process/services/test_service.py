@@ -314,7 +314,7 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
         assert m.sh(listing) == before and bed.ok("service", "list")["services"] == []
         bed.ok("group", "set", "pg", "--allow", "off")
         bed.add("west", "west")
-        refused(m.ctl("service", "add", "pg/db", "--socket", SOCKET), "with other options")
+        refused(m.ctl("service", "add", "pg/db", "--socket", "/run/x"), "with other options: --socket")
         refused(m.ctl("service", "add", "pg/held", "--socket", "/run/x", "--address", ADDRESS), "belongs to service")
         refused(bed["east"].ctl("service", "add", "pg/db", *OPTIONS, "--machine", "west"), "already named west")
         assert len(bed.starts()) <= 1
@@ -328,7 +328,9 @@ def test_add_can_be_repeated_after_the_cluster_has_gained_a_site():
         bed.add("east")
         m = bed["east"]
         m.sh(r"sed -i '/^nbd_sites/s/]/, 10.78.0.9]/' /etc/twinshore/client.yaml; grep 0.9] /etc/twinshore/*.yaml")
-        m.ok("service", "add", "pg/db", *OPTIONS)
+        for options in OPTIONS, ("--socket", SOCKET):
+            assert m.ok("service", "add", "pg/db", *options)["changed"] is False
+        assert UNIT in m.path("/etc/twinshore/services/pg:db.json").read_text()
         refused(m.ctl("service", "add", "pg/db", *OPTIONS, "--after", "20s"), "other options: --after")
 
 

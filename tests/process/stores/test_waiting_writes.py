@@ -153,7 +153,7 @@ def test_enospc_is_stored_and_a_repeated_creation_succeeds(cluster):
         c.ctl("east", "group", "create", "pg", "--sync", "west", "--on-full", word)
     c.ctl("east", "group", "set", "pg", "--on-full", "enospc", "--quota", "2MiB")
     c.ctl("east", "group", "create", "pg", "--sync", "west")
-    c.refuses("east", "different parameters", "group", "create", "pg", "--sync", "west", "--on-full", "stop")
+    c.refuses("east", "--on-full enospc", "group", "create", "pg", "--sync", "west", "--on-full", "stop")
     c.kill("east")
     c.wait_serving("west")
     assert c.group("west")["on_full"] == "enospc"

@@ -3,6 +3,7 @@
 #include "tools/cmd/app/command.h"
 
 #include "engine/base/size.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/cli/help.h"
 
 #define OPTIONS_MAX 40
@@ -147,7 +148,11 @@ int command_connect(struct invocation *v)
 bool command_print_json(const struct invocation *v, const json_t *document)
 {
 	if (v->ctl.json) {
-		json_dumpf(document, stdout, JSON_ENSURE_ASCII | JSON_REAL_PRECISION(12));
+		json_t *copy = json_deep_copy(document);
+
+		changed_add(copy);
+		json_dumpf(copy, stdout, JSON_ENSURE_ASCII | JSON_REAL_PRECISION(12));
+		json_decref(copy);
 		putchar('\n');
 	}
 	return v->ctl.json;

@@ -25,6 +25,7 @@
 #include "engine/os/posix/address_input.h"
 #include "engine/os/posix/file.h"
 #include "engine/os/posix/notify.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/attach/background.h"
 #include "tools/lib/attach/device.h"
 #include "tools/lib/attach/device_link.h"
@@ -750,6 +751,7 @@ static int attach_in_background(struct start *s, const struct boot_unit *unit)
 					"Stop its users, then detach it and attach it again.",
 					"the attachment of %s has failed: %s", running.volume,
 					running.reason);
+		changed_locally(unit != NULL && !boot_unit_is_active(unit));
 		rc = set_socket_access(s); /* it runs */
 	}
 	if (rc < 0)

@@ -4,12 +4,15 @@
  * Purpose.     The commands that change groups and volumes.
  */
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "engine/base/err.h"
 #include "engine/base/size.h"
+#include "engine/shard/option/message.h"
+#include "proto/protect.h"
 #include "tools/lib/cli/client.h"
 #include "tools/lib/cli/client_config.h"
 #include "tools/cmd/ctl/allow_change.h"
@@ -135,6 +138,66 @@ static int placement_take(const struct ctl *ctl, const char *store, const char *
 	return status_query(ctl, near, &s); /* the daemon takes it as a mere hint */
 }
 
+static uint32_t rto_of(const struct ctl *ctl, const char *group)
+{
+	struct objects found = {0};
+	struct ctl quiet = *ctl;
+
+	quiet.quiet = true;
+	if (objects_list(&quiet, OBJECT_QUERY(.kind = ADM__OBJECT_KIND__GROUP, .group = (char *)group),
+			 &found) != 0 ||
+	    found.count == 0)
+		return 0;
+	for (size_t i = 0; i < found.list[0]->n_labels; i++)
+		if (strcmp(found.list[0]->labels[i]->key, PROTECT_RTO) == 0)
+			return (uint32_t)strtoul(found.list[0]->labels[i]->value, NULL, 10);
+	return 0;
+}
+
+static int refuse_difference(const struct ctl *ctl, uint64_t mask, const void *has,
+			     const char *name)
+{
+	const struct settings *s = ctl->settings;
+	struct option_refusal refusal;
+
+	if (!options_refuse_creation(s->table, s->given & mask, has, s->values, name, &refusal))
+		return 0;
+	return ctl_fail(ctl, CTL_FAILED, "exists", "", "%s", refusal.text);
+}
+
+/*
+ * The daemon compares a repeated creation too.  But the request has no form for some values, such as `--iops off`,
+ * the quota follows in a request of its own, and 0.8.0 ignores a volume's options.  Only the daemon knows whether
+ * --on-full was ever set.
+ */
+static int check_existing(const struct ctl *ctl, const char *group, const char *volume,
+			  const char *name)
+{
+	struct snapshot s =
+		ctl->settings->given != 0 ? status_peek(ctl, group) : (struct snapshot){0};
+	const Adm__Group *g = s.group_count > 0 ? s.groups[0] : NULL;
+	uint64_t skipped = OPTION_BIT(GROUP_OPTION_ON_FULL);
+	struct volume_options options = {0};
+	struct group_options has;
+	const char *keep;
+
+	for (size_t i = 0; g != NULL && volume != NULL && i < g->n_volumes; i++) {
+		if (strcmp(g->volumes[i]->name, volume) != 0)
+			continue;
+		options_from_status(&volume_option_table, &g->volumes[i]->base, &options);
+		return refuse_difference(ctl, UINT64_MAX, &options, name);
+	}
+	if (g == NULL || volume != NULL)
+		return 0;
+	has = group_options_of(g);
+	if (ctl->settings->text[GROUP_OPTION_RTO] != NULL)
+		has.rto_s = rto_of(ctl, group);
+	keep = ctl->settings->text[GROUP_OPTION_KEEP_DELETED];
+	if (keep != NULL && strcmp(keep, "default") == 0)
+		skipped |= OPTION_BIT(GROUP_OPTION_KEEP_DELETED);
+	return refuse_difference(ctl, ~skipped, &has, name);
+}
+
 int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *sync = NULL, *primary = NULL, *async = NULL, *mode = NULL;
@@ -161,7 +224,8 @@ int cmd_group_create(struct ctl *ctl, int argc, char **argv)
 	if (s.text[GROUP_OPTION_EVERY] != NULL && !m.mode_snapshot)
 		return ctl_usage(ctl, "--every requires --mode snapshot");
 	if ((rc = placement_take(ctl, store, near, path, &m)) != 0 ||
-	    (rc = label_args_take(ctl, &labels)) != 0)
+	    (rc = label_args_take(ctl, &labels)) != 0 ||
+	    (rc = check_existing(ctl, name, NULL, name)) != 0)
 		return rc;
 	m.name = (char *)name;
 	m.labels = labels.list;
@@ -312,11 +376,12 @@ int cmd_volume_create(struct ctl *ctl, int argc, char **argv)
 	if (block != NULL &&
 	    (size_parse(block, &block_bytes) < 0 || (block_bytes != 512 && block_bytes != 4096)))
 		return ctl_usage(ctl, "invalid --block-size '%.40s': expected 512 or 4096", block);
-	if ((rc = ctl_round_size(ctl, size, block_bytes, &m.bytes)) != 0)
+	if ((rc = ctl_round_size(ctl, size, block_bytes, &m.bytes)) != 0 ||
+	    (rc = check_existing(ctl, group, volume, name)) != 0)
 		return rc;
 	m.group = group;
 	m.name = volume;
-	m.block_bytes = (uint32_t)block_bytes;
+	m.block_bytes = block != NULL ? (uint32_t)block_bytes : 0;
 	request.command_case = settings_put(&s, &request, &m.base) || label != NULL
 				       ? ADM__REQUEST__COMMAND_VOLUME_ENSURE
 				       : ADM__REQUEST__COMMAND_VOLUME_CREATE;

@@ -28,6 +28,7 @@
 #include "tools/cmd/ctl/cmd_revocation.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/machine_pki.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
 #include "tools/lib/cli/setting_change.h"
@@ -125,6 +126,7 @@ static int pki_told(const struct pki *p, const char *name, const char *cert, boo
 	struct wall_ns end;
 	struct json j;
 
+	changed_locally(is_new);
 	(void)pki_fits(cert, r, &end);
 	pki_path(p, name, ".pem", cert_path);
 	pki_path(p, name, ".key", key_path);

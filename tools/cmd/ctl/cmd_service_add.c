@@ -16,6 +16,7 @@
 #include "tools/cmd/ctl/doctor_connect.h"
 #include "tools/cmd/ctl/nbd_module.h"
 #include "tools/cmd/ctl/service_session.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/cli/client_config.h"
 #include "tools/lib/cli/name_list.h"
 #include "tools/lib/common/util.h"
@@ -250,8 +251,35 @@ static int report(struct service_session *s, const char *verb)
 	return service_session_finish(s, -1);
 }
 
+#define KEEP_UNLESS(option, member)                   \
+	if (ctl_next(ctl, option, &(int){0}) == NULL) \
+	memcpy(&d->member, &old->member, sizeof(d->member))
+
+/* What the command line does not give stays as it is. */
+static void keep_others(const struct ctl *ctl, struct service_definition *d,
+			const struct service_definition *old)
+{
+	KEEP_UNLESS("--mount", mounts.items[0]);
+	KEEP_UNLESS("--volume", volumes);
+	KEEP_UNLESS("--volume", mounts.count);
+	for (uint32_t i = 1; i < old->mounts.count; i++)
+		KEEP_UNLESS("--volume", mounts.items[i]);
+	KEEP_UNLESS("--socket", socket);
+	KEEP_UNLESS("--socket-group", socket_group);
+	KEEP_UNLESS("--start", units);
+	KEEP_UNLESS("--address", addresses);
+	KEEP_UNLESS("--after", after_ms);
+	KEEP_UNLESS("--check", check);
+	KEEP_UNLESS("--check-timeout", check_timeout_ms);
+	KEEP_UNLESS("--start-timeout", start_timeout_ms);
+	KEEP_UNLESS("--health-listen", health_listen);
+	KEEP_UNLESS("--machine", machine);
+	KEEP_UNLESS("--near", near);
+	d->address_last |= old->address_last;
+}
+
 /* What the command line leaves to the client configuration may have changed since, and is no difference. */
-static int check_repeated(const struct ctl *ctl, const struct service_definition *d,
+static int check_repeated(const struct ctl *ctl, struct service_definition *d,
 			  struct service_definition *old, struct ts_error *error)
 {
 	char digest[SERVICE_OPTIONS_BYTES_MAX + 1];
@@ -259,6 +287,7 @@ static int check_repeated(const struct ctl *ctl, const struct service_definition
 	struct ts_error guest;
 	const char *option;
 
+	keep_others(ctl, d, old);
 	if (ctl_next(ctl, "--site", &(int){0}) == NULL)
 		old->sites = d->sites;
 	if (ctl_next(ctl, "--admin", &(int){0}) == NULL)
@@ -514,6 +543,7 @@ int cmd_service_add(struct ctl *ctl, int argc, char **argv)
 	if (take_options(ctl, &o, d, &s.error) < 0 || take_access(ctl, &o, d, &known, &s.error) < 0)
 		return report(&s, "add");
 	rc = check_local(ctl, d, &s.error);
+	changed_locally(rc == 0);
 	if (rc < 0 || service_session_open_local(&s, &known) < 0 || await_primary(&s) < 0 ||
 	    check_near(&s) < 0 || check_nbd_ports(&s) < 0 || check_addresses(&s) < 0 ||
 	    register_machine(&s) < 0 || install(&s, rc == 0) < 0)

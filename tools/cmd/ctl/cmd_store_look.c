@@ -14,6 +14,7 @@
 #include "engine/store/check.h"
 #include "engine/store/inspect.h"
 #include "tools/cmd/ctl/commands.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
 #include "tools/cmd/ctl/offline.h"
@@ -104,6 +105,7 @@ static void check_json(const char *path, const struct look *l, const struct stor
 		json_text(&j, "digest", digest);
 		digests_json(&j, l);
 	}
+	changed_locally(l->repaired != 0);
 	json_texts(&j, "problems", l->count[CHECK_BAD], l->lines[CHECK_BAD]);
 	json_texts(&j, "notes", l->count[CHECK_NOTE], l->lines[CHECK_NOTE]);
 	if (l->repair) {

@@ -79,6 +79,7 @@ struct session {
 	const char *release_mark;	       /* tells builds of one version apart */
 	const char *output;		       /* the directory of --output, or NULL */
 	bool dry_run, force, yes, was_asked;
+	bool changed;	       /* by a step */
 	bool lacks_quorum;     /* the surviving sites have none, so nobody admits a successor */
 	bool spares_connected; /* a client on the machine that is revoked must have detached */
 	struct machine *via;   /* with `direct`: the site that gets the commands, or NULL for any */
@@ -120,8 +121,11 @@ const char *session_own(struct session *s, char *text); /* of malloc; NULL ends 
 const char *session_command(struct session *s, const char *verb, const char *arguments);
 char *session_transcript(struct session *s);
 /* Announces a step.  Returns whether to take it, which a dry run does not. */
-PRINTF_LIKE(3, 4)
-bool session_step(struct session *s, const struct machine *m, const char *fmt, ...);
+PRINTF_LIKE(4, 5)
+bool session_report(struct session *s, bool changes, const struct machine *m, const char *fmt, ...);
+#define session_step(s, ...) session_report(s, true, __VA_ARGS__)
+/* A finding, a check or a wait. */
+#define session_note(s, ...) session_report(s, false, __VA_ARGS__)
 PRINTF_LIKE(2, 3) void session_warn(struct session *s, const char *fmt, ...);
 /* Polls until `holds` returns 1, or -1.  It returns 0 with an error that says what is in the way. */
 MUST_CHECK int session_wait(struct session *s, uint64_t default_ms,

@@ -119,7 +119,7 @@ int machine_finish(struct session *s, struct machine *m)
 
 int machine_check_system(struct session *s, struct machine *m, const char *least_version)
 {
-	session_step(s, m, "check the machine");
+	session_note(s, m, "check the machine");
 	if (machine_probe(s, m) < 0)
 		return -1;
 	if (m->clock_error_s > CLOCK_ERROR_MAX_S)
@@ -649,6 +649,16 @@ static int plan_addition(struct session *s, struct admission *a, enum machine_ki
 			&s->error, "exists",
 			"To set up a successor under its name, use 'twinshore machine replace'.",
 			"cannot add %s: it is a member already", m->name);
+	if (a->finished && a->plan.zone[0] != '\0' && !same_text(a->plan.zone, machine_zone(s, m)))
+		return FAIL_HINT(&s->error, "exists",
+				 "To change that, set 'zone' in its configuration and reload.",
+				 "cannot add %s: it is a member already, but not in zone %s",
+				 m->name, a->plan.zone);
+	if (a->finished && a->plan.async && kind == MACHINE_SITE && !cluster_is_async(s, m->name))
+		return FAIL_HINT(&s->error, "exists",
+				 "To change that, run 'twinshore machine remove' first.",
+				 "cannot add %s: it is a member already, but without --async",
+				 m->name);
 	if (!a->finished)
 		m->addresses = "";
 	m->is_member = true; /* its address is taken */
@@ -676,7 +686,7 @@ static int add_servers(struct session *s, const char *zone, bool async)
 	}
 	for (struct admission *a = all; a < end; a++) {
 		if (a->finished)
-			session_step(s, a->plan.machine, "it is a member already");
+			session_note(s, a->plan.machine, "it is a member already");
 		else if (server_install(s, a) < 0)
 			return -1;
 	}

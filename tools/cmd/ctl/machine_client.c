@@ -214,7 +214,7 @@ static int admit_if_new(struct session *s, struct machine *m, bool is_new)
 	{
 		if (!lists(json_object_get(g, "allow"), m->name))
 			continue;
-		session_step(
+		session_note(
 			s, m,
 			"it keeps its rights on group %s; 'twinshore allow add %s' admits it to others",
 			member_text(g, "name"), m->name);
@@ -266,10 +266,14 @@ static int choose_destination(struct session *s, struct machine *m, const char *
 static int call_client(struct session *s, const struct machine *m, const char *function,
 		       const char *cert, const char *key)
 {
-	const struct remote_call call = {
-		function, "set up the client", WORDS("sites", words_shown(s, site_addresses(s))),
-		WORDS("own-ca.pem", s->ca_cert, "ca-crl.pem", ca_read(s, "ca-crl", ".pem"),
-		      "cert.pem", cert, "key.pem", key)};
+	const char *wanted = site_addresses(s), *listed = listed_sites(s, m);
+	bool same = words_minus(s, wanted, listed)[0] == '\0' &&
+		    words_minus(s, listed, wanted)[0] == '\0'; /* then their order stays */
+	const struct remote_call call = {function, "set up the client",
+					 WORDS("sites", words_shown(s, same ? listed : wanted)),
+					 WORDS("own-ca.pem", s->ca_cert, "ca-crl.pem",
+					       ca_read(s, "ca-crl", ".pem"), "cert.pem", cert,
+					       "key.pem", key)};
 
 	return remote_deliver(s, m, &call);
 }
@@ -315,15 +319,16 @@ int client_install(struct session *s, struct machine *m, const char *host, bool 
 	    machine_provide_packages(s, m) < 0 || (revokes && holders_separate(s, m, &lost) < 0) ||
 	    (!keeps_certificate && machine_issue(s, m, command, replacing) < 0))
 		return -1;
-	if (session_step(s, m, "install its certificate and the addresses of the sites") &&
+	if (session_note(s, m, "install its certificate and the addresses of the sites") &&
 	    (client_deliver(s, m, keeps_certificate ? "" : ca_read(s, m->name, ".pem"),
 			    keeps_certificate ? "" : ca_read(s, m->name, ".key")) < 0 ||
 	     (s->output == NULL &&
 	      machine_remember(s, m, WORDS("ssh", machine_destination(s, m))) < 0)))
 		return -1;
+	s->changed |= !s->dry_run && (s->output != NULL || remote_fact(s, "same")[0] == '\0');
 	if (admit_if_new(s, m, is_new) < 0 || machine_finish(s, m) < 0)
 		return -1;
 	if (!s->dry_run && s->output == NULL)
-		session_step(s, m, "done");
+		session_note(s, m, "done");
 	return 0;
 }

@@ -200,7 +200,7 @@ static int create(struct session *s, struct creation *c)
 			return -1;
 	if (install_administrator(s, machine_named(s, INIT_ADMIN_NAME)) < 0)
 		return -1;
-	if (!session_step(s, machine_new(s, "cluster"), "wait until all members are connected"))
+	if (!session_note(s, machine_new(s, "cluster"), "wait until all members are connected"))
 		return 0;
 	if (session_wait(s, FORM_MS, has_formed, machine_new(s, "cluster")) < 0)
 		return -1;
@@ -214,7 +214,7 @@ static int create(struct session *s, struct creation *c)
 	}
 	if (each_client(s, client_install) < 0)
 		return -1;
-	session_step(s, machine_new(s, "cluster"), "done; back up %s, and keep it private",
+	session_note(s, machine_new(s, "cluster"), "done; back up %s, and keep it private",
 		     s->ca_dir);
 	return 0;
 }

@@ -263,12 +263,12 @@ static int cycle(struct session *s, struct machine *m, const char *patch)
 	bool is_due = s->dry_run || same_text(m->boot, member_text(m->record, "old_boot"));
 
 	if (!is_due && !is_begun(m)) {
-		session_step(s, m, "it has rebooted already");
+		session_note(s, m, "it has rebooted already");
 		return 0;
 	}
 	if (is_due && (vacate(s, m) < 0 || patch_and_reboot(s, m, patch) < 0))
 		return -1;
-	if (!session_step(s, m, "wait until the cluster is healthy"))
+	if (!session_note(s, m, "wait until the cluster is healthy"))
 		return 0;
 	if (machine_await_health(s, m) < 0 || machine_restore_site(s, m) < 0 ||
 	    move_services_back(s, m) < 0)

@@ -460,14 +460,20 @@ check_client() {
 	fi
 }
 
+client_state() {
+	{ cat "$dir"/*.pem && sort $etc/client.yaml; } 2>/dev/null | cksum
+}
+
 install_client() {
 	check_client
+	before=$(client_state)
 	[ -e $dir/ca-cert.pem ] || put own-ca.pem $dir/ca-cert.pem 600
 	[ ! -e ca-crl.pem ] || put ca-crl.pem $dir/ca-crl.pem 600
 	key=$dir/client-key.pem cert=$dir/client-cert.pem
 	[ ! -e key.pem ] || replace_pair
 	set_client_key nbd_certs client
 	set_client_sites
+	[ "$(client_state)" != "$before" ] || echo yes | fact same
 }
 
 # set_client_key KEY VALUE

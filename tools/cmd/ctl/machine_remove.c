@@ -380,7 +380,7 @@ static int remove_machine(struct session *s, const char *name)
 	m->is_member = false; /* also in a dry run */
 	clients_follow_site(s, m, machine_endpoint(s, m, "nbd", PORT_NBD));
 	if (!s->dry_run)
-		session_step(s, m, "done");
+		session_note(s, m, "done");
 	return 0;
 }
 

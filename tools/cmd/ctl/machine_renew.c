@@ -193,7 +193,7 @@ static int renew_selected(struct session *s, const struct renewal *r, const stru
 		if (cause != NULL && names[0] == NULL &&
 		    (!m->is_member || machine_is_revoked(s, m))) {
 			if (!only_due)
-				session_step(s, m, "skipped, because %s", cause);
+				session_note(s, m, "skipped, because %s", cause);
 			continue;
 		}
 		if (cause != NULL)

@@ -17,6 +17,7 @@
 #include "engine/base/shell_word.h"
 #include "engine/tls/revocation.h"
 #include "tools/cmd/ctl/machine.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/cli/confirm.h"
 #include "tools/lib/common/yaml_file.h"
 
@@ -219,6 +220,8 @@ int session_close(struct session *s, int rc)
 
 	records_publish(s);
 	if (rc == 0 && s->ctl->json) {
+		changed_locally(s->changed);
+		changed_add(s->result);
 		json_dumpf(s->result, stdout, 0);
 		putchar('\n');
 	} else if (rc < 0 && ts_error_is(e, "usage")) {
@@ -257,7 +260,7 @@ static void print_progress(const struct session *s, const char *name, const char
 	fflush(stdout);
 }
 
-bool session_step(struct session *s, const struct machine *m, const char *fmt, ...)
+bool session_report(struct session *s, bool changes, const struct machine *m, const char *fmt, ...)
 {
 	char text[1024];
 	va_list ap;
@@ -268,6 +271,7 @@ bool session_step(struct session *s, const struct machine *m, const char *fmt, .
 	json_array_append_new(json_object_get(s->result, "steps"),
 			      json_pack("{ssss}", "machine", m->name, "step", text));
 	print_progress(s, m->name, text);
+	s->changed |= changes;
 	return !s->dry_run;
 }
 

@@ -279,7 +279,7 @@ static int stop_safely(struct session *s, struct machine *m)
 
 	if (enter_maintenance(s, m) < 0)
 		return -1;
-	if (!session_step(s, m, "check that it is safe to stop") ||
+	if (!session_note(s, m, "check that it is safe to stop") ||
 	    session_wait(s, SAFE_MS, is_safe_to_stop, m) == 0)
 		return 0;
 	cause = s->error;
@@ -314,7 +314,7 @@ static int upgrade_server(struct session *s, struct machine *m)
 		return -1;
 	running = remote_fact(s, "stopped")[0] == '\0';
 	if (!outdated && member_text(m->record, "restarting")[0] == '\0') {
-		session_step(s, m, "it runs the installed version");
+		session_note(s, m, "it runs the installed version");
 		return 0;
 	}
 	if (outdated && running && !s->dry_run &&
@@ -326,7 +326,7 @@ static int upgrade_server(struct session *s, struct machine *m)
 	    (outdated && running && m->kind == MACHINE_SITE && stop_safely(s, m) < 0) ||
 	    (outdated && restart(s, m) < 0))
 		return -1;
-	if (session_step(s, m, "wait until the cluster is healthy") &&
+	if (session_note(s, m, "wait until the cluster is healthy") &&
 	    (m->kind == MACHINE_SITE ? await_progress(s, has_recovered, m)
 				     : session_wait(s, HEALTH_MS, is_healthy, m)) < 0)
 		return ts_error_is(&s->error, "corrupt") ? stop_at_loss(s, m) : -1;
@@ -364,7 +364,7 @@ static int rank(const struct session *s, const struct machine *m)
 
 static int check_machine(struct session *s, struct machine *m)
 {
-	session_step(s, m, "check the machine");
+	session_note(s, m, "check the machine");
 	if (machine_identify(s, m) < 0)
 		return -1;
 	if (s->release == NULL || strverscmp(m->version, s->release_version) <= 0)
@@ -417,7 +417,7 @@ static void list_attachments(struct session *s, const struct machine *m, json_t 
 		json_array_append_new(list,
 				      json_pack("{ssssss}", "machine", m->name, "volume",
 						member_text(a, "volume"), "version", version));
-		session_step(
+		session_note(
 			s, m,
 			"the attachment of %s still runs the old program (%s); attach it again, or reboot",
 			member_text(a, "volume"), version);
@@ -468,7 +468,7 @@ static void upgrade_runners(struct session *s, const struct machine *m, json_t *
 		}
 		json_array_append_new(list,
 				      json_pack("{ssss}", "machine", m->name, "service", service));
-		session_step(
+		session_note(
 			s, m,
 			"the runner of %s still runs the old program; run 'systemctl restart %s' there, which stops the service or hands it over",
 			service, unit);
@@ -600,7 +600,7 @@ static int upgrade(struct session *s)
 			return -1;
 	for (struct machine *m = s->machines; m != NULL; m = m->next)
 		if (m->is_member &&
-		    session_step(s, m, "check its configuration with the new version") &&
+		    session_note(s, m, "check its configuration with the new version") &&
 		    check(s, m, &outdated) < 0)
 			return -1;
 	for (int turn = 0; turn <= 3; turn++)

@@ -93,14 +93,14 @@ int workstation_install(struct session *s, struct machine *m)
 	if (workstation_check(s) < 0 || forget_local_logins(s) < 0)
 		return -1;
 	if (addresses[0] == '\0') {
-		session_step(
+		session_note(
 			s, m,
 			"no site has admin_listen, so it needs no certificate; the 'machine' commands use SSH");
 		return 0;
 	}
 	if (s->direct && cert[0] != '\0' &&
 	    same_text(cert, session_read(s, own_path(s, "client-cert.pem")))) {
-		session_step(s, m, "it is set up already");
+		session_note(s, m, "it is set up already");
 		return 0;
 	}
 	if (cert[0] != '\0' && !machine_is_revoked(s, m))
@@ -124,6 +124,6 @@ int workstation_install(struct session *s, struct machine *m)
 	    command_run(s, WORDS("status", "--cluster", "--client-config",
 				 own_path(s, "client.yaml"))) == NULL)
 		return -1;
-	session_step(s, m, "done");
+	session_note(s, m, "done");
 	return 0;
 }

@@ -13,6 +13,7 @@
 #include "tools/cmd/protect/sites.h"
 #include "tools/cmd/protect/target_review.h"
 #include "tools/lib/backup/own_group.h"
+#include "tools/lib/cli/changed.h"
 
 static const char *const standings[] = {"current", "discarded", "other"};
 
@@ -226,6 +227,7 @@ int run_backup_create(struct invocation *v)
 	       : r.point.layers > 1 ? "incremental backup"
 				    : "full backup",
 	       o.target.name);
+	changed_locally(!r.existed);
 	is_incomplete = r.point.unreadable_bytes != 0 || r.has_unfinished_volume;
 	v->exit_code = is_incomplete ? CTL_FAILED : 0;
 	return print_transfer(v, &r, "uploaded", summary,
@@ -458,6 +460,7 @@ int run_backup_prune(struct invocation *v)
 	if (!rule.dry_run)
 		review_target(v, o.target.name, rc < 0);
 	progress_end(&v->progress);
+	changed_locally(deleted != 0 || json_array_size(json_object_get(rule.arg, "removed")) != 0);
 	json_object_set_new(rule.arg, "deleted_bytes", json_integer((json_int_t)deleted));
 	if (rc == 0 && !command_print_json(v, json_incref(rule.arg)))
 		print_pruned(&rule, deleted);

@@ -181,6 +181,7 @@ static int pair(struct invocation *v, enum standby_role role)
 	struct ts_error ignored;
 	struct standby s;
 	struct policy p;
+	bool is_new;
 
 	if (!command_parse(v, opts, 1, 1) || !command_name(v, "target", target, wanted.target) ||
 	    !command_name(v, "cluster", cluster, wanted.cluster) ||
@@ -189,9 +190,12 @@ static int pair(struct invocation *v, enum standby_role role)
 		return -1;
 	if (target == NULL || cluster == NULL)
 		return FAIL(&v->error, "usage", "--target and --as are required");
-	wanted.interval_s = interval_s;
-	wanted.max_age_s = max_age_s;
-	if (!open_group(v, &s) || store_pairing(v, &s, &wanted) < 0)
+	if (!open_group(v, &s))
+		return -1;
+	is_new = s.state.role == STANDBY_UNPAIRED;
+	wanted.interval_s = is_new || interval != NULL ? interval_s : s.state.interval_s;
+	wanted.max_age_s = is_new || max_age != NULL ? max_age_s : s.state.max_age_s;
+	if (store_pairing(v, &s, &wanted) < 0)
 		return -1;
 	if (ask(v, &s, "pair", (struct standby_request){STANDBY_CHECK}) == 0) {
 		if (role == STANDBY_OWNER && !standby_policy(v->views.items, target, &p))

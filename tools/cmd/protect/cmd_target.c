@@ -12,6 +12,7 @@
 #include "tools/cmd/protect/shared_target.h"
 #include "tools/cmd/protect/sites.h"
 #include "tools/cmd/protect/target_check.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/cli/cluster_mode.h"
 #include "tools/lib/cli/setting_change.h"
 
@@ -144,6 +145,8 @@ static int open_repository(struct invocation *v, const struct backup_target *t, 
 				  "cannot generate a key for %s: it already has one", t->location);
 		return -1;
 	}
+	if (generate || backup_is_new(v->repo))
+		changed_locally(true);
 	if (backup_is_new(v->repo))
 		ctl_note("initialized an empty repository in %s; keep a copy of %s off-site, "
 			 "because no backup can be restored without it",
@@ -151,11 +154,57 @@ static int open_repository(struct invocation *v, const struct backup_target *t, 
 	return 0;
 }
 
-static int refuse_change(struct invocation *v, const struct backup_target *t)
+/* 1 if `old` has all that the command gives.  The rest of `t` is then taken from it. */
+static int compare_existing(struct invocation *v, const struct backup_target *old,
+			    struct backup_target *t)
+{
+	/* The cluster's targets have the content of the last four in place of a name. */
+	static const char *const members[][2] = {{"location", "location"},
+						 {"endpoint", "--endpoint"},
+						 {"region", "--region"},
+						 {"lock_seconds", "--lock"},
+						 {"lock_mode", "--lock-mode"},
+						 {"bandwidth", "--bandwidth"},
+						 {"jobs", "--jobs"},
+						 {"verify_seconds", "--verify-every"},
+						 {"sse", "--sse"},
+						 {"sse_key", "--sse-kms-key-id"},
+						 {"storage_class", "--storage-class"},
+						 {"read_only", "--read-only"},
+						 {"profile", "--profile"},
+						 {"key_file", "--key-file"},
+						 {"ca_file", "--ca-file"},
+						 {"credentials_file", "--credentials"}};
+	json_t *merged = backup_target_document(old), *given = backup_target_document(t);
+	struct name_list differing = {0};
+
+	for (size_t i = 0; i < ARRAY_COUNT(members); i++) {
+		json_t *value = json_object_get(given, members[i][0]);
+
+		if (i != 0 && !json_is_true(value) &&
+		    ctl_next(&v->ctl, members[i][1], &(int){0}) == NULL)
+			continue;
+		if (old->shared && i >= ARRAY_COUNT(members) - 4)
+			json_object_set(merged, members[i][0], value);
+		else if (!json_equal(value, json_object_get(merged, members[i][0])))
+			name_list_add(&differing, members[i][1]);
+	}
+	if (old->shared && t->credentials_file[0] != '\0') /* it may be from the environment */
+		json_object_set(merged, "profile", json_object_get(given, "profile"));
+	backup_target_decode(old->name, merged, old->shared, t);
+	json_decref(merged);
+	json_decref(given);
+	changed_locally(false);
+	if (differing.count == 0)
+		return 1;
+	return FAIL_HINT(&v->error, "exists", "Pass --replace to change it.",
+			 "cannot add backup target %s: it exists with other settings: %s", t->name,
+			 differing.text);
+}
+
+static int refuse_change(struct invocation *v, struct backup_target *t)
 {
 	struct backup_target old;
-	json_t *before, *after;
-	bool same;
 
 	if (backup_target_load(v->context.state, t->name, &old, &v->error) < 0)
 		return ts_error_is(&v->error, "not_found") ? 0 : -1;
@@ -164,15 +213,7 @@ static int refuse_change(struct invocation *v, const struct backup_target *t)
 			&v->error, "exists",
 			"Pass --cluster to change it, or --replace to override it at this site.",
 			"cannot add backup target %s: the cluster has one of that name", t->name);
-	before = backup_target_document(&old);
-	after = backup_target_document(t);
-	same = json_equal(before, after);
-	json_decref(before);
-	json_decref(after);
-	return same ? 0
-		    : FAIL_HINT(&v->error, "exists", "Pass --replace to change it.",
-				"cannot add backup target %s: it exists with other settings",
-				t->name);
+	return compare_existing(v, &old, t);
 }
 
 struct s3_options {
@@ -253,7 +294,8 @@ static int report_daemon_access(struct invocation *v, const struct backup_target
 }
 
 /* The target stays, so that it works as soon as the directory is fixed. */
-static int report_sites_access(struct invocation *v, const struct backup_target *t, int64_t check)
+static int report_sites_access(struct invocation *v, const struct backup_target *t, int64_t check,
+			       bool changed)
 {
 	struct target_verdicts verdicts;
 	struct ts_error ignored;
@@ -271,8 +313,8 @@ static int report_sites_access(struct invocation *v, const struct backup_target 
 			"Mount it there at the same path, give it to the daemon's user ('chown -R twinshore: DIRECTORY'), and list it in ReadWritePaths= with 'systemctl edit twinshored'. Repeat this command to check again.",
 			"backup target %s is stored, but twinshored cannot use it at %s: %s",
 			t->name, verdicts.failed.text, verdicts.cause);
-	if (!command_print_json(v, json_pack("{ss ss sb ss}", "result", "done", "target", t->name,
-					     "daemon_access",
+	if (!command_print_json(v, json_pack("{ss sb ss sb ss}", "result", "done", "changed",
+					     changed, "target", t->name, "daemon_access",
 					     verdicts.failed.count + verdicts.unchecked.count == 0,
 					     "daemon_error", verdicts.cause)))
 		return ctl_done(&v->ctl, "target", t->name);
@@ -282,7 +324,10 @@ static int report_sites_access(struct invocation *v, const struct backup_target 
 static int add_to_cluster(struct invocation *v, struct backup_target *t, bool generate,
 			  bool replace)
 {
+	struct ts_error ignored; /* storing the target fails in the same way */
+	struct backup_target old;
 	uint32_t check = 0;
+	bool changed;
 
 	while (t->location[0] == '/' && check == 0)
 		random_fill(&check, sizeof(check));
@@ -291,14 +336,16 @@ static int add_to_cluster(struct invocation *v, struct backup_target *t, bool ge
 	    !command_connect(v, NULL, NULL) ||
 	    ADMIN_CALL(v->context.client, &v->error, SETTING_READ, setting_read) < 0)
 		return -1; /* nothing is created for a caller who could not store it */
-	if (!replace && shared_target_differs(&v->context, t))
-		return FAIL_HINT(&v->error, "exists", "Pass --replace to change it.",
-				 "cannot add backup target %s: it exists with other settings",
-				 t->name);
-	if (open_repository(v, t, generate) < 0 || !shared_target_store(v, t, check))
+	if (!replace && shared_target_fetch(&v->context, t->name, true, &old, &ignored) == 0 &&
+	    compare_existing(v, &old, t) < 0)
+		return -1;
+	if (open_repository(v, t, generate) < 0)
+		return -1;
+	changed_get(&changed); /* a new request for the check is no change */
+	if (!shared_target_store(v, t, check))
 		return -1;
 	if (check != 0)
-		return report_sites_access(v, t, check);
+		return report_sites_access(v, t, check, changed);
 	if (t->credentials_file[0] == '\0')
 		ctl_note(
 			"without --credentials, each site takes them from twinshored's environment");

@@ -5,6 +5,7 @@
 #include "engine/base/size.h"
 #include "engine/base/utf8.h"
 #include "tools/cmd/protect/sites.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/cli/client.h"
 #include "tools/lib/cli/columns.h"
 
@@ -133,6 +134,7 @@ bool command_load_views(struct invocation *v)
 bool command_print_json(const struct invocation *v, json_t *document)
 {
 	if (v->ctl.json) {
+		changed_add(document);
 		sites_add_omissions(document);
 		json_dumpf(document, stdout, JSON_ENSURE_ASCII | JSON_REAL_PRECISION(12));
 		putchar('\n');

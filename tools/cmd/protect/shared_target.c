@@ -168,23 +168,6 @@ int shared_target_fetch(const struct context *c, const char *name, bool with_sec
 			   ADM__RESPONSE__BODY_SETTINGS, take_target, &l, error);
 }
 
-bool shared_target_differs(const struct context *c, const struct backup_target *t)
-{
-	struct ts_error ignored; /* storing the target fails in the same way */
-	struct backup_target old;
-	json_t *before, *after;
-	bool same;
-
-	if (shared_target_fetch(c, t->name, false, &old, &ignored) < 0)
-		return false;
-	before = document_of(&old);
-	after = document_of(t);
-	same = json_equal(before, after);
-	json_decref(before);
-	json_decref(after);
-	return !same;
-}
-
 int usable_target_load(const struct context *c, const char *name, bool with_secrets,
 		       struct backup_target *ret, struct ts_error *error)
 {

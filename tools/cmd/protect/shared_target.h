@@ -25,8 +25,6 @@ MUST_CHECK int shared_target_await(struct invocation *v, int64_t check,
 				   struct target_verdicts *ret);
 MUST_CHECK int shared_target_fetch(const struct context *c, const char *name, bool with_secrets,
 				   struct backup_target *ret, struct ts_error *error);
-/* Whether the cluster has a target of that name with other settings. */
-bool shared_target_differs(const struct context *c, const struct backup_target *t);
 
 /*
  * The targets that a command can use: on a site's machine its own and the cluster's, and elsewhere the

@@ -14,6 +14,7 @@
 
 #include "engine/base/assert.h"
 #include "engine/base/utf8.h"
+#include "tools/lib/cli/changed.h"
 
 /* The state of the document on stdout, for an error that interrupts it.  Its owner may have returned. */
 static struct json on_stdout;
@@ -48,14 +49,20 @@ void json_set_trailer(void (*add)(struct json *j))
 
 void json_end(struct json *j)
 {
+	bool changed;
+
 	if (j->out == stdout && j->depth > 0 && interrupted) {
 		interrupted = false; /* json_fail has ended it */
 		return;
 	}
 	while (j->depth > 1)
 		fputc(j->closers[j->depth--], j->out);
-	if (trailer != NULL && j->out == stdout && j->depth == 1 && j->closers[1] == '}')
-		trailer(j);
+	if (j->out == stdout && j->depth == 1 && j->closers[1] == '}') {
+		if (!j->failed && changed_get(&changed))
+			json_bool(j, "changed", changed);
+		if (trailer != NULL)
+			trailer(j);
+	}
 	if (j->depth > 0)
 		fputc(j->closers[j->depth--], j->out);
 	fputc('\n', j->out);
@@ -208,6 +215,7 @@ void json_fields(struct json *j, const ProtobufCMessage *m, const char *names)
 
 void json_error(struct json *j, const char *code, const char *message, const char *hint)
 {
+	j->failed |= j->depth == 1;
 	json_object(j, "error");
 	json_text(j, "code", code);
 	json_text(j, "message", message);

@@ -15,6 +15,7 @@ struct json {
 	bool filled[JSON_DEPTH_MAX]; /* this level has a member already */
 	char closers[JSON_DEPTH_MAX];
 	uint32_t depth;
+	bool failed; /* the document has an error */
 };
 
 void json_begin(struct json *j, FILE *out);

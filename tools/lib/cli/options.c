@@ -15,6 +15,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/size.h"
 #include "engine/base/suggest.h"
+#include "tools/lib/cli/changed.h"
 #include "tools/lib/cli/cluster_mode.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/help.h"
@@ -221,6 +222,9 @@ int ctl_parse(struct ctl *ctl, int argc, char **argv, const struct opt *opts, ui
 	if (p.help || p.version)
 		return CTL_HELP_SHOWN;
 	rc = scan_all(&p, argc, argv);
+	while (opts != NULL && opts->name != NULL && strcmp(opts->name, "--dry-run") != 0)
+		opts++;
+	changed_begin(ctl->command->name, opts != NULL && opts->name != NULL && *opts->flag);
 	if (rc == 0)
 		rc = join_addresses(ctl);
 	if (rc == 0)

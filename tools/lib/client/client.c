@@ -9,6 +9,7 @@
  * caller has seen a response to it.
  */
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -69,6 +70,19 @@ struct ts_client {
 	} recent;
 	struct call call;
 };
+
+static atomic_bool has_changed;
+
+bool tsi_has_changed(void)
+{
+	return has_changed;
+}
+
+void tsi_note_response(bool to_change, const Adm__Response *response)
+{
+	if (to_change && !response->unchanged && response->body_case != ADM__RESPONSE__BODY_ERROR)
+		has_changed = true;
+}
 
 int ts_open(const struct ts_options *options, struct ts_client **ret_client, struct ts_error *error)
 {
@@ -588,6 +602,7 @@ int ts_receive(struct ts_client *c, ProtobufCAllocator *allocator, Adm__Response
 			continue;
 		}
 		response = (Adm__Response *)message;
+		tsi_note_response(call->changes, response);
 		if (call->queued > 0 && !response->more) {
 			call->queued--;
 			call->pending = true;

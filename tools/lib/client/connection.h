@@ -62,4 +62,8 @@ int tsi_fail_revoked(const struct tsi_connection *c, const struct ts_options *op
 bool tsi_readable(const struct tsi_connection *c, uint64_t until_ms);
 void tsi_disconnect(struct tsi_connection *c);
 
+/* Whether any client of this process has sent a change that a daemon has not answered as `unchanged`. */
+bool tsi_has_changed(void);
+void tsi_note_response(bool to_change, const Adm__Response *response);
+
 #endif

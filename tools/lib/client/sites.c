@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "engine/base/err.h"
+#include "proto/admin/command_table.h"
 #include "proto/admin/frame.h"
 #include "tools/lib/client/host_names.h"
 
@@ -359,6 +360,7 @@ static int send_query(struct tsi_site *s, Adm__Request request, struct ts_error 
 static int collect(struct tsi_site *s, const Adm__Request *request, struct ts_error *error)
 {
 	uint32_t wait_ms = request->timeout_ms != 0 ? request->timeout_ms : s->table->answer_ms;
+	const struct admin_command *command = admin_command_find(request);
 	Adm__Response *response;
 
 	if (send_query(s, *request, error) < 0)
@@ -378,6 +380,7 @@ static int collect(struct tsi_site *s, const Adm__Request *request, struct ts_er
 			return -1;
 		response = all[s->count++] = (Adm__Response *)message;
 	} while (response->more && response->body_case != ADM__RESPONSE__BODY_ERROR);
+	tsi_note_response(command != NULL && command->audited, response);
 	if (response->body_case != ADM__RESPONSE__BODY_ERROR)
 		return 0;
 	s->refusal = response->error;
