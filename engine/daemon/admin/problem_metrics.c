@@ -84,7 +84,8 @@ void problem_samples_of_group(struct metric_samples problems, struct metric_samp
 /* A site reports its other problems itself. */
 static void write_sites(const struct cluster_samples *to, const Adm__ClusterReply *m)
 {
-	static const enum cause causes[] = {CAUSE_SITE_DOWN, CAUSE_SITE_FULL};
+	static const enum cause causes[] = {CAUSE_SITE_DOWN, CAUSE_SITE_FULL,
+					    CAUSE_SITE_STORE_FAILED};
 
 	for (size_t k = 0; k < ARRAY_COUNT(causes); k++) {
 		const char *cause = cause_info(causes[k])->name;

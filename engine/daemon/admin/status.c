@@ -220,6 +220,7 @@ static Adm__Peer *status_peer(struct arena *a, const struct admin_server *s,
 	m->last_verified_ns = p->last_verified.v;
 	m->newest_time_ns = p->newest.v;
 	m->missing_bytes = p->missing_bytes;
+	m->has_branch = p->has_branch;
 	m->ack_p99_us = p->ack_p99_ns / 1000;
 	m->bandwidth_bytes_s = p->limit;
 	m->bandwidth_from_min = p->limit_from_min;

@@ -49,7 +49,7 @@ struct store_offer {
 	struct mono_ns heard, mode_until;
 	bool asked; /* for a newer one */
 	enum site_mode mode;
-	bool accepts;
+	bool accepts, failed;
 	uint8_t restart_fault; /* engine/quorum/fsm/faults.h */
 	uint64_t writable_bytes, reclaimable_bytes;
 	uint64_t host; /* as by net_host_digest; 0: unknown */
@@ -174,6 +174,8 @@ uint64_t cluster_reclaimable_bytes(const struct conductor *c); /* what purges co
 /* The writable space that this store lacks for a replica of `bytes`. */
 uint64_t cluster_missing_bytes(const struct conductor *c, uint64_t bytes);
 bool cluster_accepts(const struct conductor *c);
+/* Whether the store behind that link has reported its failure.  The link stays up then. */
+bool cluster_store_has_failed(const struct conductor *c, const struct conductor_peer *p);
 void cluster_reports_progress(struct conductor *c);
 void cluster_message_begin(struct conductor *c, enum cluster_message type, struct cursor *ret);
 void cluster_message_send(struct conductor *c, const struct cursor *out, uint32_t link);

@@ -158,8 +158,8 @@ static void send_report(struct conductor *c, uint32_t link, bool asks)
 	put_bytes(&out, zone, strlen(zone));
 	put_u8(&out, authority_status(c->site.authority)->restart_fault);
 	put_u64(&out, cluster_reclaimable_bytes(c));
-	if (host != 0)
-		put_u64(&out, host);
+	put_u64(&out, host);
+	put_u8(&out, c->store_failed);
 	cluster_message_send(c, &out, link);
 }
 
@@ -183,6 +183,7 @@ static void report_received(struct conductor *c, const struct link_msg *m, struc
 	o.restart_fault = cursor_left(in) != 0 ? get_u8(in) : 0;
 	o.reclaimable_bytes = cursor_left(in) != 0 ? get_u64(in) : 0;
 	o.host = cursor_left(in) != 0 ? get_u64(in) : 0;
+	o.failed = cursor_left(in) != 0 && get_u8(in) != 0;
 	if (!cursor_ok(in) || (zone_bytes != 0 && !site_name_is_valid(o.zone)))
 		return;
 	if (c->cluster->offers[s - c->peers][m->shard].mode != o.mode ||
@@ -342,7 +343,7 @@ void cluster_reports_progress(struct conductor *c)
 	state->report_at.v = now_ns(c) + REPORT_NS;
 	if (own_mode(c, &seconds) != SITE_MODE_NORMAL)
 		authority_yield_vote(c->site.authority);
-	announces = now_ns(c) < state->announce_until.v;
+	announces = now_ns(c) < state->announce_until.v || c->store_failed;
 	if (own_site(c)->zone[0] == '\0' && own_mode(c, &seconds) == SITE_MODE_NORMAL && !announces)
 		return;
 	with_dormant = announces || now_ns(c) >= state->dormant_report_at.v;
@@ -469,6 +470,19 @@ uint64_t cluster_site_writable_bytes(const struct conductor *c, uint32_t site)
 	return total;
 }
 
+bool cluster_store_has_failed(const struct conductor *c, const struct conductor_peer *p)
+{
+	const struct peer_site *s = find_peer(c, p->site);
+
+	for (uint32_t shard = 0; s != NULL && shard < s->link_count; shard++) {
+		const struct store_offer *o = offer_of(c, s, shard, UINT64_MAX);
+
+		if (&s->links[shard] == p)
+			return o != NULL && o->failed;
+	}
+	return false;
+}
+
 static uint64_t offered_bytes(const struct store_offer *o)
 {
 	return add_or_max(o->writable_bytes, o->reclaimable_bytes);
@@ -553,7 +567,9 @@ static void describe_peer(const struct conductor *c, const struct peer_site *s,
 
 	if (zone_of(c, s) != NULL)
 		ret->zone = zone_of(c, s);
+	ret->failed = true;
 	for (uint32_t shard = 0; shard < s->link_count; shard++) {
+		ret->failed &= !s->links[shard].up || cluster_store_has_failed(c, &s->links[shard]);
 		if (s->links[shard].lost_at.v > lost_at)
 			lost_at = s->links[shard].lost_at.v;
 		ret->store_count += s->links[shard].up;
@@ -605,6 +621,7 @@ void cluster_sites(const struct conductor *c, struct cluster_facts *ret)
 		if (site->id == c->o.site) {
 			s->connected = s->reported = true;
 			s->accepts = cluster_accepts(c);
+			s->failed = c->store_failed;
 			s->unreliable = c->health.disk.sick;
 			s->writable_bytes = cluster_writable_bytes(c);
 			s->reclaimable_bytes = cluster_reclaimable_bytes(c);

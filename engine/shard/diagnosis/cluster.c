@@ -97,6 +97,8 @@ void diagnose_remote_site(const Adm__ClusterSite *site, struct diagnosis *ret)
 		  .site = site->name);
 	REPORT_IF(&x, site->state_code == ADM__SITE_STATE__CODE__NO_SPACE && in_service,
 		  CAUSE_SITE_FULL, .site = site->name);
+	REPORT_IF(&x, site->state_code == ADM__SITE_STATE__CODE__STORE_FAILED && in_service,
+		  CAUSE_SITE_STORE_FAILED, .site = site->name);
 	REPORT_IF(&x, site->restart_fault != NULL && site->restart_fault[0] != '\0',
 		  CAUSE_MEMBER_RESTART_AT_RISK, .site = site->name, .detail = site->restart_fault);
 	REPORT_IF(&x, expected, CAUSE_SITE_MAINTENANCE, .site = site->name);

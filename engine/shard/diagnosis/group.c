@@ -225,7 +225,7 @@ static void check_links(const struct group_context *x)
 		REPORT_IF(x, !p->connected && p->rejected && !p->too_old, CAUSE_LINK_REJECTED,
 			  .site = site, .evidence = p->link_error);
 		REPORT_IF(x, store_down, CAUSE_PRIMARY_STORE_DOWN, .site = site);
-		REPORT_IF(x, split && p == x->peer && p->store_down && !store_down,
+		REPORT_IF(x, g->state == GROUP_SUSPENDED && p == x->peer && p->store_down,
 			  CAUSE_PEER_STORE_DOWN, .site = site);
 		REPORT_IF(x, p == x->primary && p->unlisted, CAUSE_PRIMARY_NOT_LISTED,
 			  .site = site);
@@ -445,6 +445,8 @@ static void check_lacking_copy(const struct group_context *x)
 	REPORT_IF(x, resyncing && o->cannot_catch_up, CAUSE_CATCH_UP_TOO_SLOW, .detail = rates);
 	REPORT_IF(x, resyncing, CAUSE_RESYNCING, .site = absent, .option = o->resync_method,
 		  .detail = o->resync_why);
+	REPORT_IF(x, x->peer != NULL && x->peer->store_down, CAUSE_PEER_STORE_DROPPED,
+		  .site = x->subject.peer);
 	REPORT_IF(x, !connected, CAUSE_PEER_DOWN, .site = x->subject.peer, .name = absent,
 		  .evidence = link_error(x->peer));
 	REPORT_IF(x, connected, CAUSE_RESYNC_PENDING, .site = absent);

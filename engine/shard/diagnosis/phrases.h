@@ -20,6 +20,8 @@
 	" to see the data loss of a forced failover"
 #define PROMOTE_SITE "run 'twinshore failover {group} --to {site}{ option} --on {site}'"
 #define GROW "free some space, or enlarge the disk and run 'twinshore store grow --on {site}'"
+#define REPLACE_STORE \
+	"repair or mount its disk and reload, or run 'twinshore store replace DIR {site} OLD --store NEW'"
 #define ASK_SITE "run 'twinshore explain {group} --on {site}'"
 #define REPLICATE_AGAIN "'twinshore group set {group} --async {self} --on {primary}'"
 #define SEE_LAST_RESORT "; to give up data, see 'twinshore explain {group} --on {self}'"

@@ -98,6 +98,8 @@ void split_brain_progress(struct group *g)
 		s->notices = split ? NOTICE_SPLIT_BRAIN : 0;
 		if (r != NULL && replica_branch_find(r, BRANCH_KEEP_SUFFIX, &branch))
 			s->notices |= NOTICE_KEPT_BRANCH;
+		if (r != NULL && replica_branch_find(r, "", &branch))
+			s->notices |= NOTICE_ANY_BRANCH;
 		/* Once it has the winner's history, any branch has been made. */
 		if (!split && g->known.view_seen && !rival_is_heard(g) &&
 		    group_local_status(g).epoch.number >= g->view.last_forced_epoch)
@@ -112,6 +114,10 @@ void split_brain_told(struct group *g, uint32_t site, uint32_t notices)
 {
 	struct split_brain *s = &g->features->split;
 
+	if ((notices & NOTICE_ANY_BRANCH) == 0)
+		site_set_remove(&s->with_branches, site);
+	else if (vg_site_index(&g->view, site) >= 0 && s->with_branches.count < SITES_MAX)
+		site_set_add(&s->with_branches, site);
 	notices &= NOTICE_SPLIT_BRAIN | NOTICE_KEPT_BRANCH;
 	if (notices == 0 && site != s->notice_site)
 		return;
@@ -156,6 +162,10 @@ void split_brain_status(struct group *g, struct group_status *status)
 	if (o->split == SPLIT_LOST ||
 	    (r != NULL && replica_branch_find(r, BRANCH_KEEP_SUFFIX, &branch)))
 		snprintf(o->branch, sizeof(o->branch), "%s", branch.name);
+	for (struct group_peer_status *p = status->peers; p < status->peers + status->peer_count;
+	     p++)
+		p->has_branch =
+			site_set_has(&s->with_branches, p->site) || p->site == s->notice_site;
 	if (s->notice_site != 0 && vg_site_index(&g->view, s->notice_site) >= 0) {
 		o->branch_site = s->notice_site;
 		o->branch_of_split = (s->site_notices & NOTICE_SPLIT_BRAIN) != 0;

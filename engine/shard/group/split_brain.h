@@ -7,12 +7,13 @@
 #include <stddef.h>
 
 #include "engine/base/op.h"
+#include "engine/base/site_set.h"
 #include "engine/base/types.h"
 
 struct group;
 
 /* What a site tells its peers about itself, in pings and their answers (proto/repl.md). */
-enum branch_notice { NOTICE_SPLIT_BRAIN = 2, NOTICE_KEPT_BRANCH = 4 };
+enum branch_notice { NOTICE_SPLIT_BRAIN = 2, NOTICE_KEPT_BRANCH = 4, NOTICE_ANY_BRANCH = 8 };
 
 /* All zero: none is known. */
 struct split_brain {
@@ -26,6 +27,7 @@ struct split_brain {
 	uint32_t notices; /* this site's, as of `look_at` */
 	struct mono_ns look_at;
 	uint32_t notice_site, site_notices; /* a peer that has a branch; 0: none */
+	struct site_set with_branches;	    /* as they last said; it outlasts their stores */
 };
 
 void split_brain_load(struct group *g);	    /* when the group is opened */

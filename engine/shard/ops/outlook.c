@@ -89,18 +89,22 @@ static void outlook_replaced(struct group *g, struct group_status *s)
 		g->eff.waits_memory && peer_wait_peer_is_replaced(g, group_critical_peer(g));
 }
 
-/* The primary's site has several stores, and none that is connected has the group. */
+/* The site is connected, but its store for the group has failed, or is not among those that are. */
+static bool is_store_down(const struct group *g, uint32_t id)
+{
+	const struct conductor_peer *site = group_contact(g, id);
+
+	return site != NULL && site->up &&
+	       (group_peer(g, id)->up ? cluster_store_has_failed(g->c, group_peer(g, id))
+				      : !site->gone);
+}
+
 static void outlook_stores(const struct group *g, struct group_status *s)
 {
-	const struct conductor_peer *site = group_contact(g, g->view.primary);
-
-	s->outlook.primary_store_down = g->open_epoch == 0 && site != NULL && site->up &&
-					!site->gone && !group_peer(g, g->view.primary)->up &&
+	s->outlook.primary_store_down = g->open_epoch == 0 && is_store_down(g, g->view.primary) &&
 					(s->state == GROUP_BLOCKED || s->state == GROUP_ASYNC);
-	for (struct group_peer_status *p = s->peers; p < s->peers + s->peer_count; p++) {
-		site = group_contact(g, p->site);
-		p->store_down = g->open_epoch != 0 && site != NULL && site->up && !site->gone && !group_peer(g, p->site)->up;
-	}
+	for (struct group_peer_status *p = s->peers; p < s->peers + s->peer_count; p++)
+		p->store_down = g->open_epoch != 0 && is_store_down(g, p->site);
 }
 
 bool outlook_is_lost_by_etcd(const struct group *g)

@@ -472,6 +472,7 @@ static Adm__SiteState__Code state_of(const struct plan_site *s)
 		return SITE_STATE(ASYNC);
 	return !s->reported ? SITE_STATE(UNKNOWN)
 	       : s->accepts ? SITE_STATE(UP)
+	       : s->failed  ? SITE_STATE(STORE_FAILED)
 			    : SITE_STATE(NO_SPACE);
 }
 
@@ -486,11 +487,10 @@ static const char *last_zone(const struct answer *x, const struct plan_site *s)
 
 static void fill_site(const struct answer *x, const struct plan_site *s, Adm__ClusterSite *m)
 {
-	static const char *const words[] = {[SITE_STATE(UNKNOWN)] = "unknown",
-					    [SITE_STATE(UP)] = "up",
-					    [SITE_STATE(DOWN)] = "down",
-					    [SITE_STATE(ASYNC)] = "async",
-					    [SITE_STATE(NO_SPACE)] = "no-space"};
+	static const char *const words[] = {
+		[SITE_STATE(UNKNOWN)] = "unknown",   [SITE_STATE(UP)] = "up",
+		[SITE_STATE(DOWN)] = "down",	     [SITE_STATE(ASYNC)] = "async",
+		[SITE_STATE(NO_SPACE)] = "no-space", [SITE_STATE(STORE_FAILED)] = "store-failed"};
 	static const Adm__ServiceMode__Code modes[SITE_MODES] = {
 		[SITE_MODE_NORMAL] = ADM__SERVICE_MODE__CODE__NORMAL,
 		[SITE_MODE_MAINTENANCE] = ADM__SERVICE_MODE__CODE__MAINTENANCE,

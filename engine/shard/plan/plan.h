@@ -62,7 +62,8 @@ struct plan_site {
 	bool connected;
 	bool never_seen; /* by this process */
 	bool unreliable; /* sick or flapping, so it is the last choice */
-	bool reported;	 /* the next two are current */
+	bool reported;	 /* the next three are current */
+	bool failed;	 /* it has no working store */
 	bool accepts;	 /* a working store has room for another group */
 	uint64_t writable_bytes;
 	uint64_t reclaimable_bytes; /* what purging kept data could add to that */

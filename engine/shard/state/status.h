@@ -84,7 +84,8 @@ struct group_peer_status {
 	uint32_t
 		recovery_site; /* the asynchronous end of this link; 0: no recovery point is reported */
 	struct wall_ns recovery_time; /* it has every write acknowledged until then; 0: unknown */
-	bool store_down; /* the site is connected, but not through this group's store */
+	bool store_down; /* the site is connected, but this group's store is absent or has failed */
+	bool has_branch;
 	double recovery_age_seconds;
 	struct lsn durable;
 	uint64_t lag_bytes;    /* as last known, also while it is away */

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster import wait_for
-from test_machine import CONFIG, EAST, WEST, bed_fixture  # noqa: F401
+from test_machine import CONFIG, EAST, VOLUME, WEST, bed_fixture  # noqa: F401
 
 OLD, NEW, THIRD = (f"/var/lib/twinshore/{name}" for name in ("store", "new", "third"))
 
@@ -44,3 +44,36 @@ def test_a_dead_disk_is_given_up_only_with_what_it_alone_has(bed, has_another):
     bed.run("twinshore wait pg --for in-sync --timeout 2m; twinshore switchover pg --to west")
     assert OLD not in stores(bed, "west")
     bed.expect_data()
+
+
+@pytest.mark.full
+def test_branches_snapshots_and_kept_entries_of_a_dead_disk_are_named(bed):
+    bed.start()
+    bed.run("""twinshore group create past --primary west --sync east --history 1h
+        twinshore volume create past/v --size 1MiB; twinshore switchover pg --to west
+        twinshore group create old --primary west --copies 1; twinshore volume create old/v --size 1MiB""")
+    # West has writes that a forced failover discards.
+    bed.on(EAST, "systemctl stop twinshored")
+    bed.run(f"qemu-io -f raw -c 'write -P 8 1M 4k' {VOLUME}; twinshore detach pg/db")
+    bed.on(WEST, "systemctl stop twinshored")
+    bed.on(EAST, "systemctl start twinshored")
+    wait_for("east takes pg", 60, lambda: bed.try_to(
+        "twinshore failover pg --to east --on east --accept-loss unknown --fenced west").returncode == 0)
+    bed.on(WEST, "systemctl start twinshored")
+    bed.run("for g in pg past; do twinshore wait $g --for in-sync --timeout 2m; done")
+    bed.run("""twinshore group create both --primary west --sync east; twinshore volume create both/v --size 1MiB
+        twinshore wait both --for in-sync --timeout 2m; twinshore group delete both --force --cluster""")
+    # East gets a copy without the history, and has no space to fetch a snapshot of an earlier moment.
+    moment = bed.ask("snapshot create past@first")["lsn"]
+    bed.run("""twinshore volume create past/w --size 1MiB; twinshore resync past --on east
+        twinshore wait past --for in-sync --timeout 2m; twinshore group create fill --primary east --copies 1""")
+    bed.run(f"""twinshore volume create fill/v --reserve --size {bed.ask('df --on east')['writable'] - (3 << 20)}
+        twinshore snapshot create past@earlier --at {moment}
+        twinshore volume create pg/kept --size 1MiB; twinshore volume delete pg/kept
+        twinshore group delete old --force --cluster""")
+    bed.on(WEST, f"systemctl stop twinshored; mv {OLD} {OLD}.gone")
+    command = f"store replace cluster west {OLD} --store {NEW}"
+    bed.refuses("the only current copy of", command, 3)
+    lost = sorted(bed.ask(f"{command} --accept-loss")["lost"])
+    assert lost[:2] == ["snapshot past@earlier", "the branches of pg"], lost
+    assert len(lost) == 3 and "deleted group" in lost[2] and "old" in lost[2], lost

@@ -207,6 +207,8 @@ static void scrape_cluster(void)
 	scrape();
 	facts.remote_state = ADM__SITE_STATE__CODE__NO_SPACE;
 	scrape();
+	facts.remote_state = ADM__SITE_STATE__CODE__STORE_FAILED;
+	scrape();
 }
 
 static void scrape_tasks(void)

@@ -120,6 +120,8 @@ static void produce_site_causes(void)
 			      CAUSE_SITE_DOWN);
 	expect_at_remote_site(ADM__SITE_STATE__CODE__NO_SPACE, ADM__SERVICE_MODE__CODE__NORMAL,
 			      CAUSE_SITE_FULL);
+	expect_at_remote_site(ADM__SITE_STATE__CODE__STORE_FAILED, ADM__SERVICE_MODE__CODE__NORMAL,
+			      CAUSE_SITE_STORE_FAILED);
 	expect_at_remote_site(ADM__SITE_STATE__CODE__DOWN, ADM__SERVICE_MODE__CODE__MAINTENANCE,
 			      CAUSE_SITE_MAINTENANCE);
 	expect_of_task("backup", ADM__TASK_STATE__CODE__FAILING, CAUSE_PROTECTION_FAILING);

@@ -83,7 +83,8 @@ static int measure_all(struct call *call, const Adm__ClusterReply *cluster, stru
 			call_set_error(call, "pool %s: site %s is down", pool->name, report->name);
 		}
 		if (report != NULL && (report->mode_code != ADM__SERVICE_MODE__CODE__NORMAL ||
-				       report->state_code == ADM__SITE_STATE__CODE__NO_SPACE))
+				       report->state_code == ADM__SITE_STATE__CODE__NO_SPACE ||
+				       report->state_code == ADM__SITE_STATE__CODE__STORE_FAILED))
 			c->accepts = false;
 		c->accepts &= !strings_contain(choice->preference->crowded,
 					       choice->preference->n_crowded, c->site->name);

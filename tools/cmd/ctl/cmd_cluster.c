@@ -354,10 +354,8 @@ static const char *down_mark(const Adm__ClusterReply *r, const char *site)
 }
 
 /* The note is about a move, and repeats the problem if that is the only one or the group is lost. */
-static void print_remarks(FILE *out, const Adm__ClusterGroup *g)
+static void print_remarks(FILE *out, const Adm__ClusterGroup *g, const Adm__Problem *p)
 {
-	const Adm__Problem *p = g->problem;
-
 	if (p != NULL && p->severity >= ADM__PROBLEM__SEVERITY__WARNING)
 		fprintf(out, "  ! %s%s%s%s\n", g->unavailable ? "not served: " : "", p->text,
 			p->advice[0] != '\0' ? "; " : "", p->advice);
@@ -369,7 +367,26 @@ static void print_remarks(FILE *out, const Adm__ClusterGroup *g)
 		fputs("  not zone-redundant: all copies are in one zone\n", out);
 }
 
-static void print_groups(const Adm__ClusterReply *r, const struct survey *found)
+/* A dead disk gets one line: under its site if that has answered, or else under the first of its groups. */
+static bool is_disk_printed(const struct ctl *ctl, const Adm__ClusterReply *r, size_t index,
+			    const Adm__Problem *p)
+{
+	const Adm__ClusterGroup *g = r->groups[index];
+
+	if (p == NULL || g->unavailable || !problem_is_of_disk(p))
+		return false;
+	if (p != g->problem)
+		return strcmp(p->cause, "peer-store-down") != 0 || g->problem != NULL;
+	for (size_t i = 0; i < index; i++)
+		if (r->groups[i]->problem != NULL &&
+		    strcmp(r->groups[i]->problem->text, p->text) == 0)
+			return true;
+	return has_answered(ctl, g->peer) &&
+	       (g->second_peer[0] == '\0' || has_answered(ctl, g->second_peer));
+}
+
+static void print_groups(const struct ctl *ctl, const Adm__ClusterReply *r,
+			 const struct survey *found)
 {
 	struct columns table;
 	FILE *out = columns_begin(&table, stdout);
@@ -398,9 +415,10 @@ static void print_groups(const Adm__ClusterReply *r, const struct survey *found)
 		if (g->recovery_site[0] != '\0')
 			show_recovery_age(out, g->recovery_age_seconds);
 		fputc('\n', out);
-		print_remarks(out, g);
+		print_remarks(out, g, is_disk_printed(ctl, r, i, g->problem) ? NULL : g->problem);
 		for (size_t k = g->problem != NULL; k < found->groups[i].count; k++)
-			print_problem(out, found->groups[i].items[k]);
+			if (!is_disk_printed(ctl, r, i, found->groups[i].items[k]))
+				print_problem(out, found->groups[i].items[k]);
 		if (found->groups[i].status != NULL)
 			services_print(out, found->groups[i].status);
 	}
@@ -465,7 +483,7 @@ int cluster_show_status(const struct ctl *ctl, const char *group)
 			print_restart_fault(r->sites[i]->name, r->sites[i]->restart_fault);
 		if (r->n_groups > 0) {
 			putchar('\n');
-			print_groups(r, &found);
+			print_groups(ctl, r, &found);
 		}
 	}
 	free(found.sites);

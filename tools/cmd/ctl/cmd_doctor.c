@@ -18,6 +18,8 @@
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/doctor.h"
 #include "tools/cmd/ctl/status_query.h"
+#include "tools/lib/cli/cluster_mode.h"
+#include "tools/lib/cli/problem_show.h"
 #include "tools/lib/client/twinshore.h"
 #include "tools/lib/common/double_failure.h"
 
@@ -96,13 +98,36 @@ static void report_problem(struct doctor *d, const char *group, const Adm__Probl
 		      p->evidence, p->advice[0] != '\0' ? "; " : "", p->advice);
 }
 
-static void check_group(struct doctor *d, const Adm__Group *g)
+/* A site reports its dead disk itself.  That is all there is to say of a group that is served elsewhere. */
+static bool is_reported_by_site(const struct doctor *d, const struct snapshot *s,
+				const Adm__Group *g, const Adm__Problem *p)
 {
+	struct ts_error ignored;
+	const struct ts_site *peer;
+
+	if (!is_cause(p, CAUSE_PEER_STORE_DROPPED))
+		return problem_is_of_disk(p) && strcmp(g->primary, s->head->site) != 0;
+	if (d->site == NULL)
+		return false;
+	peer = ts_cluster_site_named(cluster_handle(d->ctl, &ignored), p->site);
+	return peer != NULL && !peer->failed;
+}
+
+static void check_group(struct doctor *d, const struct snapshot *s, size_t index)
+{
+	const Adm__Group *g = s->groups[index];
 	uint64_t newest_ns = g->newest_recoverable != NULL ? g->newest_recoverable->time_ns : 0;
 	long ahead_s = (long)(newest_ns / SEC_NS) - (long)time(NULL);
 
-	for (size_t i = 0; i < g->n_problems; i++)
-		report_problem(d, g->name, g->problems[i]);
+	for (size_t i = 0; i < g->n_problems; i++) {
+		size_t alike =
+			problem_count_alike(s->groups, s->group_count, index, g->problems[i]);
+		char names[2 * NAME_BYTES_MAX];
+
+		snprintf(names, sizeof(names), "%s and %zu more", g->name, alike - 1);
+		if (alike != 0 && !is_reported_by_site(d, s, g, g->problems[i]))
+			report_problem(d, alike > 1 ? names : g->name, g->problems[i]);
+	}
 	if (ahead_s > CLOCK_AHEAD_MAX_S)
 		doctor_report(
 			d, DOCTOR_WARNING, "clock",
@@ -151,7 +176,7 @@ static void check_status(struct doctor *d, struct snapshot s)
 	for (size_t i = 0; i < s.head->n_problems; i++)
 		report_problem(d, NULL, s.head->problems[i]);
 	for (size_t i = 0; i < s.group_count; i++)
-		check_group(d, s.groups[i]);
+		check_group(d, &s, i);
 	check_map_cache(d, s.head->store);
 	check_double_failures(d, &s);
 }

@@ -84,19 +84,27 @@ static void add_contents(struct session *s, const struct machine *m, const json_
 			json_array_append_new(lost, json_sprintf("snapshot %s@%s", name,
 								 member_text(snapshot, "name")));
 	}
-	EACH(problem,
-	     json_object_get(item_named(json_object_get(site_status(s, primary), "groups"), name),
-			     "problems"))
+	list = json_object_get(item_named(json_object_get(site_status(s, primary), "groups"), name),
+			       "peers");
+	EACH(peer, list)
 	{
-		if (same_text(member_text(problem, "cause"), "branch-at-peer"))
-			json_array_append_new(lost, json_sprintf("a branch of %s (%s)", name,
-								 member_text(problem, "text")));
+		if (same_text(member_text(peer, "site"), m->name) &&
+		    json_is_true(json_object_get(peer, "has_branch")))
+			json_array_append_new(lost, json_sprintf("the branches of %s", name));
 	}
 }
 
 static bool is_on_working_store(struct session *s, const struct replacement *r, const json_t *own)
 {
 	return own != NULL && working_store(s, r->status, member_text(own, "store")) != NULL;
+}
+
+/* The cluster's status has a deleted group only if it is named. */
+static const char *primary_of(struct session *s, const char *group)
+{
+	json_t *status = cluster_run(s, NULL, WORDS("status", "--cluster", group), NULL);
+
+	return member_text(item_named(json_object_get(status, "groups"), group), "primary");
 }
 
 /* A primary that could be replaced has been, so a group that still has this site as its primary has no other current copy. */
@@ -108,7 +116,8 @@ static json_t *list_losses(struct session *s, const struct replacement *r)
 		cluster_run(s, r->site, WORDS("deleted", "list", "--no-cluster"), NULL), "deleted");
 	json_t *drain = cluster_run(s, NULL, WORDS("site", "drain", site, "--dry-run"), NULL);
 
-	EACH(g, json_object_get(drain != NULL ? drain : s->refusal, "groups"))
+	drain = drain != NULL ? drain : s->refusal;
+	EACH(g, json_object_get(drain, "groups"))
 	{
 		bool is_listed = false;
 
@@ -119,7 +128,7 @@ static json_t *list_losses(struct session *s, const struct replacement *r)
 		}
 		if (!is_listed && cluster_group(s, member_text(g, "name")) == NULL &&
 		    item_named(own, member_text(g, "name")) == NULL &&
-		    same_text(member_text(g, "primary"), site))
+		    same_text(primary_of(s, member_text(g, "name")), site))
 			json_array_append_new(
 				lost, json_sprintf("the deleted group %s", member_text(g, "name")));
 	}
@@ -379,7 +388,6 @@ static int replace_store(struct session *s, struct replacement *r, const char *n
 			&s->error, "not_found",
 			TEXT(s, "Its stores are %s.", session_own(s, json_dumps(r->listed, 0))),
 			"%s has no store %.200s", name, r->old);
-	json_object_set_new(s->result, "changed", json_boolean(!s->dry_run && (adds || drops)));
 	if ((drops && (check_site_files(s, r) < 0 || (!works && check_losses(s, r) < 0))) ||
 	    (adds && add_store(s, r, drops && !works) < 0))
 		return -1;

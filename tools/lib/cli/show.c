@@ -179,7 +179,7 @@ static void peer_json(struct json *j, const Adm__Peer *p)
 		json_text_or_null(j, "rpo", p->rpo);
 		json_close_object(j);
 	}
-	json_fields(j, &p->base, "hold_down_ms reason missing_bytes ack_p99_us");
+	json_fields(j, &p->base, "hold_down_ms reason missing_bytes ack_p99_us has_branch");
 	if (p->site_bandwidth_bytes_s != 0)
 		json_fields(j, &p->base, "site_bandwidth_bytes_s");
 	bandwidth_json(j, p);

@@ -15,6 +15,7 @@
 #include "tools/lib/cli/store_move_show.h"
 #include "tools/lib/cli/columns.h"
 #include "tools/lib/cli/json.h"
+#include "tools/lib/cli/problem_show.h"
 #include "tools/lib/cli/show.h"
 #include "tools/lib/cli/service_show.h"
 #include "tools/lib/cli/task_show.h"
@@ -274,11 +275,18 @@ static void integrity_lines(FILE *out, const Adm__Group *g)
 		fprintf(out, "  deep comparison: pending; it needs all sites upgraded and connected, and free space\n");
 }
 
-static void trouble_line(FILE *out, const Adm__Group *g)
+static void trouble_line(FILE *out, const struct snapshot *s, size_t index)
 {
-	if (g->reason[0] == '\0')
+	const Adm__Group *g = s->groups[index];
+	size_t alike = g->n_problems == 1
+			       ? problem_count_alike(s->groups, s->group_count, index, g->problems[0])
+			       : 1;
+
+	if (g->reason[0] == '\0' || alike == 0)
 		return;
 	fprintf(out, "  ! %s", g->reason);
+	if (alike > 1)
+		fprintf(out, " (likewise %zu more group%s)", alike - 1, plural(alike - 1));
 	for (size_t i = 0; i < g->n_peers; i++) {
 		if (g->peers[i]->resync_bytes_left == 0 || g->peers[i]->transfer != NULL)
 			continue;
@@ -322,7 +330,7 @@ void show_status(FILE *out, const struct snapshot *s)
 		}
 		if (s->groups[i]->limited_by[0] != '\0')
 			fprintf(out, "  I/O limited by: %s\n", s->groups[i]->limited_by);
-		trouble_line(out, s->groups[i]);
+		trouble_line(out, s, i);
 		integrity_lines(out, s->groups[i]);
 		tasks_print(out, s->groups[i], false);
 		services_print(out, s->groups[i]);

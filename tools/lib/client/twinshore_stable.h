@@ -170,6 +170,7 @@ enum ts_site_state {
 	TS_SITE_ASYNC,
 	TS_SITE_OLDER_VERSION,
 	TS_SITE_NO_SPACE,
+	TS_SITE_STORE_FAILED,
 };
 
 /* What an administrator has asked of a site. */

@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the administrator is told about a dead disk with several groups."""
+import fcntl
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from cluster import wait_for
+from test_stores import PATIENT, Stores
+
+GROUPS = "g1", "g2", "g3"
+
+
+def problem_lines(c, site, *words):
+    files = c.make_admin_cert("root", "admin") if site is None else ()
+    certificate = [f"--admin-{kind}={file}" for kind, file in zip(("ca", "cert", "key"), files)]
+    address = ",".join(map(c.admin_address, c.sites)) if site is None else c.path(site, "admin")
+    out = subprocess.run([c.bin("twinshore"), "--admin", address, *certificate, *words], capture_output=True, text=True,
+                         check=False).stdout
+    assert "no-space" not in out and "replication port" not in out, out
+    return [line for line in out.splitlines() if line.startswith(("  ! ", "warning ", "error ")) and
+            "NBD" not in line and "for a CPU" not in line and "stalls" not in line]
+
+
+def causes(c, site):
+    return [[problem["cause"] for problem in c.group(site, name)["problems"]] for name in GROUPS]
+
+
+@pytest.mark.parametrize("site,is_gone,stores", [("west", True, "ab"), ("east", False, "ab"), ("west", False, "a")])
+def test_a_dead_disk_is_one_problem_that_names_store_replace(site, is_gone, stores):
+    other = "west" if site == "east" else "east"
+    with Stores(**{other: "b", site: stores}, timers=PATIENT, admin_tcp=True) as c, \
+            open(os.memfd_create("store", os.MFD_ALLOW_SEALING | os.MFD_CLOEXEC), "rb") as disk:
+        path = c.path(site, "a")
+        c.stop(site)
+        shutil.copyfile(path, f"/proc/self/fd/{disk.fileno()}")
+        os.unlink(path)
+        os.symlink(f"/proc/{os.getpid()}/fd/{disk.fileno()}", path)
+        c.start(site)
+        c.wait_admin(site)
+        for name in GROUPS:
+            c.ctl(site, "group", "create", name, "--sync", other, "--store", path)
+            c.ctl(site, "volume", "create", f"{name}/v", "--size", "4MiB")
+            c.settled(name)
+            c.ctl(site, "switchover", name, "--to", "east")
+        if is_gone:
+            c.stop(site)
+            os.unlink(path)
+            c.start(site)
+        else:
+            fcntl.fcntl(disk, fcntl.F_ADD_SEALS, fcntl.F_SEAL_WRITE)
+        c.write("g1")
+        wait_for("each group has one cause", 20, lambda: causes(c, other) == [["peer-store-down"]] * len(GROUPS))
+        wait_for("the site knows the new primary", 60, lambda: all(
+            (c.group(site, name) or {}).get("primary") == other for name in GROUPS))
+
+        for at in c.sites:
+            assert f"store replace DIR {site}" in str(c.ctl(at, "explain", "g2")["advice"])
+            assert problem_lines(c, at, "explain", "g2") == []
+            assert len([line for line in problem_lines(c, at, "status") if "warning: store" not in line]) == 1
+            states = {s["name"]: s["state"] for s in c.ctl(at, "status", "--cluster")["sites"]}
+            assert states[site] == ("store-failed" if stores == "a" else "up"), states
+        for at, *words in ((site, "doctor", "--on", site), (other, "doctor", "--on", other),
+                           (None, "doctor", "--cluster"), (None, "status", "--cluster")):
+            lines = problem_lines(c, at, *words)
+            assert len(lines) == 1 and f"store replace DIR {site}" in lines[0], (words, lines)
+        c.stop(site)
