@@ -46,8 +46,9 @@ def slow_disk(pid: int, directory: str, per_second: int, unit: str = "bps",
         (group / "cgroup.procs").write_text(str(pid))
         yield
     finally:
-        with contextlib.suppress(OSError):
-            (root / "cgroup.procs").write_text(str(pid))
+        for member in (group / "cgroup.procs").read_text().split():  # also the children that it has started
+            with contextlib.suppress(OSError):
+                (root / "cgroup.procs").write_text(member)
         group.rmdir()
 
 

@@ -43,21 +43,22 @@ def measured(c):
 
 
 class Volume:
-    """The volume pg/db at east, with `data_bytes` of incompressible data.
+    """A new volume pg/db at east, or the empty volume `export`, with `data_bytes` of incompressible data.
 
     A `spacing` above 1 leaves holes: the data is then in runs of 64 KiB, and the volume is that much larger.
     """
 
-    def __init__(self, c, data_bytes, spacing=1):
+    def __init__(self, c, data_bytes, spacing=1, export=None):
         self.c, self.data_bytes, self.spacing, self.random = c, data_bytes, spacing, random.Random(data_bytes)
-        self.snapshots, self.used_bytes = [], data_bytes
-        c.ctl("east", "volume", "create", "pg/db", "--size", str(data_bytes * spacing))
+        self.snapshots, self.used_bytes, self.export = [], data_bytes, export or "pg/db"
+        if not export:
+            c.ctl("east", "volume", "create", "pg/db", "--size", str(data_bytes * spacing))
         step = MIB if spacing == 1 else RUN
         self.write((offset * spacing, step) for offset in range(0, data_bytes, step))
 
     def write(self, ranges):
         handle = nbd.NBD()
-        handle.connect_uri(self.c.uri("east"))
+        handle.connect_uri(self.c.uri("east", self.export))
         for offset, length in ranges:
             data = nbd.Buffer.from_bytearray(bytearray(self.random.randbytes(length)))
             handle.aio_pwrite(data, offset, completion=self.completed)
