@@ -3,16 +3,20 @@
  * `machine reboot`: patch and reboot the machines of a cluster and of its services, one at a time.
  *
  * The kernel's boot ID identifies a machine, so names that share one are rebooted together, and our own machine is
- * recognized under any name.  At the start, each record notes the boot ID that is to be replaced.  A repeated command
- * therefore skips the machines that have another, and first finishes the one that it had begun with.
+ * recognized under any name.  Once a machine is patched, its record notes the boot ID that is to be replaced.  The same
+ * command, repeated within a day, skips the machines that have another, and first finishes the one that it had begun with.
  *
  * A site leaves and returns as in `machine upgrade`.  Services move to a standby, and back afterwards.
  */
+#include <stdlib.h>
+
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/machine.h"
 
 #define PATCH_MS (120ULL * MACHINE_MINUTE_MS)
 #define BOOT_MS (30ULL * MACHINE_MINUTE_MS)
+#define REPORT_S 30
+#define RESUME_S (24LL * 60 * 60) /* later, the same command means the next round of patches */
 
 /* Fills in `boot`, `services` and `attached`. */
 static int describe(struct session *s, struct machine *m)
@@ -82,11 +86,17 @@ static const json_t *find_service(struct session *s, const json_t *definition)
 	return NULL;
 }
 
-static const char *standby_besides(const json_t *service, const char *machine)
+static bool is_maintained(const json_t *service)
+{
+	return member_text(service, "maintenance_due")[0] != '\0';
+}
+
+/* Where the service can move from `machine`, or NULL. */
+static const char *destination(const json_t *service, const char *machine)
 {
 	EACH(other, json_object_get(service, "machines"))
 	{
-		if (same_text(member_text(other, "state"), "standby") &&
+		if (!is_maintained(service) && same_text(member_text(other, "state"), "standby") &&
 		    !same_text(member_text(other, "name"), machine))
 			return member_text(other, "name");
 	}
@@ -108,6 +118,27 @@ static bool belongs_to_service(struct session *s, const struct machine *m, const
 	return false;
 }
 
+static bool runners_have_reported(struct session *s, const struct machine *m)
+{
+	EACH(definition, m->services)
+	{
+		EACH(runner, json_object_get(find_service(s, definition), "machines"))
+		{
+			if (same_text(member_text(runner, "state"), "unknown"))
+				return false;
+		}
+	}
+	return true;
+}
+
+/* A group's new primary knows nothing of them at first. */
+static int describe_settled(struct session *s, struct machine *m)
+{
+	for (int i = 0; i < REPORT_S && !runners_have_reported(s, m); i++)
+		sleep_ns(SEC_NS);
+	return describe(s, m);
+}
+
 static int check_users(struct session *s, struct machine *m)
 {
 	EACH(a, m->attached)
@@ -124,13 +155,19 @@ static int check_users(struct session *s, struct machine *m)
 		const char *here = member_text(definition, "machine");
 
 		if (service != NULL && (!same_text(member_text(service, "machine"), here) ||
-					standby_besides(service, here) != NULL))
+					destination(service, here) != NULL))
 			continue;
 		error_set(&s->error, "in_use", "",
-			  service != NULL ? "the service %s runs there, and no other machine is fit"
-					  : "the state of the service %s is unknown",
+			  service == NULL ? "the state of the service %s is unknown"
+			  : is_maintained(service)
+				  ? "the service %s is in maintenance there"
+				  : "the service %s runs there, and no other machine is fit",
 			  name_of(s, definition));
-		if (refuse(s, m, "See 'twinshore service list', and give it a standby") < 0)
+		if (refuse(s, m,
+			   is_maintained(service)
+				   ? TEXT(s, "Run 'twinshore service maintenance %s --cancel'",
+					  name_of(s, definition))
+				   : "See 'twinshore service list', and give it a standby") < 0)
 			return -1;
 	}
 	return 0;
@@ -148,7 +185,7 @@ static int move_services_away(struct session *s, struct machine *m)
 	{
 		const json_t *service = find_service(s, definition);
 		const char *here = member_text(definition, "machine"),
-			   *to = standby_besides(service, here);
+			   *to = destination(service, here);
 		const char *name = name_of(s, definition);
 
 		if (!same_text(member_text(service, "machine"), here) || to == NULL ||
@@ -230,25 +267,38 @@ static int check_neighbors(struct session *s, struct machine *m)
 
 static int vacate(struct session *s, struct machine *m)
 {
-	if ((!s->dry_run && machine_await_health(s, m) < 0) || describe(s, m) < 0 ||
+	if ((!s->dry_run && machine_await_health(s, m) < 0) || describe_settled(s, m) < 0 ||
 	    check_neighbors(s, m) < 0 || check_users(s, m) < 0 ||
-	    machine_remember(s, m, WORDS("rebooting", "yes")) < 0)
+	    machine_remember(s, m, WORDS("rebooting", "yes", "old_boot", "")) < 0)
 		return -1;
 	if (m->kind == MACHINE_SITE && machine_vacate_site(s, m) < 0 &&
-	    refuse(s, m, "Correct that") < 0)
+	    refuse(s, m, "Correct that") < 0) {
+		if (member_text(m->record, "maintenance")[0] == '\0' &&
+		    member_text(m->record, "services_of")[0] == '\0' &&
+		    machine_remember(s, m, WORDS("rebooting", "")) < 0)
+			session_warn(s, "the record of %s still says that it is rebooting",
+				     m->name);
+		return -1;
+	}
+	/* The handover can take long enough for a standby to fail. */
+	if (describe_settled(s, m) < 0 || (!s->force && check_users(s, m) < 0))
 		return -1;
 	return move_services_away(s, m);
 }
 
 static int patch_and_reboot(struct session *s, struct machine *m, const char *patch)
 {
-	if (patch != NULL && session_step(s, m, "run: %s", patch) &&
+	if (patch[0] != '\0' && session_step(s, m, "run: %s", patch) &&
 	    remote_run(s, m,
 		       &(struct remote_call){"run_patch", "run the command", WORDS("patch", patch),
 					     .timeout_ms = PATCH_MS}) < 0)
 		return -1;
 	if (!session_step(s, m, "reboot, and wait for a new boot ID"))
 		return 0;
+	if (machine_remember(s, m,
+			     WORDS("old_boot", m->boot, "patch", patch, "patched_s",
+				   TEXT(s, "%lld", (long long)wall_s()))) < 0)
+		return -1;
 	/* The reboot may cut the connection before the answer. */
 	if (remote_run(s, m,
 		       &(struct remote_call){"reboot_machine", "reboot", WORDS("boot", m->boot)}) <
@@ -258,9 +308,19 @@ static int patch_and_reboot(struct session *s, struct machine *m, const char *pa
 	return session_wait(s, BOOT_MS, has_rebooted, m);
 }
 
-static int cycle(struct session *s, struct machine *m, const char *patch)
+static bool is_done(const struct machine *m, const char *patch)
 {
-	bool is_due = s->dry_run || same_text(m->boot, member_text(m->record, "old_boot"));
+	const char *old_boot = member_text(m->record, "old_boot");
+
+	return old_boot[0] != '\0' && !same_text(old_boot, m->boot) &&
+	       same_text(member_text(m->record, "patch"), patch) &&
+	       llabs(wall_s() - strtoll(member_text(m->record, "patched_s"), NULL, 10)) < RESUME_S;
+}
+
+/* A machine that is named reboots again, unless this continues its reboot. */
+static int cycle(struct session *s, struct machine *m, const char *patch, bool is_named)
+{
+	bool is_due = !is_done(m, patch) || (is_named && !is_begun(m));
 
 	if (!is_due && !is_begun(m)) {
 		session_note(s, m, "it has rebooted already");
@@ -337,7 +397,7 @@ static bool is_selected(struct session *s, const struct machine *m, const char *
 {
 	if (m->boot == NULL || !stands_for_machine(s, m))
 		return false;
-	return only != NULL ? is_begun(m) || same_text(m->boot, machine_named(s, only)->boot)
+	return only != NULL ? same_text(m->boot, machine_named(s, only)->boot)
 			    : m->is_member || json_array_size(m->services) != 0;
 }
 
@@ -365,20 +425,25 @@ static int reboot_all(struct session *s, const char *only, const char *patch)
 			skips_own = true;
 		}
 		m->rank = !is_begun(m);
-		if (m->is_selected && member_text(m->record, "old_boot")[0] == '\0' &&
-		    machine_remember(s, m, WORDS("old_boot", m->boot)) < 0)
-			return -1;
+		if (only != NULL && is_begun(m) && !is_selected(s, m, only))
+			return FAIL_HINT(&s->error, "in_use",
+					 TEXT(s, "Repeat the earlier command, or run %s.",
+					      session_command(s, "machine reboot", m->name)),
+					 "cannot reboot %s: the reboot of %s is unfinished", only,
+					 m->name);
 	}
 	if (skips_own && only != NULL)
 		return FAIL(&s->error, "invalid", "cannot reboot %s: this command runs there",
 			    only);
 	for (int turn = 0; turn <= 1; turn++)
 		for (struct machine *m = s->machines; m != NULL; m = m->next)
-			if (m->is_selected && m->rank == turn && cycle(s, m, patch) < 0)
+			if (m->is_selected && m->rank == turn &&
+			    cycle(s, m, patch, only != NULL) < 0)
 				return -1;
 	EACH_MACHINE(s, m)
 	{
-		if (m->is_selected && machine_remember(s, m, WORDS("old_boot", "")) < 0)
+		if (m->is_selected &&
+		    machine_remember(s, m, WORDS("old_boot", "", "patch", "", "patched_s", "")) < 0)
 			return -1;
 	}
 	if (!s->ctl->json && !s->dry_run)
@@ -390,7 +455,7 @@ static int reboot_all(struct session *s, const char *only, const char *patch)
 
 int cmd_machine_reboot(struct ctl *ctl, int argc, char **argv)
 {
-	const char *repeated, *patch = NULL, *words[2] = {NULL};
+	const char *repeated, *patch = "", *words[2] = {NULL};
 	struct session s = {ctl};
 	const struct opt opts[] = {{"--run", &patch},
 				   {"--ssh", &repeated},

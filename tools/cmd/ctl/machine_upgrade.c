@@ -170,7 +170,7 @@ static int is_safe_to_stop(struct session *s, struct machine *m)
 			    member_text(answer, "restart_fault"));
 	if (member_flag(answer, "loses_quorum"))
 		return in_the_way(s, "the quorum needs", m->name, "for its majority");
-	if (services[0] != '\0')
+	if (services[0] != '\0' && member_text(m->record, "rebooting")[0] == '\0')
 		session_warn(s,
 			     "do not reboot %s or restart its runners yet: that would interrupt %s",
 			     m->name, services);
@@ -280,10 +280,12 @@ static int stop_safely(struct session *s, struct machine *m)
 	if (enter_maintenance(s, m) < 0)
 		return -1;
 	if (!session_note(s, m, "check that it is safe to stop") ||
-	    session_wait(s, SAFE_MS, is_safe_to_stop, m) == 0)
+	    session_wait(s, SAFE_MS, is_safe_to_stop, m) == 0 ||
+	    is_safe_to_stop(s, m) == 1) /* once more, for the cause rather than the timeout */
 		return 0;
 	cause = s->error;
-	if (leave_maintenance(s, m) < 0)
+	/* If it stops anyway, the other groups are better off where they are now. */
+	if (!s->force && leave_maintenance(s, m) < 0)
 		session_warn(s, "%s is still in maintenance: %s", m->name, s->error.message);
 	return FAIL_HINT(
 		&s->error, "in_use",
@@ -340,8 +342,11 @@ int machine_await_health(struct session *s, struct machine *m)
 
 int machine_vacate_site(struct session *s, struct machine *m)
 {
-	if (!s->dry_run && (await_sound_stores(s, m) < 0 || check_clients(s, m) < 0))
-		return -1;
+	if (!s->dry_run && (await_sound_stores(s, m) < 0 || check_clients(s, m) < 0)) {
+		if (!s->force)
+			return -1;
+		session_warn(s, "%s", s->error.message);
+	}
 	return stop_safely(s, m);
 }
 
