@@ -29,6 +29,22 @@ def test_a_working_disk_is_drained_and_left_as_it_is(bed):
 
 
 @pytest.mark.full
+def test_a_dead_disk_with_the_registry_needs_consent_and_one_with_the_vote_a_new_machine(bed):
+    bed.start()
+    bed.run(f"twinshore store replace cluster west --store {THIRD}")
+    bed.on(WEST, f"systemctl stop twinshored; rm -r {OLD} {OLD}.*; cd /var/lib/twinshore; mv quorum elsewhere")
+    command = f"store replace cluster west {OLD} --store {NEW}"
+    wait_for("west is down", 60, lambda: bed.sites()["west"]["state"] == "down")
+    bed.refuses(f"run 'twinshore machine replace cluster west --store {NEW}'", command)
+    bed.on(WEST, "cd /var/lib/twinshore; mv elsewhere quorum")
+    bed.refuses("it has the site's registry", command, 3)
+    bed.run(f"twinshore {command} --accept-loss; twinshore wait pg --for in-sync --timeout 2m")
+    assert set(stores(bed, "west")) == {NEW, THIRD}
+    bed.run("twinshore switchover pg --to west")
+    bed.expect_data()
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("has_another", [False, True])
 def test_a_dead_disk_is_given_up_only_with_what_it_alone_has(bed, has_another):
     bed.start()

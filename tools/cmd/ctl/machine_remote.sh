@@ -357,7 +357,7 @@ create_stores() {
 			must twinshore store format "$store"
 		fi
 		chown "$user:" "$store"
-		case $store in /var/lib/twinshore/*) ;; *) writable="$writable \"$dir\"" ;; esac
+		case $store in /var/lib/twinshore/*) ;; *) writable="$writable \"-$dir\"" ;; esac
 	done <<-END
 		$stores
 	END
@@ -380,19 +380,83 @@ create_new_store() {
 	[ -z "$writable" ] || echo yes | fact sandbox
 }
 
+has_registry() {
+	[ -e "$1.taken" ] || [ -e "$1.authority" ]
+}
+
+is_device() {
+	case $1 in /dev/shm/*) false ;; /dev/*) ;; *) false ;; esac
+}
+
+# is_on_old_disk DIRECTORY: unless that is the system's disk, which stays.
+is_on_old_disk() {
+	! is_device "$old" && disk=$(stat -L -c %d "$(dirname "$old")" 2>/dev/null) &&
+		[ "$disk" != "$(stat -L -c %d /var/lib)" ] && [ "$disk" = "$(stat -L -c %d "$1" 2>/dev/null)" ]
+}
+
+# As the daemon does, which cannot be asked while its disk is dead.
 locate_site_files() {
-	[ -e "$old.taken" ] || [ -e "$old.authority" ] || return 0
-	echo yes | fact beside
-	[ "$(stat -c %d "$(dirname "$old")")" = "$(stat -L -c %d /var/lib/twinshore)" ] || echo yes | fact own_disk
+	marked=''
+	while [ -z "$site_files" ] && read -r store && [ -n "$store" ]; do
+		if is_device "$store"; then prefix=$own; else prefix=$store; fi
+		! has_registry "$prefix" || site_files=$store
+		[ -n "$marked" ] || marked=$(readlink "$store.site") || true
+	done <<-END
+		$stores
+	END
+	site_files=${site_files:-${marked:-$old}}
+	printf %s "$site_files" | fact found
+	[ -z "$state" ] || [ -n "$(ls -A "$state" 2>/dev/null)" ] || echo yes | fact state_lost
+	! is_on_old_disk "${own%/*}" && ! is_on_old_disk "$state" || echo yes | fact state_on_disk
+	! is_device "$site_files" || return 0
+	! is_on_old_disk "$(dirname "$site_files")" || echo yes | fact on_disk
+	cat "$site_files.taken" >/dev/null 2>&1 || echo yes | fact lost
+}
+
+# The unit would not start with a directory in its sandbox whose disk is dead or gone.
+release_old_directory() {
+	dir=$(dirname "$old")
+	! grep -qF "$dir" config.yaml || return 0
+	for file in "/etc/systemd/system/$service.service.d"/store*.conf; do
+		[ -e "$file" ] || continue
+		sed "s/ *\"-\?$(printf %s "$dir" | sed 's/[][\\.*^$/]/\\&/g')\"//; /^ReadWritePaths= *\$/d" "$file" >edited
+		same_file edited "$file" && continue
+		put edited "$file" 644
+		must systemctl daemon-reload
+	done
+}
+
+# The originals stay.  Of a dead disk we take what can still be read.
+copy_site_files() {
+	for kind in taken authority sites settings crl events protect; do
+		[ "$from" != "$to" ] || break
+		set_aside "$to.$kind"
+		[ ! -e "$from.$kind" ] || cp -a "$from.$kind" "$to.$kind" || {
+			rm -rf "$to.$kind"
+			[ -n "$lost" ] || return 1
+		}
+	done
+	sync -f "${to%/*}"
 }
 
 set_stores() {
 	reconfigure config.yaml "$(config_file)"
+	release_old_directory
 }
 
+# A lost connection must not leave the daemon stopped, because the next command would take its stores for dead.
 set_stores_and_restart() {
 	must "$service" --check --config config.yaml
+	trap '' HUP PIPE
+	if [ -n "$from" ]; then
+		must systemctl stop "$service"
+		said=$(copy_site_files 2>&1) || {
+			systemctl start --no-block "$service"
+			fail "$said" "Correct that, and repeat this command."
+		}
+	fi
 	put config.yaml "$(config_file)" 644
+	release_old_directory
 	restart_service
 }
 

@@ -6,8 +6,12 @@
  * empty.  A dead one leaves at once, after we have asked the other sites what they lack.  Nothing is ever written to
  * the old disk.  Each step starts from the machine's configuration file, so a repeated command continues.
  *
- * A reload is enough, unless the daemon is down, has no working store, or needs a new path in its sandbox.
+ * The site's own files, such as its registry of groups and its backup targets, lie beside the store file that it began
+ * with.  The key site_files keeps them in use when that store leaves the list.  They move if their disk leaves too.
+ *
+ * A reload is enough, unless the daemon is down, has no working store, needs a new path in its sandbox, or those files move.
  */
+#include "engine/base/shell_word.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/machine.h"
 
@@ -22,7 +26,10 @@ struct replacement {
 	const char *text; /* of the configuration file */
 	json_t *listed;	  /* the stores in it */
 	json_t *status;	  /* of the site; NULL if its daemon does not answer */
-	bool needs_restart, pins_site_files;
+	bool needs_restart;
+	const char *site_files; /* the new value of that key, or NULL */
+	const char *files_from; /* where they are now if they move, or "" */
+	bool files_are_lost;
 };
 
 static json_t *site_status(struct session *s, struct machine *m)
@@ -185,7 +192,20 @@ static int check_losses(struct session *s, const struct replacement *r)
 
 /* --- the configuration file --- */
 
-/* The key's line, and the lines of its value, give way to one line.  Comments elsewhere stay. */
+/* As for a site on block devices. */
+static const char *own_files(struct session *s, const struct replacement *r)
+{
+	return TEXT(s, "/var/lib/twinshore/%s", r->site->name);
+}
+
+static bool has_key(const char *line, const char *key)
+{
+	line += strspn(line, "\"'");
+	return starts_with(line, key) &&
+	       line[strlen(key) + strspn(line + strlen(key), "\"' ")] == ':';
+}
+
+/* A key's line, and the lines of its value, give way to one line.  Comments elsewhere stay. */
 static const char *with_stores(struct session *s, const struct replacement *r)
 {
 	const char *text = "", *list = session_own(s, json_dumps(r->listed, 0));
@@ -193,18 +213,17 @@ static const char *with_stores(struct session *s, const struct replacement *r)
 	bool is_value = false;
 
 	for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
-		const char *key = line + strspn(line, "\"'");
-		bool is_key = starts_with(key, "store") &&
-			      key[strlen("store") + strspn(key + strlen("store"), "s\"' ")] == ':';
+		bool is_list = has_key(line, "store") || has_key(line, "stores");
 
-		is_value =
-			is_key || (is_value && line[0] != '\0' && strchr(" -]", line[0]) != NULL);
-		if (is_key)
+		is_value = is_list || (r->site_files != NULL && has_key(line, "site_files")) ||
+			   (is_value && line[0] != '\0' && strchr(" -]", line[0]) != NULL);
+		if (is_list)
 			text = TEXT(s, "%sstores: %s\n", text, list);
 		else if (!is_value && (rest != NULL || line[0] != '\0'))
 			text = TEXT(s, "%s%s\n", text, line);
 	}
-	return r->pins_site_files ? TEXT(s, "%ssite_files: \"%s\"\n", text, r->old) : text;
+	return r->site_files != NULL ? TEXT(s, "%ssite_files: \"%s\"\n", text, r->site_files)
+				     : text;
 }
 
 static json_t *other_keys(struct session *s, const char *text)
@@ -230,12 +249,16 @@ static int check_layout(struct session *s, const struct replacement *r)
 
 static int save_stores(struct session *s, struct replacement *r)
 {
+	const char *from = r->files_from;
+
 	r->text = with_stores(s, r);
-	r->pins_site_files = false;
+	r->files_from = "";
 	return remote_run(s, r->site,
 			  &(struct remote_call){
 				  r->needs_restart ? "set_stores_and_restart" : "set_stores",
 				  "change the list of stores",
+				  WORDS("old", r->old != NULL ? r->old : "/", "from", from, "to",
+					own_files(s, r), "lost", r->files_are_lost ? "yes" : ""),
 				  .files = WORDS("config.yaml", r->text), .timeout_ms = OPEN_MS});
 }
 
@@ -248,29 +271,76 @@ static void unlist(struct replacement *r, const char *path)
 
 /* --- the steps --- */
 
-/* The registry of groups and the vote lie beside the store file that a site began with. */
-static int check_site_files(struct session *s, struct replacement *r)
+static bool is_device(const char *path)
 {
-	bool is_set = member_text(r->site->config, "site_files")[0] != '\0';
+	return starts_with(path, "/dev/") && !starts_with(path, "/dev/shm/");
+}
 
+static bool has_fact(struct session *s, const char *key)
+{
+	return remote_fact(s, key)[0] != '\0';
+}
+
+/* The registry knows which groups were promoted without the quorum.  That matters for those on other stores. */
+static int give_up_site_files(struct session *s, struct replacement *r)
+{
+	if (json_array_size(r->listed) > 1 && !r->accepts_loss)
+		return FAIL_HINT(
+			&s->error, "refused",
+			"Repair or mount the disk, and reload. If it is lost for good, add --accept-loss.",
+			"cannot give up %s: it has the site's registry, which its other stores need",
+			r->old);
+	session_warn(
+		s,
+		"the site's own files are lost with %s; add again any backup target that only %s had",
+		r->old, r->site->name);
+	r->files_are_lost = true;
+	return 0;
+}
+
+static int plan_site_files(struct session *s, struct replacement *r, bool works)
+{
+	const json_t *config = r->site->config;
+	const char *state = yaml_text(config, "quorum", "state"), *stores = "", *found;
+	bool vote_is_beside = state[0] == '\0' &&
+			      json_object_get(json_object_get(config, "quorum"), "members") != NULL;
+	bool is_lost, must_stay;
+
+	EACH(path, r->listed)
+	{
+		stores = TEXT(s, "%s%s\n", stores, json_string_value(path));
+	}
 	if (remote_run(s, r->site,
 		       &(struct remote_call){"locate_site_files", "find the site's own files",
-					     WORDS("old", r->old)}) < 0)
+					     WORDS("old", r->old, "stores", stores, "state", state,
+						   "own", own_files(s, r), "site_files",
+						   member_text(config, "site_files"))}) < 0)
 		return -1;
-	if (remote_fact(s, "own_disk")[0] != '\0')
-		return FAIL_HINT(
-			&s->error, "invalid",
-			"Move them first, as twinshored(8) describes under \"The site's own files\".",
-			"cannot replace %s: the site's own files are on the same disk", r->old);
-	if (r->status == NULL && !is_set && !starts_with(r->old, "/dev/") &&
-	    remote_fact(s, "beside")[0] == '\0' && json_array_size(r->listed) == 1)
+	found = remote_fact(s, "found");
+	is_lost = !works && has_fact(s, "lost");
+	must_stay = has_fact(s, "state_on_disk") ||
+		    (vote_is_beside && (is_lost || has_fact(s, "on_disk")));
+	if (!works && (has_fact(s, "state_lost") || (is_lost && must_stay)))
 		return FAIL_HINT(&s->error, "invalid",
-				 TEXT(s, "Run %s.",
+				 TEXT(s, "Stop twinshored there, and run %s.",
 				      session_command(s, "machine replace",
-						      TEXT(s, "%s --store PATH", r->site->name))),
-				 "cannot replace %s: the site's own files are lost with it",
-				 r->old);
-	r->pins_site_files = !is_set && r->needs_restart && remote_fact(s, "beside")[0] != '\0';
+						      TEXT(s, "%s --store %s", r->site->name,
+							   SHELL_WORD(r->fresh)))),
+				 "cannot replace %s: the site's vote is lost with it", r->old);
+	if (must_stay) {
+		session_warn(
+			s,
+			"do not remove the disk of %s, which still has the site's own files or its vote; see \"The site's own files\" in twinshored(8)",
+			r->old);
+	} else if (is_lost || has_fact(s, "on_disk")) {
+		r->files_from = found;
+		r->site_files = own_files(s, r);
+		r->needs_restart = true;
+		return is_lost ? give_up_site_files(s, r) : 0;
+	}
+	if ((same_text(found, r->old) || !has_text(r->listed, found)) &&
+	    !(is_device(found) && is_device(r->fresh)))
+		r->site_files = found;
 	return 0;
 }
 
@@ -309,17 +379,58 @@ static int is_in_service(struct session *s, struct machine *m)
 	return working_store(s, site_status(s, m), m->new_store) != NULL;
 }
 
+static int vacate(struct session *s, struct machine *m)
+{
+	if (machine_vacate_site(s, m) == 0)
+		return 0;
+	if (!s->force)
+		return FAIL_HINT(&s->error, "in_use",
+				 "Correct that, or accept the pause with --force.", "%s",
+				 TEXT(s, "%s", s->error.message));
+	session_warn(s, "%s will pause for its restart", m->name);
+	return 0;
+}
+
+/* Everything that may need a restart. */
 static int add_store(struct session *s, struct replacement *r, bool drops_old)
 {
-	bool serves = working_store(s, r->status, NULL) != NULL;
+	bool serves = working_store(s, r->status, NULL) != NULL, is_new;
 
 	if (drops_old)
 		unlist(r, r->old);
-	json_array_append_new(r->listed, json_string(r->fresh));
-	if (check_layout(s, r) < 0 || prepare_store(s, r) < 0 ||
-	    (r->needs_restart && serves && machine_vacate_site(s, r->site) < 0))
+	is_new = !has_text(r->listed, r->fresh);
+	if (is_new)
+		json_array_append_new(r->listed, json_string(r->fresh));
+	if (check_layout(s, r) < 0 || (is_new && prepare_store(s, r) < 0) ||
+	    (r->needs_restart && serves && vacate(s, r->site) < 0))
 		return -1;
-	return session_step(s, r->site, "put it into service") ? save_stores(s, r) : 0;
+	return session_step(s, r->site, "put it into service%s",
+			    r->files_from[0] != '\0'
+				    ? ", and keep the site's own files in /var/lib/twinshore"
+				    : "")
+		       ? save_stores(s, r)
+		       : 0;
+}
+
+/* `machine replace` gives these stores to a successor. */
+static int record_stores(struct session *s, const struct replacement *r)
+{
+	json_t *known = stores_in(s, site_status(s, r->site));
+	const char *lines = "";
+
+	EACH(item, r->listed)
+	{
+		const char *path = json_string_value(item);
+		int64_t bytes = 0;
+
+		EACH(store, known)
+		{
+			if (same_text(member_text(store, "path"), path) && !is_device(path))
+				bytes = member_number(store, "size");
+		}
+		lines = TEXT(s, "%s%lld %s\n", lines, (long long)bytes, path);
+	}
+	return machine_remember(s, r->site, WORDS("stores", lines));
 }
 
 static int drop_store(struct session *s, struct replacement *r, bool works)
@@ -388,15 +499,17 @@ static int replace_store(struct session *s, struct replacement *r, const char *n
 			&s->error, "not_found",
 			TEXT(s, "Its stores are %s.", session_own(s, json_dumps(r->listed, 0))),
 			"%s has no store %.200s", name, r->old);
-	if ((drops && (check_site_files(s, r) < 0 || (!works && check_losses(s, r) < 0))) ||
-	    (adds && add_store(s, r, drops && !works) < 0))
+	if (drops && (plan_site_files(s, r, works) < 0 || (!works && check_losses(s, r) < 0)))
+		return -1;
+	adds |= r->files_from[0] != '\0';
+	if (adds && add_store(s, r, drops && !works) < 0)
 		return -1;
 	if (!s->dry_run &&
 	    (session_wait(s, OPEN_MS, is_in_service, r->site) < 0 ||
 	     (member_text(r->site->record, "maintenance")[0] != '\0' &&
 	      (machine_await_health(s, r->site) < 0 || machine_restore_site(s, r->site) < 0))))
 		return -1;
-	if (drops && (works || !adds) && drop_store(s, r, works) < 0)
+	if ((drops && (works || !adds) && drop_store(s, r, works) < 0) || record_stores(s, r) < 0)
 		return -1;
 	if (!s->ctl->json && !s->dry_run)
 		printf("%s uses %s%s\n", name, r->fresh,
@@ -407,11 +520,12 @@ static int replace_store(struct session *s, struct replacement *r, const char *n
 int cmd_store_replace(struct ctl *ctl, int argc, char **argv)
 {
 	const char *repeated, *words[3] = {NULL};
-	struct replacement r = {0};
+	struct replacement r = {.files_from = ""};
 	struct session s = {ctl};
 	const struct opt opts[] = {{"--store", &r.fresh},
 				   {"--store-size", &r.size},
 				   {"--accept-loss", NULL, &r.accepts_loss},
+				   {"--force", NULL, &s.force},
 				   {"--ssh", &repeated},
 				   {"--dry-run", NULL, &s.dry_run},
 				   {NULL}};
