@@ -68,7 +68,7 @@ class Volume:
 
 class StopLab(Lab):
     PROGRAMS = ("fuser", "dmsetup", "ip")
-    MODULES = ("loop", "dm_crypt", "ecb", "overlay")
+    MODULES = ("loop", "dm_crypt", "ecb", "overlay", "crc32c_generic", "xfs")
     # The rest only saves the time of an emulated CPU.
     CUSTOMIZE = """export HOME=/root; sh /root/admin/install.sh; sh /root/client/install.sh
         rm -r /etc/systemd/system/*-online.target.wants /etc/systemd/system/timers.target.wants
@@ -228,6 +228,24 @@ def damaged_filesystem(v):
     v.run(refused("twinshore service add $V --after 2m --mount $M", "needs e2fsck by hand"))
 
 
+def xfs_beside_its_clone(v):
+    """The clone has the same UUID, and is mounted first."""
+    os.truncate(v.image, 0)
+    os.truncate(v.image, 300 << 20)
+    sh(["mkfs.xfs", "-q", "-s", "size=4096", v.image])
+    v.lab.ctl("volume", "resize", f"pg/{v.name}", "--size", "300MiB")
+    v.lab.copy(v.image, v.name, upload=True)
+    os.unlink(v.image)
+    v.lab.ctl("volume", "clone", f"pg/{v.name}", f"pg/{v.name}-clone")
+    v.run("twinshore attach $V-clone; mount $D-clone $B")
+    v.serve()
+    v.run("findmnt $M | grep nouuid; echo kept > $M/file", "twinshore service stop $V; twinshore service start $V",
+          "grep kept $M/file; test ! -e $B/file", "twinshore service remove $V; umount $B; twinshore detach $V-clone",
+          "test ! -e /run/systemd/system/srv-$N.mount.d")
+    for name in f"{v.name}-clone", v.name:
+        v.lab.ctl("volume", "delete", f"pg/{name}", "--purge")
+
+
 def detach_of_an_open_device(v):
     v.run("twinshore attach $V")
     v.start_user(f"exec 3> $D; echo kept >&3; {IDLE}")
@@ -288,7 +306,7 @@ def shutdown(v):
 
 SCENES = (bind_mount, container, nested_mounts_with_users, lazy_unmount, mapping, loop_device, forced_stop,
           fenced_machine, detach_of_an_open_device, forced_detach, stop_of_the_attachment_unit, flush_that_hangs,
-          overlay, unit_that_restarts, damaged_filesystem, full_store, shutdown)
+          overlay, unit_that_restarts, damaged_filesystem, xfs_beside_its_clone, full_store, shutdown)
 
 
 def run(build):

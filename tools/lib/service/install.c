@@ -586,6 +586,10 @@ int service_uninstall(const struct service_definition *d, struct ts_error *error
 		FORMAT(path, UNIT_DIRECTORY "/%s", mount_unit(d->mounts.items[i], unit));
 		if (unlink(path) < 0 && errno != ENOENT)
 			return FAIL_ERRNO(error, "delete", path);
+		FORMAT(path, "/run/systemd/system/%s.d/xfs.conf", unit); /* of the runner */
+		(void)unlink(path);
+		*strrchr(path, '/') = '\0';
+		(void)rmdir(path);
 		(void)!systemctl("reset-failed", unit, SYSTEMCTL_MS, error);
 	}
 	for (uint32_t i = 0; i < d->units.count; i++) {
