@@ -376,7 +376,8 @@ static int take_earlier(const struct ctl *ctl, const char *folder, struct attach
 	if (rc == -ERR_NOT_FOUND)
 		return 0;
 	if (rc < 0)
-		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc), "Detach it first.",
+		return ctl_fail(ctl, CTL_FAILED, err_admin_code(rc),
+				rc == -ERR_PERMISSION ? "Run the command with sudo." : "Detach it first.",
 				"cannot read the state of %s in %s: %s", a->volume, folder,
 				err_text(rc));
 	if (!old.unique_backend && old.device[0] != '\0' &&

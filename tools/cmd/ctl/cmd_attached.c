@@ -90,7 +90,7 @@ int cmd_attached(struct ctl *ctl, int argc, char **argv)
 	void *at = NULL;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
-	if (rc != 0)
+	if (rc != 0 || (rc = ctl_require_access(ctl, folder)) != 0)
 		return rc;
 	if (device != NULL)
 		return show_volume_of(ctl, folder, device);

@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "engine/base/plural.h"
 #include "engine/base/size.h"
@@ -626,6 +627,9 @@ int cmd_site_safe_to_stop(struct ctl *ctl, int argc, char **argv)
 
 	if (rc != 0 || (rc = ctl_site(ctl, given, &site)) != 0)
 		return rc;
+	if (given == NULL && ctl_on_client() && strcmp(ctl->admin, ADMIN_DEFAULT) == 0 &&
+	    access(ADMIN_DEFAULT, F_OK) < 0)
+		return stop_check_own_machine(ctl);
 	if (given == NULL && cluster_entry_is_arbitrary(ctl))
 		return ctl_usage(ctl, "name the site that you want to stop");
 	if (given != NULL && (rc = stop_check_other_member(ctl, site)) >= 0)

@@ -23,5 +23,6 @@ struct json;
 void cluster_group_json(struct json *j, const Adm__ClusterGroup *g);
 /* stop_member.c.  The exit status of `site safe-to-stop`, or -1 if the name is no witness's and no service machine's. */
 int stop_check_other_member(const struct ctl *ctl, const char *name);
+int stop_check_own_machine(const struct ctl *ctl); /* a client, which has no admin socket */
 
 #endif

@@ -75,6 +75,8 @@ int cmd_detach(struct ctl *ctl, int argc, char **argv)
 		return rc;
 	if (no_flush && !force)
 		return ctl_usage(ctl, "--no-flush requires --force");
+	if ((rc = ctl_require_access(ctl, folder)) != 0)
+		return rc;
 	if (count_of_volume(folder, what) > 1)
 		return ctl_fail(ctl, CTL_FAILED, "invalid",
 				"Name its socket or device; 'twinshore attached' lists them.",

@@ -27,7 +27,7 @@ void doctor_report(struct doctor *d, enum doctor_level level, const char *check,
 /* Report when the certificate of `name` expires. */
 void doctor_report_expiry(struct doctor *d, const char *name, uint64_t end_ns);
 
-bool doctor_check_client(struct doctor *d); /* false: it has no attachment or service */
+bool doctor_check_client(struct doctor *d); /* false: this machine is no client */
 void doctor_check_host(struct doctor *d);
 void doctor_check_mtu(struct doctor *d, const char *name, const char *address);
 void doctor_check_peers(struct doctor *d);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The checks of `doctor` for this machine's own attachments and services, from their local files and from systemd. */
+#include <errno.h>
+#include <unistd.h>
+
 #include "tools/cmd/ctl/doctor.h"
 #include "tools/lib/service/guest_state.h"
 #include "tools/lib/service/install.h"
@@ -36,6 +39,11 @@ static void check_service(struct doctor *d, const struct service_definition *s)
 		doctor_report(d, DOCTOR_WARNING, "service", "%s. %s", error.message, error.hint);
 }
 
+static bool is_unreadable(const char *directory)
+{
+	return access(directory, R_OK) < 0 && errno == EACCES;
+}
+
 bool doctor_check_client(struct doctor *d)
 {
 	struct service_definition s;
@@ -46,5 +54,12 @@ bool doctor_check_client(struct doctor *d)
 		check_attachment(d, &a);
 	for (size_t at = 0; service_definition_next(&at, &s); found = true)
 		check_service(d, &s);
-	return found;
+	if (is_unreadable(ATTACHMENT_FOLDER) || is_unreadable(SERVICE_CONFIG_DIRECTORY))
+		doctor_report(
+			d, DOCTOR_WARNING, "attachment",
+			"cannot read this machine's attachments and services; run the command with sudo");
+	else if (!found && ctl_on_client() && !d->ctl->cluster)
+		doctor_report(d, DOCTOR_OK, "attachment",
+			      "this machine is a client, and has nothing attached");
+	return found || ctl_on_client();
 }

@@ -62,6 +62,10 @@ static int client_fail(const struct client *c, const struct ts_error *e)
 	else if (e->sys_errno != 0 && hint[0] == '\0' && ctl_on_witness())
 		hint = "This machine is a witness, which has no admin socket. Run 'twinshore "
 		       "doctor' here, or 'twinshore quorum status' on a site.";
+	else if (e->sys_errno != 0 && hint[0] == '\0' && ctl_on_client() &&
+		 strcmp(c->ctl->admin, ADMIN_DEFAULT) == 0)
+		hint = "This machine is only a client, so run this on the workstation. Here, 'sudo "
+		       "twinshore doctor' checks its attachments and services.";
 	else if (e->sys_errno != 0 && hint[0] == '\0')
 		hint = "Check that twinshored is running, or pass its socket with --admin. "
 		       "On a witness, use 'twinshore doctor'.";

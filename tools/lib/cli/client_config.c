@@ -39,6 +39,7 @@ static const char *const key_names[KEYS] = {"ca",	 "cert",      "key",	   "crl",
 					    "nbd_certs", "addresses", "nbd_sites", "cluster"};
 
 struct reader {
+	const char *home; /* for which ~ stands; may be NULL */
 	struct region memory;
 	struct client_config config;
 	const char *path, *directory;
@@ -68,8 +69,8 @@ static bool is_null(const yaml_node_t *node)
 
 static const char *resolve(struct reader *r, const char *path)
 {
-	if (strncmp(path, "~/", 2) == 0 && getenv("HOME") != NULL)
-		return region_format(&r->memory, "%s%s", getenv("HOME"), path + 1);
+	if (strncmp(path, "~/", 2) == 0 && r->home != NULL)
+		return region_format(&r->memory, "%s%s", r->home, path + 1);
 	return path[0] == '/' ? path : region_format(&r->memory, "%s/%s", r->directory, path);
 }
 
@@ -209,7 +210,7 @@ static int read_file(struct reader *r)
 }
 
 /* Under sudo, the invoking user's.  On a site's machine root has the daemon's socket, which may allow more. */
-static const char *path_before_sudo(struct region *memory)
+static const char *home_before_sudo(struct region *memory)
 {
 	const char *name = getenv("SUDO_USER");
 	struct passwd entry, *user = NULL;
@@ -217,9 +218,12 @@ static const char *path_before_sudo(struct region *memory)
 
 	if (name != NULL && geteuid() == 0 && access(SITE_CONFIG, F_OK) < 0)
 		(void)getpwnam_r(name, &entry, text, sizeof(text), &user);
-	return user != NULL
-		       ? region_format(memory, "%s/.config/twinshore/client.yaml", user->pw_dir)
-		       : "";
+	return user != NULL ? region_format(memory, "%s", user->pw_dir) : NULL;
+}
+
+static const char *path_in(struct region *memory, const char *home)
+{
+	return home != NULL ? region_format(memory, "%s/.config/twinshore/client.yaml", home) : "";
 }
 
 /* "" if there is none. */
@@ -233,10 +237,10 @@ static const char *default_path(struct region *memory, bool *ret_borrowed)
 	if (base != NULL && base[0] == '/')
 		own = region_format(memory, "%s/twinshore/client.yaml", base);
 	else if (home != NULL)
-		own = region_format(memory, "%s/.config/twinshore/client.yaml", home);
+		own = path_in(memory, home);
 	if (access(own, F_OK) == 0)
 		return own;
-	own = path_before_sudo(memory);
+	own = path_in(memory, home_before_sudo(memory));
 	*ret_borrowed = access(own, F_OK) == 0;
 	if (*ret_borrowed)
 		return own;
@@ -250,6 +254,9 @@ const struct client_config *client_config_load(const char *path)
 	r = (struct reader){.memory = r.memory};
 	r.path = path != NULL ? path : default_path(&r.memory, &r.config.is_borrowed);
 	r.config.path = r.path;
+	r.home = home_before_sudo(&r.memory);
+	if (strcmp(r.path, path_in(&r.memory, r.home)) != 0)
+		r.home = getenv("HOME");
 	r.config.is_named = path != NULL || getenv("TWINSHORE_CLIENT_CONFIG") != NULL;
 	r.config.invalid = r.path[0] != '\0' && read_file(&r) < 0;
 	return &r.config;

@@ -5,6 +5,7 @@
  */
 #include "tools/lib/cli/ctl.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -50,6 +51,20 @@ static void print_escaped(const char *prefix, const char *text)
 bool ctl_on_witness(void)
 {
 	return access(SITE_CONFIG, F_OK) != 0 && access(WITNESS_CONFIG, F_OK) == 0;
+}
+
+bool ctl_on_client(void)
+{
+	return access(SITE_CONFIG, F_OK) != 0 && access(WITNESS_CONFIG, F_OK) != 0 &&
+	       access(CLIENT_CONFIG_SYSTEM, F_OK) == 0;
+}
+
+int ctl_require_access(const struct ctl *ctl, const char *directory)
+{
+	if (access(directory, R_OK | X_OK) == 0 || errno != EACCES)
+		return 0;
+	return ctl_fail(ctl, CTL_FAILED, "permission", "Run the command with sudo.",
+			"cannot read %s: permission denied", directory);
 }
 
 void ctl_note(const char *fmt, ...)

@@ -89,6 +89,9 @@ PRINTF_LIKE(2, 3)
 int ctl_usage(const struct ctl *ctl, const char *fmt, ...); /* exit code 2, with the synopsis */
 /* Whether this machine has a witness's configuration and no site's. */
 bool ctl_on_witness(void);
+bool ctl_on_client(void); /* it has a client's configuration, and neither of those */
+/* 0, also if the directory is missing; or prints the error and returns the exit code. */
+int ctl_require_access(const struct ctl *ctl, const char *directory);
 /* Print a note on stderr, also with --json. */
 PRINTF_LIKE(1, 2)
 void ctl_note(const char *fmt, ...);
