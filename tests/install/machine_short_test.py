@@ -10,9 +10,7 @@ get this machine's copies of the libraries that they lack. machine_test.py cover
 import json
 import re
 import shutil
-import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor, wait
 
 from machines import ROOT, SERVERS, UNITS, argument_parser, inside, play_isolated, server_system
 from cluster import find_bin
@@ -48,12 +46,18 @@ def stage_package(build, stage):
     (stage / "DEBIAN/postinst").chmod(0o755)
 
 
-class Scenes:
-    def __init__(self, args, work):
+class Package:
+    """A system without a mirror, on which `preparation` has run, and the files of the package."""
+
+    def __init__(self, args, work, preparation=":", more_programs=()):
         self.work, self.verbose, build = work, args.verbose, args.build.resolve()
         self.version = sh([find_bin(build, "twinshore"), "--version"]).split()[1]
         self.system = server_system(build, work / "system")
-        for library in set(re.findall(r"=> /(\S+)", sh(["ldd", *(find_bin(build, name) for name in PROGRAMS)]))):
+        inside(self.system, preparation)
+        for name in more_programs:
+            shutil.copy(find_bin(build, name), self.system / "usr/bin")
+        programs = [find_bin(build, name) for name in (*PROGRAMS, *more_programs)]
+        for library in set(re.findall(r"=> /(\S+)", sh(["ldd", *programs]))):
             if not (self.system / library).exists():
                 shutil.copy(f"/{library}", self.system / "usr/local/lib")
         (self.system / "etc/apt/sources.list").write_text("deb file:/missing stable main\n")  # an unrelated failure
@@ -68,34 +72,25 @@ class Scenes:
         sh(["dpkg-deb", "-Znone", "--build", str(self.work / "stage"), str(to / "apt")])
         write_repositories(to, "bookworm", None)
 
+
+class Scenes(Package):
     @staticmethod
     def reboot(m):
-        def boots():
-            return {name: m.run("cat /proc/sys/kernel/random/boot_id", on=name) for name in ("desk", *SERVERS)}
-
-        def run_and_restart(command):
-            """systemd-nspawn leaves the reboot to its caller."""
-            with ThreadPoolExecutor() as pool:
-                running = pool.submit(subprocess.run, m.ssh_command("desk", command), capture_output=True, text=True)
-                while not wait([running], 0.1).done:
-                    for name in [name for name in SERVERS if m.running[name].poll() is not None]:
-                        m.power_off(name)
-                        m.start(name)
-            return running.result().stdout + running.result().stderr
-
-        before, command = boots(), "twinshore machine reboot cluster --run 'test ! -e /etc/bad; date >> /root/patched'"
+        before = m.boots()
+        command = "twinshore machine reboot cluster --run 'test ! -e /etc/bad; date >> /root/patched'"
         m.desk("twinshore site safe-to-stop witness", "twinshore volume create pg/loose --size 8MiB")
         m.run("twinshore attach pg/loose --socket /run/loose.sock", on="east")
         said = m.desk("! twinshore machine reboot cluster east")
         expect("an attachment stops it", "pg/loose is attached there outside a service" in said, said)
         m.run("twinshore detach pg/loose", on="east")
         m.run("touch /etc/bad", on="west")
-        said = run_and_restart(command)
-        expect("a failed patch stops it", "command at west" in said and boots()["west"] == before["west"], said)
+        said = m.desk_with_reboots(command)
+        expect("a failed patch stops it", "command at west" in said and m.boots()["west"] == before["west"], said)
         m.run("rm /etc/bad", on="west")
-        said += run_and_restart(command)
+        said += m.desk_with_reboots(command)
         expect("it continues", "all machines have rebooted" in said, said)
-        expect("only the workstation has not", boots().items() & before.items() == {("desk", before["desk"])})
+        expect("only the others have not", m.boots().items() & before.items() == {
+            (name, before[name]) for name in ("desk", "north")})
         for name in SERVERS:
             m.run("test $(wc -l < /root/patched) = 1", on=name)
         service, = json.loads(m.desk("twinshore --json service list 2> /dev/null"))["services"]

@@ -11,7 +11,9 @@ acceptance_test.py covers the mounted filesystem.  The client db1 admits only a 
 import contextlib
 import os
 import shutil
+import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from acceptance_test import blocks, manual
@@ -86,6 +88,22 @@ class Containers(Machines):
 
     def desk(self, *commands):
         return self.run(*commands, on="desk", seconds=4 * SECONDS)
+
+    def desk_with_reboots(self, command):
+        """Its output, also after a failure. systemd-nspawn leaves a reboot to its caller."""
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(subprocess.run, self.ssh_command("desk", command), stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT, text=True)
+            while not wait([running], 0.1).done:
+                for name in [name for name, container in self.running.items() if container.poll() is not None]:
+                    self.power_off(name)
+                    self.start(name)
+        if self.verbose:
+            print(f"desk# {command}\n{running.result().stdout}", flush=True)
+        return running.result().stdout
+
+    def boots(self):
+        return {name: self.run("cat /proc/sys/kernel/random/boot_id", on=name) for name in self.running}
 
 
 class Scenes:
