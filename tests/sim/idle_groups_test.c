@@ -165,6 +165,41 @@ static uint32_t entries_during(const char *name, uint32_t seconds)
 	return entries;
 }
 
+static const struct clock_ops *simulated_clock;
+static uint64_t clock_readings;
+
+/* As a real clock does, it advances between two readings. */
+static struct mono_ns advancing_now(struct clock *clock)
+{
+	return (struct mono_ns){simulated_clock->now(clock).v + ++clock_readings};
+}
+
+START_TEST(the_silence_of_a_quiet_primary_never_wraps)
+{
+	const struct group *g;
+	struct clock_ops advancing;
+	struct clock *clock;
+	uint32_t quiet_samples = 0;
+
+	start_with(ASYNC_TIMEOUT_MS);
+	grow_to(FEW);
+	g = group_at(distant, "idle1");
+	clock = g->c->env->clock;
+	simulated_clock = clock->ops;
+	advancing = *simulated_clock;
+	advancing.now = advancing_now;
+	for (uint32_t i = 0; i < IDLE_S * 50; i++) {
+		run_for(20 * MS_NS);
+		quiet_samples += ping_last_heard(g).v == clock_now(clock).v;
+		clock->ops = &advancing;
+		ck_assert_uint_lt(ping_silence_ns(g), g->c->o.timers.drop_ms * MS_NS);
+		clock->ops = simulated_clock;
+	}
+	ck_assert_uint_gt(quiet_samples, 0);
+	sim_close(&sim);
+}
+END_TEST
+
 START_TEST(pings_omit_an_idle_group_unless_its_rpo_is_short)
 {
 	start();
@@ -271,6 +306,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_set_timeout(cases, 120);
 	tcase_add_loop_test(cases, an_idle_group_takes_about_one_step_a_second_at_each_site, 0, 2);
 	tcase_add_test(cases, creating_a_group_does_not_visit_the_idle_ones);
+	tcase_add_test(cases, the_silence_of_a_quiet_primary_never_wraps);
 	tcase_add_test(cases, pings_omit_an_idle_group_unless_its_rpo_is_short);
 	tcase_add_loop_test(cases, the_next_ping_reports_a_change_of_an_omitted_group, 0, 8);
 	tcase_add_test(cases, silence_is_noticed_as_soon_for_an_omitted_group);

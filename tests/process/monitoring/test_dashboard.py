@@ -12,7 +12,7 @@ import pytest
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 
-from cluster import BUILD, wait_for
+from cluster import BUILD, Failed, wait_for
 from monitoring.test_monitoring import Monitored
 from pool import Pool
 from reloading import Standalone, reload
@@ -47,7 +47,10 @@ class Page(webdriver.Chrome):
         return self.execute_script("return document.querySelector(arguments[0])?.innerText", selector)
 
     def shows(self, selector, pattern):
-        wait_for(f"{selector} shows {pattern}", 30, lambda: re.search(pattern, self.text(selector) or ""))
+        try:
+            wait_for(f"{selector} shows {pattern}", 30, lambda: re.search(pattern, self.text(selector) or ""))
+        except Failed as failure:
+            raise Failed(f"{failure}; it shows {self.text(selector)!r}") from None
 
     def is_stale(self):
         self.shows("#summary.error", "Cannot reach this site")

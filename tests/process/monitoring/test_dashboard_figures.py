@@ -1,16 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """The figures of the web page and of df are true, and the page can be used with a keyboard and on a phone."""
+import contextlib
 import os
 import re
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from selenium.webdriver.common.keys import Keys
 
+from admin.test_cluster_access import connect, issue_clients
 from cluster import wait_for
 from job_costs import MIB, settle
 from load import Fio
 from monitoring.test_dashboard import Page
+from monitoring.test_monitoring import Monitored
+from s3_mock import MockS3
+from starvation import stretch
 from volume_data import write_blocks
 
 
@@ -115,3 +122,56 @@ def test_a_returning_site_has_the_time_of_the_failover_and_a_stale_page_its_last
         page.is_stale()
         time.sleep(4)  # until the cluster's data has been asked for again
         assert re.search(r"Sites\s+2 of 2", page.text("#totals"))
+
+
+@contextlib.contextmanager
+def writing(client):
+    def write():
+        while not done.wait(0.1):
+            client.pwrite(os.urandom(4096), 0)
+
+    done = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            yield
+        finally:
+            done.set()
+        writer.result()
+
+
+@pytest.mark.full
+def test_the_page_is_true_with_tls_clients_an_s3_target_and_a_distant_link():
+    def recovery_age(text):
+        return float(re.search(r"south: ([\d.]+) s ago", text)[1])
+
+    with MockS3() as s3, Monitored(link={"delay_us": 40000}, config={"nbd.client_certs": "required"}) as c, \
+            Page(c) as page:
+        c.create()
+        c.in_sync()
+        c.ctl("east", "group", "set", "pg", "--async", "south", "--rpo", "5m")
+        for site in c.sites:
+            c.add_target(site, *s3.target(c.root / "credentials"))
+        issue_clients(c)
+        with writing(connect(c, "east", "ann")):
+            c.ctl("east", "policy", "set", "pg", "daily", "--every", "1d", "--keep", "7", "--backup", "t")
+            c.ctl("east", "policy", "run", "pg", "daily")
+            c.wait_task("east", "backup", "ok")
+            c.ctl("east", "policy", "delete", "pg", "daily")
+            for site in "west", "east":
+                page.visit(site)
+                page.shows("#inventory", r"pg/db\s.*\t[1-9]\t[\d.]+ KiB/s\t([89]\d|\d\d\d)\S* ms\t.*\d:\d\d")
+            page.click("#groups a")
+            page.shows("#clients", r"pg/db\s+\S+\s+ann\s")
+            page.shows("#replicas", r"east → south\s+async\s+streaming")
+            assert not re.search("tester|secret", page.text("body"))
+            assert c.group("south")["age_seconds"] < 60
+            c.kill("south")
+            lost = time.monotonic()
+            page.visit("west")
+            page.shows("#groups", r"south: \d\d\S* s ago")
+            for _ in range(8):
+                # The page is redrawn every two seconds.
+                assert recovery_age(page.text("#groups")) > time.monotonic() - lost - stretch(2.5)
+                time.sleep(0.7)
+        assert not page.get_log("browser")

@@ -104,3 +104,30 @@ def test_a_guest_boots_on_the_other_host_with_its_writes():
         wait_for("the unit adopts the guest", 180, lambda: east.is_active("system-twinshore\\x2dguest.slice/" + UNIT))
         await_writes(east)
         assert east.sh("cat /run/libvirt/qemu/wiki.pid") == pid
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not shutil.which("libvirtd") or platform.machine() != "x86_64", reason="needs libvirt on x86")
+def test_a_guest_named_1_is_not_taken_for_an_id_and_moves_if_it_keeps_dying():
+    def running(m):
+        return sorted(m.sh("virsh list --name").split())
+
+    with Bed() as bed:
+        east, west = bed["east"], bed["west"]
+        for m in east, west:
+            install_libvirt(m)
+            for name in "other", "1":
+                m.write(f"/root/{name}.xml", DOMAIN.replace(DISK, "").replace(">wiki<", f">{name}<"))
+            m.sh("virsh create --paused /root/other.xml; test $(virsh domid other) = 1; virsh define /root/1.xml")
+            m.ok("service", "add", "pg/db", "--socket", "/run/db.sock", "--start", "twinshore-guest@1.service")
+        assert running(east) == ["1", "other"]
+        bed.ok("service", "stop", "pg/db")
+        wait_for("only the guest ends", 60, lambda: running(east) == ["other"])
+        bed.ok("service", "start", "pg/db")
+        first, second = (east, west) if bed.service()["machine"] == "east" else (west, east)
+
+        def kill_until_it_moves():
+            first.sh("pid=$(cat /run/libvirt/qemu/1.pid) && sleep 2 && kill -KILL $pid || true")
+            return running(second) == ["1", "other"]
+        wait_for("it moves", 180, kill_until_it_moves)
+        assert running(first) == ["other"]
