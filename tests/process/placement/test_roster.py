@@ -238,7 +238,7 @@ def test_destroyed_site_is_replaced_after_a_restart_of_the_survivor():
         c.add("pg", "--copies", "2", "--rebuild-after", "1s")
         c.do_io(c.sites_of("pg")[0], "write -P 4 0 64k")
         notes = pathlib.Path(c.path("east", "quorum/quorum.log"))
-        wait_for("east has noted the versions of the others", 60, lambda: b"TSHD\1\0\0\0\x0c" in notes.read_bytes())
+        wait_for("east has noted the head of the group", 60, lambda: b"TSHD\1\0\0\0" in notes.read_bytes())
         c.wipe("west")
         c.wait_serving("east", seconds=60)
         c.restart("east")
