@@ -57,7 +57,7 @@ def test_offline_work_is_merged_later(bed):
     add_clients(bed)
     bed.run("""cp -r cluster/ca backup; twinshore machine renew cluster db1
         twinshore pki revoke cluster/ca db2 --publish""")
-    said = bed.run("unshare --net twinshore pki revoke backup db1 --offline")
+    said = bed.run("unshare --net twinshore pki revoke backup db1 --no-publish")
     expect("an offline command warns", "was not compared with the cluster" in said, said)
     bed.refuses("db1 has a certificate that is not on it", "pki publish backup")
     bed.run("twinshore pki revoke backup db1 --publish")
@@ -78,8 +78,8 @@ def test_a_withdrawn_list_does_not_return_silently(bed):
     bed.run("twinshore pki revoke cluster/ca db1 --publish; cp -r cluster/ca backup")
     bed.run("twinshore pki withdraw cluster/ca/ca.pem --force")  # as any site could
     bed.refuses("it would revoke db1 again", "pki revoke cluster/ca db2 --publish", 3)
-    said = bed.run("twinshore pki publish cluster/ca")
-    expect("a publication names what returns", "revokes db1 again" in said, said)
+    bed.refuses("revokes db1 again", "pki publish cluster/ca", 3)
+    bed.run("twinshore pki publish cluster/ca --yes")
     bed.run("twinshore pki withdraw cluster/ca --force; twinshore pki revoke cluster/ca db2 --publish")
     said = bed.run("twinshore pki client backup db3; twinshore pki revoke backup db3 --publish")
     expect("a copy follows the withdrawal", "the revocation of db1 was withdrawn" in said, said)
