@@ -53,7 +53,7 @@ ATTACH = """
     twinshore attach pg/db --socket /run/db.sock
     qemu-io -f raw -c 'write -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'
 """
-READ = "qemu-io -f raw -c 'read -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'\n"
+READ = "qemu-io -r -f raw -c 'read -P 0x11 0 1M' 'nbd+unix:///pg/db?socket=/run/db.sock'\n"
 
 
 @contextlib.contextmanager

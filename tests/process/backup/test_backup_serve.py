@@ -236,7 +236,8 @@ def test_a_changed_key_opens_all_backups_and_the_old_one_no_later_ones():
         c.ctl("east", *change[:-1], str(c.root / "third"), "--generate-key")
         c.expect_restore("pg@before", before, "east")
         c.expect_restore("pg@after", c.content("east"), "east")
-        expect("a retired key is pointed out", "was retired" in c.notes("east", *change))
+        c.refuses("east", "was retired", *change)
+        c.ctl("east", *change, "--yes")
         expect("but not the current one", "was retired" not in c.notes("east", *change))
         expect("nor a new one", "was retired" not in c.notes("east", *change[:-1], c.root / "fifth", "--generate-key"))
 
