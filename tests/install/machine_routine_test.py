@@ -93,8 +93,9 @@ class Disk:
             m.run(f"mkfs.ext4 -q {self.path}; mount --mkdir {self.path} {mount}", on=machine)
 
     def fail(self):
-        os.truncate(self.image, 0)
-        sh(["losetup", "--set-capacity", self.device])
+        while int(sh(["blockdev", "--getsz", self.device])) != 0:  # a write between the two steps extends the image
+            os.truncate(self.image, 0)
+            sh(["losetup", "--set-capacity", self.device])
 
 
 class Scenes(Package):
@@ -168,7 +169,7 @@ class Scenes(Package):
         expect("an only copy stops it", not rebooted and "east: it would interrupt group scratch" in said, said)
         rebooted, said = self.rebooted_by(m, "witness")
         expect("a name means that machine alone", rebooted == {"witness"}, said)
-        rebooted, said = self.rebooted_by(m, "east --force --timeout 40s")
+        rebooted, said = self.rebooted_by(m, "east --force --timeout 30s")
         expect("the other groups stay away from a forced reboot",
                rebooted == {"east"} and said.index("new boot ID") < said.index("give it back its groups"), said)
         m.desk("twinshore --on east wait pg --for primary --timeout 1s", "twinshore group delete scratch --force")
@@ -203,7 +204,8 @@ class Scenes(Package):
         m.desk("useradd -m alice; echo 'alice ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/alice",
                "mv .config /home/alice; chown -R alice: /home/alice")
         alice("sed -i 's|^key: |&~/.config/twinshore/|' .config/twinshore/client.yaml", "sudo sh -e /make-devices",
-              "twinshore snapshot create pg@now", "sudo twinshore mount pg/sql@now /mnt",
+              "twinshore snapshot create pg@now", "sudo twinshore mount pg/sql@now /mnt 2>&1 | grep 'allow add admin'",
+              "twinshore allow add admin", "sudo twinshore mount pg/sql@now /mnt",
               "sudo test -e /mnt/data/PG_VERSION", "sudo umount -R /mnt")
         said = alice("sudo twinshore attach pg/db --socket /run/db.sock", "sudo twinshore doctor")
         expect("sudo covers this machine and the cluster", "pg/db is served" in said and "west: " in said, said)
@@ -235,10 +237,15 @@ class Scenes(Package):
         def expect_own_files(site):
             expect("it has kept its events", "name=first" in m.run("twinshore events --since 1h", on=site))
 
+        def is_diagnosed():
+            problems = re.findall(r"(?m)^(?:error|warning) .*", m.desk("twinshore doctor || true"))
+            advice = m.desk("twinshore explain pg || true")
+            return len(problems) == 1 and "store replace" in problems[0] and "store replace" in advice
+
         def fail(disk):
             disk.fail()
             m.desk(write)
-            wait_for("the store has failed", 60, lambda: "store replace" in m.desk("twinshore doctor || true"))
+            wait_for("one problem names the way out, and none the network", 30, is_diagnosed)
 
         write, read = (f"qemu-io -f raw -c '{verb} -P 7 0 1M' {VOLUME}" for verb in ("write", "read"))
         with self.machines() as m:

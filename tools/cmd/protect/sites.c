@@ -221,7 +221,7 @@ static int open_as_admin(const struct context *c, const char *export, struct nbd
 		error, error->code,
 		ts_error_is(error, "not_found")
 			? ""
-			: "The site must offer NBD with TLS, and the allow list must admit your certificate.",
+			: "The site must offer NBD with TLS, and the allow list must admit your certificate, as after 'twinshore allow add admin'.",
 		"site %s at %s: %s", c->site, c->nbd_address, error->message);
 }
 
