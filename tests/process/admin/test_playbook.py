@@ -49,7 +49,11 @@ def test_the_tutorials_change_nothing_the_second_time():
                 shell(f"twinshore --json {line} > result || {{ cat result; false; }}")
                 result = json.loads(shell("cat result"))
                 assert result["changed"] is is_first, (line, result)
-        for option, cause in ("--zone offenbach", "not in zone offenbach"), ("--async", "without --async"):
+        shell("twinshore machine add cluster --site east=10.0.0.1 --store /var/lib/twinshore/store --store-size 256MiB")
+        for option, cause in (("--zone offenbach", "not in zone offenbach"), ("--async", "without --async"),
+                              ("--store /var/lib/other", "without the store /var/lib/other"),
+                              ("--store-size 1GiB", "store has 256MiB"),
+                              ("--address 192.168.0.3", "without the address 192.168.0.3")):
             assert cause in shell(f"twinshore machine add cluster --site east2=10.0.0.2 {option} && exit 1; true")
 
 

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "engine/base/size.h"
 #include "engine/config/config_tree.h"
 #include "engine/os/posix/address_input.h"
 #include "tools/cmd/ctl/commands.h"
@@ -614,6 +615,63 @@ struct machine *machine_parse_name(struct session *s, const char *text, const ch
 	return NULL;
 }
 
+static int refuse_difference(struct session *s, const struct machine *m, const char *difference,
+			     const char *remedy)
+{
+	return FAIL_HINT(&s->error, "exists", TEXT(s, "To change that, %s.", remedy),
+			 "cannot add %s: it is a member already, but %s", m->name, difference);
+}
+
+/* A site that has not reported its stores yet shows no difference in them. */
+static int check_same_stores(struct session *s, const struct machine *m)
+{
+	const char *path, *size = ctl_next(s->ctl, "--store-size", &(int){0});
+	json_t *stores = json_object_get(m->report, "stores"), *paths = session_keep(s, json_object());
+	uint64_t bytes = 0;
+
+	if (size != NULL && size_parse(size, &bytes) < 0)
+		return FAIL(&s->error, "usage", "invalid --store-size '%.40s'", size);
+	EACH(store, stores)
+	{
+		uint64_t has = (uint64_t)member_number(store, "size");
+
+		path = member_text(store, "path");
+		json_object_set_new(paths, path, json_true());
+		if (bytes != 0 && has != 0 && has >> 20 != bytes >> 20 && !starts_with(path, "/dev/"))
+			return refuse_difference(s, m, TEXT(s, "%s has %s", path, SIZE_EXACT(has)),
+						 has < bytes ? "run 'twinshore store grow'"
+							     : "run 'twinshore store replace'");
+	}
+	for (int at = 0; stores != NULL && (path = ctl_next(s->ctl, "--store", &at)) != NULL;)
+		if (json_object_get(paths, path) == NULL)
+			return refuse_difference(s, m, TEXT(s, "without the store %s", path),
+						 "run 'twinshore store replace'");
+	return 0;
+}
+
+/* A repeated command has to find what its options ask for. */
+static int check_same_member(struct session *s, const struct server_plan *plan)
+{
+	const struct machine *m = plan->machine;
+	const char *host;
+
+	if (m->kind != MACHINE_SITE)
+		return 0;
+	if (plan->zone[0] != '\0' && !same_text(plan->zone, machine_zone(s, m)))
+		return refuse_difference(s, m, TEXT(s, "not in zone %s", plan->zone),
+					 "set 'zone' in its configuration and reload");
+	if (plan->async && !cluster_is_async(s, m->name))
+		return refuse_difference(s, m, "without --async",
+					 "run 'twinshore machine remove' first");
+	for (int at = 0; (host = ctl_next(s->ctl, "--address", &at)) != NULL;) {
+		host = strchr(host, '=') != NULL ? strchr(host, '=') + 1 : host;
+		if (m->addresses[0] != '\0' && !words_have(m->addresses, host))
+			return refuse_difference(s, m, TEXT(s, "without the address %s", host),
+						 "add it to the certificate with 'twinshore pki site'");
+	}
+	return check_same_stores(s, m);
+}
+
 static int plan_addition(struct session *s, struct admission *a, enum machine_kind kind,
 			 const char *text)
 {
@@ -649,20 +707,10 @@ static int plan_addition(struct session *s, struct admission *a, enum machine_ki
 			&s->error, "exists",
 			"To set up a successor under its name, use 'twinshore machine replace'.",
 			"cannot add %s: it is a member already", m->name);
-	if (a->finished && a->plan.zone[0] != '\0' && !same_text(a->plan.zone, machine_zone(s, m)))
-		return FAIL_HINT(&s->error, "exists",
-				 "To change that, set 'zone' in its configuration and reload.",
-				 "cannot add %s: it is a member already, but not in zone %s",
-				 m->name, a->plan.zone);
-	if (a->finished && a->plan.async && kind == MACHINE_SITE && !cluster_is_async(s, m->name))
-		return FAIL_HINT(&s->error, "exists",
-				 "To change that, run 'twinshore machine remove' first.",
-				 "cannot add %s: it is a member already, but without --async",
-				 m->name);
 	if (!a->finished)
 		m->addresses = "";
 	m->is_member = true; /* its address is taken */
-	return a->finished ? 0 : server_prepare(s, a);
+	return a->finished ? check_same_member(s, &a->plan) : server_prepare(s, a);
 }
 
 /* All machines are checked before the first is changed. */
