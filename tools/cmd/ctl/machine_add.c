@@ -626,7 +626,8 @@ static int refuse_difference(struct session *s, const struct machine *m, const c
 static int check_same_stores(struct session *s, const struct machine *m)
 {
 	const char *path, *size = ctl_next(s->ctl, "--store-size", &(int){0});
-	json_t *stores = json_object_get(m->report, "stores"), *paths = session_keep(s, json_object());
+	json_t *stores = json_object_get(m->report, "stores"),
+	       *paths = session_keep(s, json_object());
 	uint64_t bytes = 0;
 
 	if (size != NULL && size_parse(size, &bytes) < 0)
@@ -637,7 +638,8 @@ static int check_same_stores(struct session *s, const struct machine *m)
 
 		path = member_text(store, "path");
 		json_object_set_new(paths, path, json_true());
-		if (bytes != 0 && has != 0 && has >> 20 != bytes >> 20 && !starts_with(path, "/dev/"))
+		if (bytes != 0 && has != 0 && has >> 20 != bytes >> 20 &&
+		    !starts_with(path, "/dev/"))
 			return refuse_difference(s, m, TEXT(s, "%s has %s", path, SIZE_EXACT(has)),
 						 has < bytes ? "run 'twinshore store grow'"
 							     : "run 'twinshore store replace'");
@@ -666,8 +668,9 @@ static int check_same_member(struct session *s, const struct server_plan *plan)
 	for (int at = 0; (host = ctl_next(s->ctl, "--address", &at)) != NULL;) {
 		host = strchr(host, '=') != NULL ? strchr(host, '=') + 1 : host;
 		if (m->addresses[0] != '\0' && !words_have(m->addresses, host))
-			return refuse_difference(s, m, TEXT(s, "without the address %s", host),
-						 "add it to the certificate with 'twinshore pki site'");
+			return refuse_difference(
+				s, m, TEXT(s, "without the address %s", host),
+				"add it to the certificate with 'twinshore pki site'");
 	}
 	return check_same_stores(s, m);
 }
