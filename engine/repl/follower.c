@@ -131,6 +131,7 @@ void repl_follower_status(const struct repl_follower *f, struct repl_follower_st
 		.can_measure = f->can_measure,
 		.measured = f->measured,
 		.differing_bytes = f->differing_bytes,
+		.better_base = f->better_base,
 	};
 }
 

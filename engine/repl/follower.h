@@ -113,6 +113,7 @@ struct repl_follower {
 	struct lsn earlier_lsn;
 	struct uuid like;
 	bool like_is_base;
+	struct uuid better_base;
 	bool agreed;	 /* W3 was checked at `common`, and a copy asked for all the same */
 	bool wants_full; /* W7 */
 	struct lsn acked_durable, acked_received;
@@ -196,6 +197,8 @@ int stage_full(struct repl_follower *f, const struct conn_frame *frame);
 int stage_labels(struct repl_follower *f, const struct conn_frame *frame);
 void stage_go_on(struct repl_follower *f,
 		 struct lsn begin); /* a FULL that had to wait for a branch */
+/* earlier_base.c.  After FULL: `like`, a better snapshot, or nil for the live volumes.  It overwrites `volumes`. */
+struct uuid earlier_base_choose(struct repl_follower *f);
 void stage_begun(struct repl_follower *f, int rc);
 int stage_base(struct repl_follower *f, const struct conn_frame *frame);
 int stage_pack(struct repl_follower *f, const struct conn_frame *frame);

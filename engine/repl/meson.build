@@ -6,6 +6,7 @@ repl_sources = files(
   'compress.c', 'compress_source.c',
   'conn.c',
   'dormant.c',
+  'earlier_base.c',
   'follower.c',
   'intake.c',
   'link.c',

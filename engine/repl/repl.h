@@ -324,6 +324,7 @@ struct repl_follower_status {
 	bool branch_failed; /* FAILED (rc): no branch can be made, so nothing is followed and nothing is cut */
 	bool can_measure, measured; /* see repl_follow_spec.measure; the result follows */
 	uint64_t differing_bytes;
+	struct uuid better_base; /* EARLIER, CLOSED: follow again with this as `like`; else nil */
 	bool had_all;	 /* it had all that the source had committed, whatever it has now */
 	bool wants_full; /* FAILED: a record needs what is not in this store (the base of a clone) */
 };

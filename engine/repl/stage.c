@@ -35,6 +35,7 @@
 
 static bool stage_allowed(struct repl_follower *f, const struct frame_full *m);
 static int stage_alloc(struct repl_follower *f);
+static bool stage_asks_again(struct repl_follower *f);
 static void stage_begin(struct repl_follower *f, struct lsn begin);
 static void import_step(struct op *op);
 static bool stage_not_needed(const struct repl_follower *f, const struct replica_import *im);
@@ -98,7 +99,7 @@ void stage_go_on(struct repl_follower *f, struct lsn begin)
 {
 	if (stage_alloc(f) < 0)
 		follower_fail(f, -ERR_NOMEM, "starting a full copy");
-	else
+	else if (!stage_asks_again(f))
 		stage_begin(f, begin);
 }
 
@@ -205,6 +206,29 @@ static bool stage_takes_delta(const struct repl_follower *f)
 	replica_status(f->replica, &st);
 	return f->ship_from.v == st.tail.v && st.commit.v == st.tail.v &&
 	       !replica_trees_are_bad(f->replica);
+}
+
+/* G6.  A comparison can begin with any snapshot, but a delta only with the one that ATTACH named. */
+static bool stage_asks_again(struct repl_follower *f)
+{
+	struct uuid best;
+	bool again;
+
+	if (f->purpose != REPL_EARLIER || f->replica == NULL || f->dense || stage_can_resume(f))
+		return false;
+	best = earlier_base_choose(f);
+	if (uuid_equal(&best, &f->like))
+		return false;
+	again = f->like_is_base && !f->measure && !uuid_is_nil(&best);
+	f->like = best;
+	f->like_is_base = false;
+	if (again) {
+		f->better_base = best;
+		member_send_stop(&f->member, FRAME_DETACH, f->epoch.number, -ERR_CLOSED,
+				 "another snapshot is a better base");
+		follower_end(f, REPL_CLOSED, -ERR_CLOSED);
+	}
+	return again;
 }
 
 static void stage_begin(struct repl_follower *f, struct lsn begin)

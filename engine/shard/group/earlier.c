@@ -220,6 +220,9 @@ static void copy_begin(struct group *g)
 
 	if (store_room(g->c->store) != STORE_ROOM_OK && !spec.measure)
 		return; /* EA4 */
+	if (!uuid_is_nil(&e->base))
+		spec.like = e->base;
+	e->base = (struct uuid){0};
 	memcpy(spec.name, g->name, sizeof(spec.name));
 	spec.epoch = (struct epoch){g->view.epoch, g->view.primary_incarnation, g->view.primary};
 	e->epoch = g->view.epoch;
@@ -239,6 +242,11 @@ static void copy_watch(struct group *g)
 	struct repl_follower_status fs;
 
 	repl_follower_status(e->follower, &fs);
+	if (!uuid_is_nil(&fs.better_base)) {
+		e->base = fs.better_base;
+		(void)!earlier_stop(g);
+		return;
+	}
 	if (fs.state == REPL_DONE) {
 		conductor_event(g->c, EVENT_SNAPSHOT, g, "", e->want.s.name, fs.base_bytes, 0,
 				"copied snapshot %.64s@%.64s from %s", g->name, e->want.s.name,

@@ -57,6 +57,7 @@ struct group_earlier {
 	uint64_t store_bytes; /* a store that has grown retries at once */
 	uint32_t site;	      /* that `want` comes from */
 	struct earlier_one want;
+	struct uuid base;      /* for the next attempt only; nil: the nearest snapshot */
 	struct uuid too_large; /* the last attempt to copy this snapshot ran out of space */
 	struct uuid measured;  /* copying this snapshot takes measured_bytes */
 	uint64_t measured_bytes;
