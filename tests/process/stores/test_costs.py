@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The cost of a job follows the data that it needs, not the number of snapshots. The bounds have wide margins."""
+import itertools
+import time
+
 import pytest
 
 from cluster import wait_for
-from job_costs import MIB, Volume, measured
+from job_costs import MIB, Volume, measured, settle
 from volume_data import BLOCK, read_blocks
 
 DATA = 64 * MIB
@@ -61,3 +64,31 @@ def test_transfers_reuse_their_buffers(cluster, stores):
             c.ctl("east", *command)
         print(command[:2], cost["east"]["page_faults"] / (DATA // MIB))
         assert cost["east"]["page_faults"] < 128 * DATA // MIB, command
+
+
+def takes_less(seconds, job):
+    """A fixed wait or cap makes every attempt slow, and a busy machine only some."""
+    def attempt():
+        begun = time.monotonic()
+        job()
+        return time.monotonic() - begun < seconds
+    wait_for(f"an attempt takes less than {seconds} s", 30, attempt)
+
+
+def test_an_import_does_not_wait_for_sites_that_do_not_know_its_group(cluster):
+    c = cluster(stores=1)
+    c.create("1MiB")
+    c.snapshot("east", "a")
+    c.ctl("east", "snapshot", "export", "pg@a", c.path("east", "archive"))
+    names = (f"copy{number}" for number in itertools.count())
+    takes_less(2.5, lambda: c.ctl("east", "snapshot", "import", c.path("east", "archive"), "--as", next(names)))
+
+
+@pytest.mark.full
+def test_requested_checks_of_idle_sites_exceed_the_cap_of_automatic_ones(cluster):
+    c = cluster(stores=1, size="512MiB", tls=False)
+    c.create()
+    c.do_io("east", *(f"write -P 7 {offset}M 32M" for offset in range(0, 256, 32)))
+    settle(c)
+    for command in "scrub", "verify":
+        takes_less(3.5, lambda command=command: c.ctl("east", command, "pg"))  # 4 s at 64 MiB/s

@@ -165,6 +165,7 @@ uint32_t snapshot_volumes(const struct snapshot *snap, struct replica_volume *re
 
 void replica_snapshot_owned(struct replica *r, struct snapshot_owned *q)
 {
+	r->owned_deadline = q->deadline;
 	q->bytes = 100ull * q->snapshot.b[0];
 	completion_fire(&q->done, r->owned_rc);
 }

@@ -42,6 +42,7 @@ struct replica {
 	struct snapshot_info snapshots[8];
 	uint32_t count;
 	int owned_rc;
+	struct mono_ns owned_deadline; /* of the last query */
 };
 
 struct store {

@@ -423,6 +423,29 @@ START_TEST(snapshots_are_listed_with_what_they_own)
 }
 END_TEST
 
+START_TEST(a_list_spends_half_of_its_timeout_on_sizes_and_names_every_snapshot)
+{
+	struct raw_client c;
+
+	fake_snapshot_add(&rooms, "one");
+	fake_snapshot_add(&rooms, "two");
+	rooms.replica.owned_rc = -ERR_TIMEOUT;
+	hello(&c, 1, 1);
+	ask_snapshots(&c, "pg");
+	for (uint32_t i = 0; i < 2; i++) {
+		const Adm__Response *r = response(&c);
+
+		ck_assert_int_eq(r->body_case, ADM__RESPONSE__BODY_SNAPSHOTS);
+		ck_assert_str_eq(r->snapshots->snapshots[0]->name, rooms.replica.snapshots[i].name);
+		ck_assert(!r->snapshots->snapshots[0]->owned_known);
+	}
+	ck_assert(!response(&c)->more);
+	ck_assert_uint_gt(rooms.replica.owned_deadline.v, clock_now(fake->env->clock).v + 10 * SEC_NS);
+	ck_assert_uint_le(rooms.replica.owned_deadline.v, clock_now(fake->env->clock).v + 15 * SEC_NS);
+	raw_close(&c);
+}
+END_TEST
+
 static void ask_diff(struct raw_client *c, const char *from, const char *to)
 {
 	Adm__Request r = ADM__REQUEST__INIT;
@@ -808,6 +831,7 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(t, change_is_answered_with_the_exit_code_of_its_error);
 	tcase_add_test(t, client_that_leaves_during_a_change_costs_nothing);
 	tcase_add_test(t, snapshots_are_listed_with_what_they_own);
+	tcase_add_test(t, a_list_spends_half_of_its_timeout_on_sizes_and_names_every_snapshot);
 	tcase_add_test(t, a_difference_comes_in_parts_and_ends_with_the_volume);
 	tcase_add_test(t, a_client_that_leaves_in_a_difference_leaves_no_snapshot_open);
 	tcase_add_test(t, a_snapshot_that_was_made_is_told_by_name);

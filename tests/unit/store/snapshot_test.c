@@ -236,6 +236,26 @@ START_TEST(a_release_size_is_what_each_deletion_frees)
 END_TEST
 
 /* What is promised is what becomes free: blocks and pages, but for those that the deletion itself writes anew. */
+START_TEST(the_walk_for_what_a_snapshot_owns_ends_at_its_deadline)
+{
+	struct rb *b = started(139);
+	struct snapshot_owned q = {.snapshot = sb_uuid(1)};
+	struct fake_wait wait;
+
+	ck_assert_int_eq(sb_create(b, 1), 0);
+	rb_settle(b);
+	rb_work(b, 40);
+	(void)settled_data_bytes(b);
+	fake_arm_on(b->f->env, &wait, &q.done);
+	replica_snapshot_owned(b->r, &q);
+	q.deadline.v = 1; /* as when its client leaves */
+	ck_assert_int_eq(fake_wait(b->f, &wait), -ERR_TIMEOUT);
+	ck_assert_uint_eq(q.bytes, 0);
+	ck_assert_uint_gt(owned(b, 1), 0);
+	end(&b);
+}
+END_TEST
+
 START_TEST(owned_is_what_deleting_one_gives_back)
 {
 	struct rb *b = started(14);
@@ -680,6 +700,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(c, digest_of_a_snapshot_is_that_of_the_replica_then);
 	tcase_add_test(c, taken_names_and_too_many_are_refused_and_do_nothing);
 	tcase_add_test(c, deleting_every_snapshot_gives_all_their_space_back);
+	tcase_add_test(c, the_walk_for_what_a_snapshot_owns_ends_at_its_deadline);
 	tcase_add_test(c, owned_is_what_deleting_one_gives_back);
 	tcase_add_loop_test(c, a_release_size_is_what_each_deletion_frees, 0, 8);
 	tcase_add_test(c, four_thousand_snapshots_are_listed_and_one_more_is_not);
