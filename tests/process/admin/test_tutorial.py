@@ -364,7 +364,7 @@ def test_the_installer_handles_a_service_user_and_a_custom_store():
         scp -r first/east 10.0.0.1:
         ssh 10.0.0.1 sh east/install.sh
         ssh 10.0.0.1 "runuser -u twinshore -- test -w '/var/lib/my data/store' -a -r /etc/twinshore/east.key"
-        ssh 10.0.0.1 cat /etc/systemd/system/twinshored.service.d/store.conf | grep 'Paths="/var/lib/my data"'
+        ssh 10.0.0.1 cat /etc/systemd/system/twinshored.service.d/store.conf | grep 'Paths="-/var/lib/my data"'
         twinshore init second --site east=10.0.0.1
         scp -r second/east 10.0.0.1:
         ssh 10.0.0.1 sh east/install.sh 2>&1 | grep 'a different file exists'
