@@ -61,11 +61,11 @@ def test_a_crash_loop_moves_it_once_even_if_every_machine_has_it(bed):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("status, pause", [(0, "10ms"), (0, "2s"), (1, "10ms")])
+@pytest.mark.parametrize("status, pause", [(0, "RestartSec=10ms"), (0, "RestartSec=2"), (0, "ExecStopPost=sleep 2"),
+                                           (1, "RestartSec=10ms")])
 def test_a_worker_that_has_itself_restarted_moves_it_only_if_it_fails(bed, status, pause):
     for name in PAIR:
-        bed[name].write_unit("worker.service", f"ExecStart=sh -c 'sleep 4; exit {status}'", "Restart=always",
-                             f"RestartSec={pause}")
+        bed[name].write_unit("worker.service", f"ExecStart=sh -c 'sleep 4; exit {status}'", "Restart=always", pause)
     east, _ = start(bed, "--start", "worker.service", "--health-listen", f"0.0.0.0:{HEALTH_PORT}")
     if status != 0:
         bed.await_service(["west"])

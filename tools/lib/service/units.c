@@ -16,7 +16,7 @@
 #define STATUS_AFTER_SIGTERM "143" /* of Java and shells; systemd calls such a stop a failure */
 #define STATUS_NO_SPACE "28"	   /* ENOSPC, from ERRNO= of sd_notify(3) */
 #define PROPERTIES \
-	"--property=LoadState,ActiveState,SubState,Result,ExecMainStatus,StatusErrno,Job,NRestarts,InvocationID,ConsistsOf,Wants,Requires"
+	"--property=LoadState,ActiveState,SubState,Result,ExecMainStatus,StatusErrno,Job,Restart,NRestarts,InvocationID,ConsistsOf,Wants,Requires"
 
 const char *unit_property(const char *properties, const char *name)
 {
@@ -114,6 +114,16 @@ static bool has_exited_cleanly(const struct watched_unit *u, const char *propert
 	       strncmp(noted, u->invocation, sizeof(u->invocation) - 1) == 0;
 }
 
+/* Such a worker runs its stop commands first, without a job. */
+static bool is_exiting_cleanly(const char *properties)
+{
+	return strtoul(unit_property(properties, "Job"), NULL, 10) == 0 &&
+	       has_word(properties, "ActiveState", "deactivating") &&
+	       has_word(properties, "Result", "success") &&
+	       (has_word(properties, "Restart", "always") ||
+		has_word(properties, "Restart", "on-success"));
+}
+
 /* NRestarts increases only after RestartSec, and returns to 0 at a start by hand. */
 static void read_unit(struct unit_watch *w, uint32_t index, const char *properties)
 {
@@ -143,7 +153,7 @@ static void read_unit(struct unit_watch *w, uint32_t index, const char *properti
 	u->crashes = crashes;
 	u->was_seen = true;
 	u->recycles &= state == UNIT_RESTARTING || state == UNIT_BUSY;
-	if (u->recycles)
+	if (u->recycles || is_exiting_cleanly(properties))
 		state = UNIT_UP;
 	if (state > s->state) {
 		s->state = state;
