@@ -115,8 +115,11 @@ static void describe(struct group *g, const struct transfer *t, struct group_pee
 			s->left_bytes += sub_or_zero(t->last.commit, t->last.received);
 	} else if (source != NULL && !t->last.ships && p->durable_known &&
 		   (p->lag_seconds >= BACKLOG_S || p->resync_rung[0] != '\0')) {
+		struct lsn held = {t->last.held};
+
+		(void)group_mark(g, p->site, &held); /* as recent as the lag */
 		s->kind = "journal";
-		s->done_bytes = sub_or_zero(t->last.held, t->held_before);
+		s->done_bytes = sub_or_zero(held.v, t->held_before);
 		s->left_bytes = p->lag_bytes;
 	} else {
 		describe_backfill(g, p->site, s);
