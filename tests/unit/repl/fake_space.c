@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The fake store never runs out of space, and loses no data. */
+/* The fake store never runs out of space, loses no data, and has no snapshots. */
 #include "engine/store/admission.h"
 #include "engine/store/audit.h"
+#include "engine/store/snapshot.h"
 #include "engine/store/watermark.h"
 #include "tests/unit/repl/fake_store.h"
 
@@ -27,6 +28,17 @@ bool replica_has_lost_data(const struct replica *r)
 }
 
 uint64_t replica_lost_bytes(const struct replica *r)
+{
+	return 0;
+}
+
+uint32_t replica_snapshots(const struct replica *r, struct snapshot_info *ret, uint32_t max)
+{
+	return 0;
+}
+
+uint32_t replica_snapshot_volumes(const struct replica *r, const struct uuid *uuid,
+				  struct replica_volume *ret, uint32_t max)
 {
 	return 0;
 }
