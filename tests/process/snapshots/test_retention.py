@@ -219,7 +219,7 @@ def test_a_change_that_deletes_is_confirmed_and_a_pause_deletes_nothing():
         expect("a year is not questioned", typed(c, "", *hold, "365d")[0] == 0)
         expect("ten years are", typed(c, "n\n", *hold, "3650d")[0] == 3)
         code, text = typed(c, None, *hold, "3650d")
-        expect("a script is warned", code == 0 and "3650 days" in text, text)
+        expect("a script is refused", code == 3 and "3650 days" in text, text)
 
 
 def test_waiting_snapshots_give_way_to_clients(outage="gone"):
