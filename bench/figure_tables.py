@@ -20,6 +20,7 @@ DURABLE_LOADS = {"randwrite-flush-1": "4 KiB random writes, each flushed, depth 
                  "randwrite-flush-32": "4 KiB random writes, each flushed, depth 32",
                  "pgbench": "pgbench transactions, 4 clients"}
 SOCKET = "sync-tls"
+OPENSSL = "3.0", "3.5"  # the system's, and the image's
 PATHS = {"attach-local": "Local path", "attach-direct": "`--direct`", "attach-tls": "TLS", SOCKET: "Socket",
          "sync-libaio": "Socket, libaio"}
 
@@ -78,6 +79,29 @@ def path_ratios(results: Results) -> list[str]:
     return [f"{geometric_mean([over_socket(case, path) for case in LOADS]):.2f}" for path in PATHS]
 
 
+def floor_shares(case: str, results: Results) -> list[str]:
+    floor = turns(results["paths"], case, "floor")
+    return [rounded(median(floor)), *(f"{ratio(turns(results['paths'], case, path), floor):.2f}" for path in PATHS)]
+
+
+def cipher_rates(case: str, results: Results) -> list[str]:
+    """The heading names the releases, so others give no figure."""
+    run = results["paths"]
+    if [run["openssl"][key].rpartition(".")[0] for key in ("system", "other")] != list(OPENSSL):
+        raise ValueError(run["openssl"])
+    older, newer = (turns(run, case, name) for name in ("attach-tls", "attach-tls-openssl"))
+    return [rounded(median(older)), rounded(median(newer)), f"{ratio(newer, older):.2f}"]
+
+
+def device_rates(case: str, results: Results) -> list[str]:
+    default, forwarded = (turns(results["device"], case, mode) for mode in ("default", "no-direct"))
+    return [rounded(median(default)), rounded(median(forwarded)), f"{ratio(default, forwarded):.2f}"]
+
+
+def device_pause(kind: str, mode: str, results: Results) -> list[str]:
+    return spread(turns(results["device"], kind, mode, "seconds"))
+
+
 def against_qemu(ours: list[float], theirs: list[float]) -> list[str]:
     return [rounded(median(ours)), rounded(median(theirs)), rounded(ratio(ours, theirs))]
 
@@ -102,7 +126,7 @@ def phases(first: str, second: str, results: Results) -> list[str]:
 
 
 def aged_scan(key: str, results: Results) -> list[str]:
-    return [*(rounded(large(results, "aged")["iops"][name][key]) for name in ("sync", "old-sync")), "-"]
+    return [rounded(large(results, "aged")["iops"]["sync"][key]), "-"]
 
 
 def latency(beside: str, results: Results) -> list[str]:
@@ -136,6 +160,10 @@ TABLES = [
     Table(["Outage", "Median", "Longest"], {
         "A volume, in a switchover": partial(pause, "switch"),
         "A volume, when its primary is killed": partial(pause, "kill"),
+        "A kernel device beside its primary, in a switchover": partial(device_pause, "switch", "default"),
+        "That device, when its primary is killed": partial(device_pause, "kill", "default"),
+        "With `--no-direct`, in a switchover": partial(device_pause, "switch", "no-direct"),
+        "With `--no-direct`, when its primary is killed": partial(device_pause, "kill", "no-direct"),
         "A service, after a power cut": lambda r: spread(r["service"]["default"]["first_write_s"]),
         "The same with `--after 5s`": lambda r: spread(r["service"]["--after 5s"]["first_write_s"]),
         "PostgreSQL in a pod, after a power cut": lambda r: spread([x["commit_s"] for x in r["pod"]]),
@@ -144,13 +172,21 @@ TABLES = [
     Table(["Per second", *PATHS.values()], {
         **{label: partial(path_rates, case) for case, label in LOADS.items()},
         "Relative to the socket, as a geometric mean": path_ratios}),
+    Table(["Share of the floor", "The floor, per second", *PATHS.values()], {
+        label: partial(floor_shares, case) for case, label in LOADS.items()}),
     Table(["Per request", *PATHS.values()], {
         "Median time of a 4 KiB write at depth 1, in ms": partial(path_cost, "randwrite-1", "p50_us", 1e-3),
         "Its 99th percentile": partial(path_cost, "randwrite-1", "p99_us", 1e-3),
         "CPU time of a 4 KiB write at depth 32, in µs": partial(path_cost, "randwrite-32", "cpu_us", 1),
         "CPU time of a 4 KiB read at depth 32, in µs": partial(path_cost, "randread-32", "cpu_us", 1)}),
+    Table(["Per second, over TLS", *(f"OpenSSL {release}" for release in OPENSSL), "Ratio"], {
+        LOADS[case]: partial(cipher_rates, case) for case in ("write-1m", "read-1m")}),
+    Table(["Per second, in an emulated guest", "Default", "`--no-direct`", "Ratio"], {
+        label: partial(device_rates, case) for case, label in LOADS.items()}),
     Table(["Per second", "Twinshore", "QEMU pair", "Ratio"], {
         **{label: partial(durable_rates, case) for case, label in DURABLE_LOADS.items()},
+        "pgbench on `nbdkit-memory` in Twinshore's place": lambda r: against_qemu(
+            *(turns(r["durable"], "pgbench", name) for name in ("nbdkit-memory", "qemu-pair"))),
         "Flushed random writes at depth 32, on disks of 3,000 IOPS": capped_rates}),
     Table(["4 KiB writes", "Result"], {
         "At random, to an empty volume of 256 GiB": lambda r: [
@@ -160,11 +196,11 @@ TABLES = [
             partial(phases, "writer alone", "writer after the snapshot"),
         "On 3,000 IOPS: a log at depth 1, alone and beside a random writer":
             partial(phases, "log alone", "log beside the writer")}),
-    Table(["Load", "This version", "The release before", "QEMU pair"], {
+    Table(["Load", "Twinshore", "QEMU pair"], {
         "Disk reads per MiB of a scan, after 20 backups": partial(aged_scan, "reads_per_mib"),
         "MiB a second of that scan, on 3,000 IOPS and 125 MiB/s": partial(aged_scan, "mib_s"),
         "pgbench transactions a second, with a round trip of 2 ms": lambda r: [
-            rounded(median(turns(r["metro"], "pgbench", name))) for name in ("metro", "old-metro", "qemu-metro")]}),
+            rounded(median(turns(r["metro"], "pgbench", name))) for name in ("metro", "qemu-metro")]}),
     Table(["Measurement", "Result"], {
         "The database's write, alone": partial(latency, "alone"),
         "Beside 8 copiers that fill 1 Gbit/s": partial(latency, "beside 8 copiers"),

@@ -12,9 +12,12 @@ from cluster import BUILD, ROOT
 MEASURED = (ROOT / "docs/performance.md").read_text().split("\n## Sizing\n")[0]
 
 
+def lines(text):
+    return [line.strip("| ").split(" | ") for line in text.splitlines() if line.startswith("| ")]
+
+
 def rows(text):
-    return {line.split(" | ")[0].lstrip("| "): line.rstrip("| ").split(" | ")[1:]
-            for line in text.splitlines() if line.startswith("| ")}
+    return {label: cells for label, *cells in lines(text)}
 
 
 def figures(results):
@@ -29,18 +32,18 @@ def printed(tmp_path):
                                                         {"kind": "switch", "gaps": [1234]}]))
     done = figures(tmp_path)
     assert done.returncode == 1, done.stderr
-    return rows(done.stdout)
+    return done.stdout
 
 
 def test_the_command_prints_every_row_of_the_manual(printed):
-    assert list(printed) == list(rows(MEASURED))
+    assert [(row[0], len(row)) for row in lines(printed)] == [(row[0], len(row)) for row in lines(MEASURED)]
     assert "not measured" not in MEASURED
 
 
 def test_figures_are_rounded_and_missing_ones_named(printed):
-    assert printed["A volume, when its primary is killed"] == ["0.91 s", "1.0 s"]
-    assert printed["A volume, in a switchover"] == ["1,200 s", "1,200 s"]
-    assert printed["Full backup"] == ["not measured"] * 2
+    assert rows(printed)["A volume, when its primary is killed"] == ["0.91 s", "1.0 s"]
+    assert rows(printed)["A volume, in a switchover"] == ["1,200 s", "1,200 s"]
+    assert rows(printed)["Full backup"] == ["not measured"] * 2
 
 
 def test_unusable_results_are_named(tmp_path):
@@ -62,4 +65,4 @@ def test_a_missing_restic_is_reported_before_anything_is_measured(tmp_path):
 def test_the_readme_repeats_figures_of_the_manual():
     lead = re.sub(r"(?s)```.*?```", "", (ROOT / "README.md").read_text().split("\n## ")[0])
     repeated = set(re.findall(r"\b(\d+,\d{3}|[\d.]+ s\b|[\d.]+(?= ms| bytes))", lead))
-    assert repeated and repeated <= {cell for cells in rows(MEASURED).values() for cell in cells}
+    assert repeated and repeated <= {cell for cells in lines(MEASURED) for cell in cells}
