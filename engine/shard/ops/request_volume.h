@@ -22,7 +22,7 @@ struct volume_args {
 	uint64_t bytes;
 	uint32_t block_bytes; /* 512 or 4096 */
 	struct volume_options options;
-	uint64_t given; /* set: the options to change */
+	uint64_t given;	     /* set: the options to change */
 	bool any_block_size; /* the request gives none, so that of an existing volume is no difference */
 	struct origin_spec origin;
 	struct uuid source; /* create: the volume that a standby's volume mirrors, or nil */
