@@ -134,3 +134,4 @@ def test_the_sites_check_a_directory_that_root_adds_from_the_workstation(cluster
     w.refuses("twinshored cannot use it at west: ", *add)
     subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", root / "nas"], check=True)
     assert w.ok(*add)["daemon_access"]
+    assert not w.ok(*add)["changed"]

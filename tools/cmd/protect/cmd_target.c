@@ -191,7 +191,8 @@ static int compare_existing(struct invocation *v, const struct backup_target *ol
 	}
 	if (old->shared && t->credentials_file[0] != '\0') /* it may be from the environment */
 		json_object_set(merged, "profile", json_object_get(given, "profile"));
-	backup_target_decode(old->name, merged, old->shared, t);
+	backup_target_decode(old->name, merged, false, t); /* with the paths of its files */
+	t->shared = old->shared;
 	json_decref(merged);
 	json_decref(given);
 	changed_locally(false);
