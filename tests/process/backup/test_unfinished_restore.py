@@ -81,6 +81,14 @@ def test_a_finished_volume_is_an_ordinary_one(c):
     c.refuses("east", "already exists", *RESTORE)
 
 
+@pytest.mark.parametrize("options", [(), ("--purge",)])
+def test_a_deleted_volume_makes_no_later_backup_incomplete(c, options):
+    c.ctl("east", "holder", "release", "pg/new")
+    c.ctl("east", "volume", "delete", "pg/new", *options)
+    c.snapshot("east", "after")
+    assert c.ctl("east", "backup", "create", "pg@after")["result"] == "done"
+
+
 def test_a_restore_that_died_before_it_released_the_volume_resumes(c):
     c.ctl("east", *RESTORE)
     c.ctl("east", "holder", "set", "pg/new", "backup-restore")

@@ -305,11 +305,15 @@ int point_load(const struct catalog *c, struct point *p, struct point_content *r
 		       : FAIL(error, "corrupt", "object %s does not match its layer", key);
 }
 
+/* A deleted volume keeps its labels for a while. */
 bool content_has_unfinished_volume(const struct point_content *content, const struct uuid *volume)
 {
-	for (uint32_t i = 0; i < content->labels.count; i++)
-		if (strcmp(content->labels.items[i]->key, BACKUP_RESTORE_SOURCE_LABEL) == 0 &&
-		    (volume == NULL || uuid_equal(&content->labels.items[i]->owner, volume)))
+	for (uint32_t i = 0; i < content->begin.volume_count; i++) {
+		const struct archive_volume *v = &content->begin.volumes[i];
+
+		if (!v->deleted && (volume == NULL || uuid_equal(&v->uuid, volume)) &&
+		    label_set_get(&content->labels, &v->uuid, BACKUP_RESTORE_SOURCE_LABEL) != NULL)
 			return true;
+	}
 	return false;
 }
