@@ -118,7 +118,7 @@ def removed_and_deleted_while_down(life):
     life.drain("south")
     life.c.stop("east")
     life.ctl("south", "group", "set", "pg", "--remove", "east")
-    life.ctl("south", "group", "delete", "pg", "--force")
+    life.ctl("south", "group", "delete", "pg", "--force", "--purge")
     life.c.start_all()
     says(life, "east", "not serving")
     life.ctl("east", "group", "create", "later", "--async", "south")
