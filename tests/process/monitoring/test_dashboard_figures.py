@@ -120,7 +120,10 @@ def test_a_returning_site_has_the_time_of_the_failover_and_a_stale_page_its_last
         page.shows("#totals", r"Sites\s+2 of 2")
         c.kill("east")
         page.is_stale()
-        time.sleep(4)  # until the cluster's data has been asked for again
+        page.get_log("browser")
+        for _ in range(2):  # the first failure has been drawn by the time of the second
+            wait_for("the page asks for the cluster's data again", 60,
+                     lambda: any("cluster.json" in entry["message"] for entry in page.get_log("browser")))
         assert re.search(r"Sites\s+2 of 2", page.text("#totals"))
 
 
