@@ -243,9 +243,13 @@ def a_shutdown_without_sites_has_a_deadline(lab):
 
 
 def a_link_follows_its_volume(lab):
+    """udev is held up during the detach, which must wait for it."""
     logs, data = "/dev/twinshore/pg/logs", "/dev/twinshore/pg/my-data"
     lab.run("for v in logs my-data; do twinshore volume create pg/$v --size 16MiB; done",
-            f"twinshore attach pg/logs; mkfs.ext4 -q {logs}; device=$(realpath {logs}); twinshore detach {logs}; "
+            f"twinshore attach pg/logs; mkfs.ext4 -q {logs}; device=$(realpath {logs}); "
+            "udevadm settle; udevadm control --stop-exec-queue; "
+            "systemd-run --on-active=8 --timer-property=AccuracySec=1 udevadm control --start-exec-queue; "
+            f"twinshore detach {logs}; "
             f"test ! -e {logs}; twinshore attach pg/my-data --device $device; test $(realpath {data}) = $device",
             f"twinshore --json attach pg/logs | grep {logs}; test $(realpath {logs}) != $(realpath {data})",
             f"mount -o _netdev {logs} /mnt; echo kept > /mnt/file")

@@ -18,17 +18,19 @@ bool is_same_file(const char *a, const char *b)
 	return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
 }
 
-bool end_helper(const char *folder, struct attachment *a, uint32_t timeout_ms)
+/* It polls a copy, because a reloaded record loses the name of a disconnected DEVICE_AUTO. */
+bool end_helper(const char *folder, const struct attachment *a, uint32_t timeout_ms)
 {
 	const struct timespec pause = {0, 10000000};
+	struct attachment now = *a;
 
 	attachment_stop(folder, a);
-	for (uint32_t ms = 0; a->running && ms < timeout_ms; ms += 10) {
+	for (uint32_t ms = 0; now.running && ms < timeout_ms; ms += 10) {
 		(void)nanosleep(&pause, NULL);
-		if (attachment_load(folder, a->key, a) < 0)
+		if (attachment_load(folder, a->key, &now) < 0)
 			break;
 	}
-	return !a->running;
+	return !now.running;
 }
 
 /* A stale attachment may name a device that now belongs to another one; the owner is preferred. */

@@ -7,6 +7,6 @@
 
 bool is_same_file(const char *a, const char *b);
 /* End the helper; false: it did not in time. */
-bool end_helper(const char *folder, struct attachment *a, uint32_t timeout_ms);
+bool end_helper(const char *folder, const struct attachment *a, uint32_t timeout_ms);
 
 #endif
