@@ -13,7 +13,8 @@
  * that, so none of its writes follows the record in the journal.
  *
  * Volumes that are older than the rule may have several writers on purpose.  Their first claim is "early" if it
- * can be one of those, and a second such writer turns the rule off for that volume.
+ * can be one of those, and a second such writer turns the rule off for that volume.  A plain client does so
+ * beside an attachment only if that is alive, because otherwise it is just the next writer.
  */
 #include "engine/shard/volume/writer.h"
 
@@ -208,7 +209,9 @@ static enum verdict judge(const struct volume *v, struct volume_client *client,
 	const struct volume_session *s = &client->session;
 	const uint64_t generation = group_content_generation(v->g, group_replica(v->g));
 	const bool is_stale = record->claim.generation != generation;
-	const uint32_t kind = CLAIM_IS_EARLY | (is_plain(client) ? CLAIM_IS_PLAIN : 0);
+	const bool are_both_early =
+		is_early(v, client) && !is_stale && (record->claim.flags & CLAIM_IS_EARLY) != 0;
+	enum verdict verdict;
 
 	if (s->known.content != 0 && s->known.content != generation)
 		return VERDICT_STALE;
@@ -225,8 +228,7 @@ static enum verdict judge(const struct volume *v, struct volume_client *client,
 		return s->resumes && !is_plain(client) ? VERDICT_STALE : VERDICT_CLAIM;
 	if (is_recorded(client, record))
 		return is_open(record) && writer_is_maintained(v) ? VERDICT_OWNS : VERDICT_CLAIM;
-	if (is_early(v, client) && !is_stale &&
-	    (record->claim.flags & (CLAIM_IS_EARLY | CLAIM_IS_PLAIN)) == kind)
+	if (are_both_early && (!is_plain(client) || (record->claim.flags & CLAIM_IS_PLAIN) != 0))
 		return VERDICT_SHARE;
 	if (!is_plain(client) && (s->resumes || client->was_unclaimed) && !writer_is_maintained(v))
 		return VERDICT_CLAIM; /* it may be the writer */
@@ -236,7 +238,8 @@ static enum verdict judge(const struct volume *v, struct volume_client *client,
 	if (!is_open(record) || is_stale || v->writer.has_left || v->writer.is_fenced ||
 	    (s->forces && client->token[0] == '\0'))
 		return VERDICT_CLAIM;
-	return contest(v, client, record);
+	verdict = contest(v, client, record);
+	return verdict == VERDICT_IN_USE && are_both_early ? VERDICT_SHARE : verdict;
 }
 
 /* --- refusals --- */

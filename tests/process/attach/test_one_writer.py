@@ -393,3 +393,31 @@ def test_an_upgrade_turns_the_rule_off_only_for_a_volume_that_has_two_writers(cl
     assert "another client has opened" in refusal(c, site, f"{session}2&content={content}")
     assert volume(c, site, "single")["exclusive_mode"] == "auto"
     assert any("--exclusive off for pg/plain" in event["reason"] for event in c.ctl(site, "events")["events"])
+
+
+@pytest.mark.upgrade
+@pytest.mark.parametrize("first", ["attachment", "plain"])
+def test_an_attachment_and_a_plain_client_that_share_a_volume_both_survive_the_upgrade(cluster, first):
+    """To a site, a read-only helper of the previous release looks like a writer."""
+    c = pair(cluster, versions=dict.fromkeys(("east", "west", "witness"), PREVIOUS))
+    with helper(c, "reader", "--read-only", program=find_bin(release_build(PREVIOUS), "twinshore")) as reader:
+        with plain(c, "east") as client:
+            write(client, OLD)
+        assert reader.start().client.read(0, 1) == [OLD]
+        pid = reader.listed()["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            for member in "witness", "west", "east":
+                c.upgrade(member)
+            site = c.in_sync()
+            if first == "attachment":
+                os.kill(pid, signal.SIGCONT)
+                wait_for("the attachment has the claim", 60, lambda: volume(c, site)["writer"])
+            with plain(c, site) as client:
+                write(client, NEW)
+                os.kill(pid, signal.SIGCONT)
+                assert reader.client.read(0, 1) == [NEW]
+                write(client, OLD)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        assert volume(c, site)["exclusive_mode"] == "off"
