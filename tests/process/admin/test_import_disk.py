@@ -73,6 +73,18 @@ def test_an_import_under_a_writer_is_exact_or_says_that_it_has_failed(tmp_path, 
         run(f"e2fsck -fn {device}; mount {device} /srv/data; cat sums/* | md5sum --check --quiet; umount /srv/data")
 
 
+def test_an_import_does_not_open_a_disk_that_is_still_mounted(tmp_path):
+    with disk(tmp_path / "disk", 16) as device, pair() as run:
+        page = read("docs/start/import-disk.md").replace("/dev/sdb", device).replace("/dev/nbd15", "/run/nbd15")
+        prepare, restart = (block.commands for block in blocks(page)[:2])
+        run(f"""{prepare}
+            modprobe() {{ :; }}; nbd-client() {{ :; }}; systemctl() {{ echo $1 >> actions; }}
+            mkdir /srv/data /srv/container
+            mkfs.ext4 -q {device}; mount {device} /srv/data; mount --bind /srv/data /srv/container""")
+        assert f"{device}: Device or resource busy" in run(f"set +e\n{restart}\nset -e")
+        assert run("test ! -e /run/import.nbd; umount /srv/container; cat actions") == "stop\n"
+
+
 def test_the_disks_of_drbd_become_stores_one_at_a_time(tmp_path):
     first, second = (block.commands for block in blocks(read("docs/start/from-drbd.md", "Reuse DRBD's disks")))
     create = re.sub(r"(?m)^twinshore (group|volume) create.*", "", commands(section("Set up the cluster")))
