@@ -323,6 +323,20 @@ START_TEST(invalid_settings_are_named)
 }
 END_TEST
 
+START_TEST(the_annotations_of_a_recovery_are_no_mistake)
+{
+	static const char *const names[] = {"group", "state", "move", "created", "restore"};
+	json_t *namespace = PACK("{}");
+	struct settings settings;
+
+	annotate(namespace, ANNOTATION "keep", "3");
+	for (size_t i = 0; i < ARRAY_COUNT(names); i++)
+		annotate(namespace, format(ANNOTATION "%s", names[i]), "x");
+	ck_assert_msg(settings_parse(namespace, &settings) == 0, "%s", failure.message);
+	ck_assert_uint_eq(settings.keep, 3);
+}
+END_TEST
+
 START_TEST(automatic_failover_needs_every_condition)
 {
 	Adm__Peer *east = &(Adm__Peer){.site = format("east")};
@@ -394,6 +408,7 @@ Suite *make_suite(SRunner *runner)
 		a_released_volume_never_gets_the_delete_policy,
 		a_claim_never_silently_gets_an_empty_volume,
 		invalid_settings_are_named,
+		the_annotations_of_a_recovery_are_no_mistake,
 		automatic_failover_needs_every_condition,
 		silence_counts_only_while_it_is_observed,
 		a_hook_succeeds_only_with_a_whole_status,

@@ -230,10 +230,10 @@ json_t *object_portable(const json_t *object)
 		"resourceVersion generation creationTimestamp deletionTimestamp "
 		"deletionGracePeriodSeconds managedFields finalizers selfLink");
 	drop_at(o, "metadata.annotations",
-		MARK " " STATE " " ARRIVAL " " NUDGE " " CREATED " " UNDELETED
-		     " deployment.kubernetes.io/revision deprecated.daemonset.template.generation "
-		     "pv.kubernetes.io/bind-completed pv.kubernetes.io/bound-by-controller "
-		     "volume.kubernetes.io/selected-node control-plane.alpha.kubernetes.io/leader");
+		OWN_ANNOTATIONS
+		" deployment.kubernetes.io/revision deprecated.daemonset.template.generation "
+		"pv.kubernetes.io/bind-completed pv.kubernetes.io/bound-by-controller "
+		"volume.kubernetes.io/selected-node control-plane.alpha.kubernetes.io/leader");
 	/* A patch that removed one of these as a whole would take the dropped entries with it. */
 	object_at(o, "metadata.annotations");
 	object_at(o, "metadata.labels");

@@ -19,6 +19,7 @@
 #define CREATED ANNOTATION "created" /* on an object that a move has created: which one */
 /* On a PersistentVolume that an undelete has reserved: the reclaim policy that it gets once it is bound, or "done". */
 #define UNDELETED ANNOTATION "undeleted"
+#define OWN_ANNOTATIONS MARK " " STATE " " ARRIVAL " " NUDGE " " CREATED " " UNDELETED
 
 #define CLAIM "PersistentVolumeClaim"
 #define VOLUME "PersistentVolume"

@@ -9,6 +9,7 @@
 #include "tools/cmd/app/settings.h"
 
 #include "engine/base/size.h"
+#include "tools/lib/kube/waiting.h"
 
 #define KNOWN "protect selector exclude snapshot-every keep standby auto-failover"
 #define KEEP_DEFAULT "7"
@@ -46,7 +47,7 @@ static int check_names(const json_t *namespace)
 
 	FOR_KEYS(name, at(namespace, "metadata.annotations"))
 		if (starts_with(name, ANNOTATION) && !is_among(key_name(name), KNOWN) &&
-		    !is_among(name, MARK " " STATE " " ARRIVAL))
+		    !is_among(name, OWN_ANNOTATIONS " " RESTORE_ANNOTATION))
 			return fail_hint("config", "The settings are: " KNOWN ".",
 					 "unknown annotation %s on the namespace", name);
 	if (bool_parse(protect, &unused) < 0)
