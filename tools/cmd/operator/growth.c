@@ -10,13 +10,28 @@
 
 #define RETRY_S 300
 
-/* Growing needs the admin role, which the certificate for listed members usually lacks. */
-static bool is_large_enough(const struct pass *p, const json_t *site, uint64_t bytes)
+/* Returns whether the site is done.  Growing needs the admin role, which the certificate for listed members usually
+ * lacks, so it is requested only for a store that is known to be too small. */
+static bool grow(struct pass *p, const json_t *site, uint64_t bytes)
 {
 	const Adm__Response *r =
 		admin_ask(p, site, REQUEST_OF(STATUS, status), ADM__RESPONSE__BODY_STATUS);
+	bool continues;
 
-	return r != NULL && r->status->store != NULL && r->status->store->size >= bytes;
+	if (r == NULL || r->status->store == NULL)
+		return false;
+	if (r->status->store->size >= bytes ||
+	    admin_ask(
+		    p, site,
+		    REQUEST_OF(STORE_GROW, store_grow, .bytes = bytes, .store = (char *)STORE_FILE),
+		    ADM__RESPONSE__BODY_DONE) != NULL ||
+	    failed_with("invalid"))
+		return true;
+	continues = failed_with("timeout") || failed_with("again");
+	event_record(p, "Pod", pod_of(p, site), !continues,
+		     continues ? "StoreGrowing" : "StoreNotGrown",
+		     format("site %s: %s", text_at(site, "name"), failure.message));
+	return false;
 }
 
 int growth_reconcile(struct pass *p)
@@ -35,25 +50,13 @@ int growth_reconcile(struct pass *p)
 	FOR_ITEMS(site, p->sites)
 	{
 		const char *name = text_at(site, "name");
-		bool done;
 
 		if (!flag(site, "file") || !is_ready(pod_of(p, site)) || !site_is_up(p, site) ||
 		    member_number(due, name) > wall_s())
 			continue;
-		done = is_large_enough(p, site, bytes) ||
-		       admin_ask(p, site,
-				 REQUEST_OF(STORE_GROW, store_grow, .bytes = bytes,
-					    .store = (char *)STORE_FILE),
-				 ADM__RESPONSE__BODY_DONE) != NULL ||
-		       failed_with("invalid");
-		json_object_set_new(due, name, json_integer(done ? INT64_MAX : wall_s() + RETRY_S));
-		if (!done) {
-			bool continues = failed_with("timeout") || failed_with("again");
-
-			event_record(p, "Pod", pod_of(p, site), !continues,
-				     continues ? "StoreGrowing" : "StoreNotGrown",
-				     format("site %s: %s", name, failure.message));
-		}
+		json_object_set_new(
+			due, name,
+			json_integer(grow(p, site, bytes) ? INT64_MAX : wall_s() + RETRY_S));
 		break;
 	}
 	return 0;
