@@ -29,6 +29,7 @@ struct group_shortage {
 	bool measured;	 /* differing_bytes is known */
 	bool fits;	 /* the next attempt is a comparison, which should fit */
 	bool fell_short; /* an attempt has failed although it seemed to fit */
+	bool has_room;	 /* SH6: until an attempt fails */
 	bool in_place;	 /* an operator has allowed the replica to be discarded (in_place.c) */
 	bool in_round;	 /* a round did not fit, but the journal may: it overwrites in place */
 	bool discard_snapshots;

@@ -16,6 +16,8 @@
  *              SH5 It claims what it lacks from kept data, unless it is a deleted group itself.  An attempt that fails
  *                  although nothing is known to be missing claims one more entry for a synchronous copy.  An asynchronous
  *                  copy claims only what it has measured, with a margin, so that it will then fit.
+ *              SH6 A synchronous copy reports no shortage while it makes an attempt that should fit.  The primary slows no
+ *                  client for a site without room, so the resync would never end under a fast writer.
  * Failure.     A message that is lost is sent again after TELL_MS; a word that is not repeated lapses.
  * Limits.      One shortage per group here, one per peer; one snapshot at a time goes.
  */
@@ -136,6 +138,12 @@ static void shortage_forget(struct group *g, const struct link_room *m)
 			shortage_forget_snapshot(g, &m->snaps[i]);
 }
 
+/* SH6 */
+static bool is_reported(const struct group *g)
+{
+	return g->features->space.shortage.is && !g->features->space.shortage.has_room;
+}
+
 static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
 			  const struct link_room *asked)
 {
@@ -147,12 +155,12 @@ static void shortage_tell(struct group *g, uint32_t site, enum link_kind kind,
 	m->kind = kind;
 	m->room = (struct link_room){
 		.group = g->uuid,
-		.is_short = g->features->space.shortage.is ? 1 : 0,
+		.is_short = is_reported(g) ? 1 : 0,
 		.free = store_writable_bytes(g->c->store),
 		.used = group_used(g),
 		.reserve = max_u64(st.segment_bytes, g->features->space.shortage.missing),
 	};
-	if (kind == LINK_ROOM && g->features->space.shortage.is)
+	if (kind == LINK_ROOM && is_reported(g))
 		shortage_name_snapshots(g, &m->room);
 	if (kind == LINK_ROOM_NEEDED)
 		shortage_mark_gone(g, asked, &m->room);
@@ -265,6 +273,7 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 		s->retry_ms = s->retry_ms * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : s->retry_ms * 2;
 	}
 	s->is = true;
+	s->has_room = false;
 	s->in_round = rounds_are_received(g);
 	s->discarded = false;
 	s->measured |= fs->measured;
@@ -323,6 +332,7 @@ void shortage_progress(struct group *g)
 	uint64_t now = clock_now(g->c->env->clock).v;
 	struct store_status st;
 	uint64_t free_bytes, before = s->missing;
+	bool has_more;
 
 	peer_space_warn(g);
 	if (!s->is || g->c->repl == NULL)
@@ -349,7 +359,13 @@ void shortage_progress(struct group *g)
 	(void)room_claim_as(g->c, shortage_claim_kind(g), claimed_bytes(g));
 	if (s->missing != before)
 		s->tell_at.v = 0;
-	if (shortage_has_more(g, &st)) {
+	has_more = shortage_has_more(g, &st);
+	if ((has_more || (s->fits && !s->fell_short)) && certainly_missing(g) == 0 &&
+	    shortage_claim_kind(g) == CLAIM_REQUEST) {
+		s->has_room = true;
+		shortage_tell(g, g->view.primary, LINK_ROOM, NULL);
+	}
+	if (has_more) {
 		s->free = free_bytes + 1;
 		s->measure = false;
 		s->gave = false;
@@ -414,7 +430,7 @@ uint64_t shortage_missing(const struct group *g, uint32_t site)
 	uint64_t now = clock_now(g->c->env->clock).v;
 
 	if (site == g->c->o.site)
-		return g->features->space.shortage.is ? g->features->space.shortage.missing : 0;
+		return is_reported(g) ? g->features->space.shortage.missing : 0;
 	for (uint32_t i = 0; i < SITES_MAX && site != 0; i++)
 		if (g->features->space.rooms[i].site == site &&
 		    now < g->features->space.rooms[i].heard.v + LAPSE_MS * MS_NS)

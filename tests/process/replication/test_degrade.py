@@ -3,6 +3,7 @@
 import subprocess
 import threading
 import time
+from pathlib import Path
 
 import nbd
 import pytest
@@ -79,9 +80,13 @@ def grown(c):
     took = write(c, "east", 0, 200, 3)
     missing = wait_short(c)
     took += write(c, "east", 0, 200, 4)
+    log, has_room = Path(c.path("east", "log")), "west has free space again"
+    expect("measuring the resync does not end the shortage", has_room not in log.read_text())
     c.ctl("west", "store", "grow", "--size", "512MiB", timeout=120)
     begin = time.monotonic()
     c.wait_state("east", "in-sync", 60)
+    expect("it ends before the resync, so that clients are slowed for that",
+           "starting a resync of west" in log.read_text().partition(has_room)[2])
     return f"written in {took:.1f} s, {missing >> 20} MiB were missing, back {time.monotonic() - begin:.1f} s after the growth"
 
 
