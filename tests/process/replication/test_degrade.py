@@ -77,16 +77,17 @@ def last_copy(c):
 
 def grown(c):
     """More is written than the smaller store holds: the primary goes on; it comes back when it is made larger."""
+    log, has_room = Path(c.path("east", "log")), "west has free space again"
+    earlier = log.read_text().count(has_room)
     took = write(c, "east", 0, 200, 3)
     missing = wait_short(c)
     took += write(c, "east", 0, 200, 4)
-    log, has_room = Path(c.path("east", "log")), "west has free space again"
-    expect("measuring the resync does not end the shortage", has_room not in log.read_text())
+    expect("measuring the resync does not end the shortage", log.read_text().count(has_room) == earlier)
     c.ctl("west", "store", "grow", "--size", "512MiB", timeout=120)
     begin = time.monotonic()
     c.wait_state("east", "in-sync", 60)
     expect("it ends before the resync, so that clients are slowed for that",
-           "starting a resync of west" in log.read_text().partition(has_room)[2])
+           "starting a resync of west" in log.read_text().split(has_room)[earlier + 1])
     return f"written in {took:.1f} s, {missing >> 20} MiB were missing, back {time.monotonic() - begin:.1f} s after the growth"
 
 
