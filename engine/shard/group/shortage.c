@@ -273,7 +273,6 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 		s->retry_ms = s->retry_ms * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : s->retry_ms * 2;
 	}
 	s->is = true;
-	s->has_room = false;
 	s->in_round = rounds_are_received(g);
 	s->discarded = false;
 	s->measured |= fs->measured;
@@ -282,6 +281,9 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 		s->needed_when_measured = s->primary_heard.v >= s->since.v ? s->needed : UINT64_MAX;
 	}
 	s->fits = fs->measured && fs->differing_bytes <= store_import_bytes(g->c->store, &g->uuid);
+	s->has_room = s->fits && shortage_claim_kind(g) == CLAIM_REQUEST &&
+		      (!s->fell_short || fs->differing_bytes + fs->differing_bytes / 16 <=
+						 store_import_bytes(g->c->store, &g->uuid));
 	s->measure = fs->can_measure && !s->fits; /* SH4 */
 	s->look_at.v =
 		now + LOOK_MS * MS_NS; /* what a failed copy had taken comes back meanwhile */
@@ -332,7 +334,6 @@ void shortage_progress(struct group *g)
 	uint64_t now = clock_now(g->c->env->clock).v;
 	struct store_status st;
 	uint64_t free_bytes, before = s->missing;
-	bool has_more;
 
 	peer_space_warn(g);
 	if (!s->is || g->c->repl == NULL)
@@ -359,13 +360,9 @@ void shortage_progress(struct group *g)
 	(void)room_claim_as(g->c, shortage_claim_kind(g), claimed_bytes(g));
 	if (s->missing != before)
 		s->tell_at.v = 0;
-	has_more = shortage_has_more(g, &st);
-	if ((has_more || (s->fits && !s->fell_short)) && certainly_missing(g) == 0 &&
-	    shortage_claim_kind(g) == CLAIM_REQUEST) {
-		s->has_room = true;
+	if (shortage_has_more(g, &st)) {
+		s->has_room = certainly_missing(g) == 0 && shortage_claim_kind(g) == CLAIM_REQUEST;
 		shortage_tell(g, g->view.primary, LINK_ROOM, NULL);
-	}
-	if (has_more) {
 		s->free = free_bytes + 1;
 		s->measure = false;
 		s->gave = false;
