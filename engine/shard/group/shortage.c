@@ -361,7 +361,8 @@ void shortage_progress(struct group *g)
 	if (s->missing != before)
 		s->tell_at.v = 0;
 	if (shortage_has_more(g, &st)) {
-		s->has_room = certainly_missing(g) == 0 && shortage_claim_kind(g) == CLAIM_REQUEST;
+		s->has_room = certainly_missing(g) == 0 && shortage_claim_kind(g) == CLAIM_REQUEST &&
+			      (s->measured || free_bytes >= st.bytes / 16); /* not just a destaged journal */
 		shortage_tell(g, g->view.primary, LINK_ROOM, NULL);
 		s->free = free_bytes + 1;
 		s->measure = false;
