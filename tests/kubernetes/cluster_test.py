@@ -145,9 +145,11 @@ class Scenes:
 
     def rights_are_minimal_and_examples_valid(self):
         account = f"--as=system:serviceaccount:{SYSTEM}:{SYSTEM}-controller"
-        resources = self.plane.kubectl("auth", "can-i", "--list", "-n", SYSTEM, account).split()
-        expect("no access to secrets or pods", "persistentvolumes" in resources
-               and not {"secrets", "pods", "configmaps", "*.*"} & set(resources), resources)
+        rights = [line.split() for line in self.plane.kubectl("auth", "can-i", "--list", "-n", SYSTEM,
+                                                              account).splitlines()]
+        sensitive = sorted(" ".join(r) for r in rights if r[0] in ("secrets", "pods", "configmaps", "*.*"))
+        expect("it reads no secret and only its own ConfigMap, and changes no pod",
+               sensitive == [f"configmaps [] [{SYSTEM}-survey] [get]", "pods [] [] [list]"], rights)
         self.plane.kubectl("apply", "-f", f"{ROOT}/tools/deploy/storageclasses.yaml")
 
     def a_site_pod_restarts(self):
