@@ -125,7 +125,7 @@ static void drop_partitions(const char *path)
 			path, strerror(error), path);
 }
 
-static int format_fail(const struct format *f, const char *what, int rc)
+static int format_unopened(const struct format *f, const struct offline *o, int rc)
 {
 	const char *in_use =
 		f->is_device
@@ -135,7 +135,14 @@ static int format_fail(const struct format *f, const char *what, int rc)
 	return ctl_fail(f->ctl, CTL_FAILED, err_admin_code(rc),
 			rc == -ERR_LOCKED      ? in_use
 			: rc == -ERR_NOT_FOUND ? "Create the parent directory first."
-			: rc == -ERR_INVALID
+					       : "",
+			"%s", o->failure);
+}
+
+static int format_fail(const struct format *f, const char *what, int rc)
+{
+	return ctl_fail(f->ctl, CTL_FAILED, err_admin_code(rc),
+			rc == -ERR_INVALID
 				? "A store needs at least 64 MiB. Use a larger store or a "
 				  "smaller --segment."
 				: "",
@@ -273,7 +280,7 @@ int cmd_store_format(struct ctl *ctl, int argc, char **argv)
 	disk.bytes = f.bytes;
 	rc = offline_open(&o, f.path, &disk);
 	if (rc < 0)
-		return format_fail(&f, "cannot open", rc);
+		return format_unopened(&f, &o, rc);
 	bytes = o.disk->bytes;
 	rc = format_disk(&f, &o);
 	offline_close(&o);

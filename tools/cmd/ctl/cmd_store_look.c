@@ -135,11 +135,11 @@ static int check_told(const struct ctl *ctl, const char *path, const struct look
 	return c->bad_count == 0 ? CTL_DONE : CTL_FAILED;
 }
 
-static int look_unopened(const struct ctl *ctl, const char *path, int rc)
+static int look_unopened(const struct ctl *ctl, const struct offline *o, int rc)
 {
 	return ctl_fail(ctl, rc == -ERR_NOT_FOUND ? CTL_NOT_FOUND : CTL_FAILED, err_admin_code(rc),
 			rc == -ERR_LOCKED ? "Stop the daemon that is using the store." : "",
-			"cannot open %s: %s", path, err_text(rc));
+			"%s", o->failure);
 }
 
 static int check_repair(struct offline *o, struct look *l)
@@ -171,7 +171,7 @@ int cmd_store_check(struct ctl *ctl, int argc, char **argv)
 	disk.read_only = !look.repair;
 	rc = offline_open(&o, path, &disk);
 	if (rc < 0)
-		return look_unopened(ctl, path, rc);
+		return look_unopened(ctl, &o, rc);
 	c.ctx = &look;
 	rc = look.repair ? check_repair(&o, &look) : 0;
 	if (rc < 0) {
@@ -250,7 +250,7 @@ int cmd_store_inspect(struct ctl *ctl, int argc, char **argv)
 	q.json = ctl->json;
 	rc = offline_open(&o, args[0], &disk);
 	if (rc < 0)
-		return look_unopened(ctl, args[0], rc);
+		return look_unopened(ctl, &o, rc);
 	offline_arm(&o, &q.done);
 	store_inspect(o.env, o.disk, &q);
 	rc = offline_wait(&o, &q.done);

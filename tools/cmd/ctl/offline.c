@@ -20,9 +20,12 @@ static void offline_step(struct op *op)
 
 static void offline_log(struct log *log, enum log_level level, const char *room, const char *line)
 {
-	(void)log;
-	(void)level;
-	fprintf(stderr, "twinshore: %s: %s\n", room, line);
+	struct offline *o = container_of(log, struct offline, log);
+
+	if (o->is_opening_disk && level == LOG_ERROR)
+		snprintf(o->failure, sizeof(o->failure), "%s", line);
+	else
+		fprintf(stderr, "twinshore: %s: %s\n", room, line);
 }
 
 int offline_open(struct offline *o, const char *path, const struct uring_disk_options *options)
@@ -39,13 +42,17 @@ int offline_open(struct offline *o, const char *path, const struct uring_disk_op
 	o->log.level = LOG_WARN;
 	o->log.write = offline_log;
 	rc = uring_loop_open(&uo, &o->loop);
-	if (rc < 0)
-		return rc;
-	o->env = uring_loop_env(o->loop);
-	op_init(&o->op, o->env->ready, offline_step);
-	rc = uring_disk_open(o->loop, path, &disk, &o->disk);
-	if (rc < 0)
-		uring_loop_close(&o->loop);
+	if (rc == 0) {
+		o->env = uring_loop_env(o->loop);
+		op_init(&o->op, o->env->ready, offline_step);
+		o->is_opening_disk = true;
+		rc = uring_disk_open(o->loop, path, &disk, &o->disk);
+		o->is_opening_disk = false;
+		if (rc < 0)
+			uring_loop_close(&o->loop);
+	}
+	if (rc < 0 && o->failure[0] == '\0')
+		snprintf(o->failure, sizeof(o->failure), "cannot open %s: %s", path, err_text(rc));
 	return rc;
 }
 
