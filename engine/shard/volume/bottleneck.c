@@ -5,7 +5,8 @@
  * A group is limited if its clients have recently waited for a turn or kept a deep queue.  Writes go to
  * the local disk and to the peers at the same time, so the part with the highest latency is the
  * bottleneck.  A peer reports how much of its latency is its own disk's; the rest is the link's.
- * The link also limits reads whose replies wait for the network.
+ * The link also limits reads whose replies wait for the network.  Writes that wait for space queue
+ * however fast the disks are, so they show no bottleneck.
  */
 #include "engine/shard/volume/export.h"
 #include "engine/shard/volume/io.h"
@@ -78,7 +79,8 @@ enum group_limit group_limit(const struct group *g)
 {
 	const struct write_schedule *s = &g->io.schedule;
 
-	if (g->open_epoch != 0 && (g->io.stuck != NULL || is_recent(g, s->busy_at)))
+	if (g->open_epoch != 0 && g->io.waiting_count == 0 &&
+	    (g->io.stuck != NULL || is_recent(g, s->busy_at)))
 		return write_limit(g);
 	if (is_recent(g, s->limited_at))
 		return GROUP_LIMIT_VOLUME;

@@ -95,6 +95,18 @@ def test_a_switchover_does_not_answer_a_waiting_write(pair):
     assert connect(c, "west").pread(2 * MIB, (index - 1) * MIB) == content(index - 1) + bytes(MIB)
 
 
+def test_writes_that_wait_for_the_quota_show_no_bottleneck(pair):
+    c = pair
+    c.ctl("east", "group", "set", "pg", "--quota", "4MiB")
+    writer = connect(c)
+    fill(c, writer)
+    for index in range(16, 24):
+        writer.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(content(index))), index * MIB)
+        while writer.aio_get_direction() & nbd.AIO_DIRECTION_WRITE:
+            writer.poll(-1)
+        assert not c.group("east")["limited_by"]
+
+
 def test_a_full_peer_that_the_policy_needs_is_named(cluster):
     c = cluster(sizes={"west": "64MiB"}, stores=1)
     c.create("256MiB")
