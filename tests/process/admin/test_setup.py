@@ -114,7 +114,7 @@ def test_doctor_names_each_problem():
         config, copy = Path(c.path("east", "config")), Path(c.path("east", "copy"))
         wait_for("a healthy cluster passes", 60, lambda: twinshore("doctor", "--config", config)[0] == 0)
         finds(config, "ok", "network", "RTT")
-        finds(config, "warning", "access", "any host that can reach")
+        finds(config, "warning", "access", "any user of this machine")
         Path(c.path("east", "store")).chmod(0o644)
         finds(config, "warning", "access", "mode 644")
 
