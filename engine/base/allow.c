@@ -125,6 +125,11 @@ uint32_t allow_specificity(const char *entry)
 	return network_parse(entry, &length).bits != 0 ? length : UINT32_MAX;
 }
 
+void allow_root_and_user(uint32_t uid, char ret[ALLOW_ENTRY_BYTES])
+{
+	snprintf(ret, ALLOW_ENTRY_BYTES, uid != 0 ? "uid:0,uid:%u" : "uid:%u", uid);
+}
+
 static enum allow_kind client_kind(const char *entry)
 {
 	uint32_t length;

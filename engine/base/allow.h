@@ -33,6 +33,8 @@ void allow_canonical(const char *entry, char ret[ALLOW_ENTRY_BYTES]);
 bool allow_is_mistyped_address(const char *entry);
 /* At most ALLOW_BYTES_MAX and every entry of a kind; an empty list is valid: everybody. */
 bool allow_is_valid(const char *list);
+/* The list that admits only root and this user. */
+void allow_root_and_user(uint32_t uid, char ret[ALLOW_ENTRY_BYTES]);
 
 /* Is `peer` ("10.0.0.1:999", "[::1]:999", "unix:pid=1,uid=0", as net_peer_name says it) in a network
  * or user of an entry?  False for names. */

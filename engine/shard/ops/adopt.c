@@ -12,9 +12,9 @@
  */
 #include "engine/shard/ops/adopt.h"
 
-#include <stdio.h>
 #include <string.h>
 
+#include "engine/base/allow.h"
 #include "engine/base/err.h"
 #include "engine/shard/controller/copy_search.h"
 #include "engine/shard/controller/group_recovery.h"
@@ -184,7 +184,7 @@ struct vg_config adopt_config(const struct group *g)
 	if (g->known.view_seen)
 		memcpy(config.allow, g->view.config.allow, sizeof(config.allow));
 	else
-		snprintf(config.allow, sizeof(config.allow), "uid:0,uid:%u", g->c->o.owner_uid);
+		allow_root_and_user(g->c->o.owner_uid, config.allow);
 	return config;
 }
 

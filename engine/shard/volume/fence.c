@@ -13,6 +13,7 @@
 
 #include <stdio.h>
 
+#include "engine/base/allow.h"
 #include "engine/base/err.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/shard/volume/export.h"
@@ -237,7 +238,7 @@ void currency_access(const struct group *g, struct volume_info *ret)
 {
 	ret->allow_unknown = !currency_confirms(g) || currency_is_secondhand(g);
 	if (ret->allow_unknown) /* these users can read the store anyway */
-		snprintf(ret->allow, sizeof(ret->allow), "uid:0,uid:%u", g->c->o.owner_uid);
+		allow_root_and_user(g->c->o.owner_uid, ret->allow);
 	else
 		memcpy(ret->allow, g->view.config.allow, sizeof(ret->allow));
 }

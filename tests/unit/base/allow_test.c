@@ -70,12 +70,24 @@ START_TEST(addresses_are_in_networks_or_not)
 }
 END_TEST
 
+START_TEST(root_is_listed_once)
+{
+	char list[ALLOW_ENTRY_BYTES];
+
+	allow_root_and_user(0, list);
+	ck_assert_str_eq(list, "uid:0");
+	allow_root_and_user(UINT32_MAX, list);
+	ck_assert_str_eq(list, "uid:0,uid:4294967295");
+}
+END_TEST
+
 int main(void)
 {
 	const TTest *const tests[] = {
 		entries_are_names_networks_and_users,
 		addresses_are_in_networks_or_not,
+		root_is_listed_once,
 	};
 
-	return base_test_run("base-allow", tests, 2);
+	return base_test_run("base-allow", tests, 3);
 }

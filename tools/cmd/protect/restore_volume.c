@@ -12,6 +12,7 @@
 #include <openssl/pem.h>
 #include <unistd.h>
 
+#include "engine/base/allow.h"
 #include "engine/base/size.h"
 #include "proto/holders.h"
 #include "proto/restore_state.h"
@@ -97,9 +98,9 @@ static int create_group(struct destination *d, const struct context *site, struc
 	char allow[2 * NAME_BYTES] = "uid:0", caller[NAME_BYTES];
 
 	d->has_new_group = true;
-	if (site->is_local && geteuid() != 0)
-		FORMAT(allow, "uid:0,uid:%u", (unsigned)geteuid());
-	else if (!site->is_local && read_common_name(site->options.tls_cert, caller))
+	if (site->is_local)
+		allow_root_and_user(geteuid(), allow);
+	else if (read_common_name(site->options.tls_cert, caller))
 		FORMAT(allow, "uid:0,%s", caller);
 	return ADMIN_CALL(d->client, error, GROUP_CREATE_RESTRICTED, group_create_restricted,
 			  .name = d->group, .allow = allow, .named_sites_only = true);
