@@ -368,6 +368,7 @@ class Node:
     def __init__(self, kubelets, name, address, labels, annotations):
         self.kubelets, self.name, self.address, self.lost = kubelets, name, address, False
         self.silent = False  # its kubelet neither reports nor learns anything, while its pods keep running
+        self.still_in_use = set()  # reported without a pod, as by a kubelet between two of its status reports
         self.frozen = []  # the pods that `cut_power` has stopped
         self.root, self.path = kubelets.dir / name, f"/api/v1/nodes/{name}"
         resources = {"cpu": "8", "memory": "16Gi", "pods": "100"}
@@ -393,7 +394,7 @@ class Node:
         if self.silent:
             return
         in_use = {volume.unique_name for pod in list(self.kubelets.pods.values()) if pod.node is self
-                  for volume in list(pod.volumes.values())}
+                  for volume in list(pod.volumes.values())} | self.still_in_use
         self.kubelets.plane.patch(f"{self.path}/status", status={"volumesInUse": sorted(in_use), "conditions": [
             {"type": "Ready", "status": "Unknown" if self.lost else "True", "lastHeartbeatTime": timestamp()}]})
 

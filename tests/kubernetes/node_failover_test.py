@@ -276,7 +276,8 @@ class NodeFailover(Scenes):
 
     def the_loop_is_killed_after_each_step_of_a_restart(self):
         """The next pod comes to the same node, where the failed attachment still is."""
-        _, node, uid = self.begin()
+        pod, node, uid = self.begin()
+        node.still_in_use = {pod.volumes["data"].unique_name}  # or Kubernetes may detach it between the two pods
         token, others = self.token(), [name for name in self.nodes if name != node.name]
         self.plane.kubectl("taint", "node", *others, "test=:NoSchedule")
         self.set_restarts(None)
@@ -290,6 +291,8 @@ class NodeFailover(Scenes):
         self.kill_the_loop()
         wait("the next pod", lambda: self.uid() != uid, 180)
         expect("the attachment is still there", self.token() == token)
+        wait("it is scheduled", lambda: self.plane.get(DATABASE)["spec"].get("nodeName"))
+        node.still_in_use = set()
         self.limit_the_loop()
         rows = self.wait_restarted(uid, token, "was revoked")
         self.plane.kubectl("taint", "node", *others, "test-")
