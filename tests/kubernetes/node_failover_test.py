@@ -188,6 +188,7 @@ class NodeFailover(Scenes):
         return self.keeps_every_row()
 
     def a_restart_of_the_sites_moves_nothing_from_a_node_that_is_not_ready(self):
+        self.kill_the_loop()  # it would not repeat the previous scene's event for five minutes
         _, node, uid = self.begin()
         node.silent = True
         self.event("FailoverSkipped", "the storage has heard from it recently", "Pod")
