@@ -14,18 +14,18 @@ endforeach
 fuzz_extension = files('../../proto/labels.c', '../../proto/record_extension.c', '../../proto/volume_options.c')
 executable('labels_fuzz', 'labels_fuzz.c', fuzz_extension,
            files('../../proto/label_terms.c', '../../proto/record.c', '../../proto/record_snap.c'), link_with: fuzz_base,
-           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
+           include_directories: root_inc, dependencies: proto_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('journal_fuzz', 'journal_fuzz.c', fuzz_extension,
            files('../../proto/record.c', '../../proto/record_place.c', '../../proto/record_snap.c',
                  '../../proto/segment.c'), link_with: fuzz_base,
-           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
+           include_directories: root_inc, dependencies: proto_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('archive_fuzz', 'archive_fuzz.c', fuzz_extension, files('../../proto/archive.c', '../../proto/record.c', '../../proto/record_snap.c'), link_with: fuzz_base,
-           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
+           include_directories: root_inc, dependencies: proto_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('repl_fuzz', 'repl_fuzz.c', files('../../proto/repl.c', '../../proto/block_version.c', '../../proto/volume_options.c', '../../engine/repl/link.c'), link_with: fuzz_base,
-           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
+           include_directories: root_inc, dependencies: proto_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 fuzz_tables = files('../../engine/quorum/fsm/fsm_table.c', '../../engine/quorum/fsm/roster.c')
 executable('quorum_fuzz', 'quorum_fuzz.c', fuzz_tables,
@@ -40,11 +40,11 @@ executable('etcd_fuzz', 'etcd_fuzz.c', fuzz_tables,
                  '../../engine/quorum/fsm/fsm.c', '../../engine/quorum/fsm/fsm_codec.c'), link_with: fuzz_base,
            include_directories: root_inc, dependencies: etcd_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
-executable('store_fuzz', 'store_fuzz.c', files('../../proto/store.c', '../../engine/store/checkpoint/root_codec.c'), link_with: fuzz_base,
-           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
+executable('store_fuzz', 'store_fuzz.c', files('../../proto/store.c', '../../proto/volume_options.c', '../../engine/store/checkpoint/root_codec.c'), link_with: fuzz_base,
+           include_directories: root_inc, dependencies: proto_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('pack_fuzz', 'pack_fuzz.c', link_with: fuzz_base,
-           include_directories: root_inc, dependencies: [dep_isal, dep_jansson, dep_xxhash, dep_zstd], c_args: fuzz_args, link_args: fuzz_args,
+           include_directories: root_inc, dependencies: proto_dep, c_args: fuzz_args, link_args: fuzz_args,
            build_by_default: true)
 executable('expand_fuzz', 'expand_fuzz.c', files('../../engine/repl/compress.c', '../../proto/repl.c'), link_with: fuzz_base,
            dependencies: repl_dep, c_args: fuzz_args, link_args: fuzz_args, build_by_default: true)
