@@ -19,6 +19,7 @@ test('sim-sparse-2', sim_sparse, args: ['--seeds', '21..200'], suite: ['sim', 'f
 sim_audit = executable('sim_audit', 'sim_audit.c', 'runner.c', dependencies: [store_dep, testlib_dep],
                        include_directories: root_inc)
 test('sim-audit', sim_audit, args: ['--seeds', '1..30', '--twice', '1'], suite: 'sim', timeout: 240)
+test('sim-audit-deleted-owner', sim_audit, args: ['--seeds', '164'], suite: 'sim', timeout: 60)
 test('sim-audit-2', sim_audit, args: ['--seeds', '31..300'], suite: ['sim', 'full'], timeout: 600)
 simsite = static_library('ts_simsite', 'site_world.c', 'site_faults.c', 'site_check.c', 'site_mutants.c', 'site_past.c',
                          'site_disk.c', 'site_etcd.c', 'site_force.c', 'site_members.c', 'site_rot.c', 'site_third.c', 'site_verify.c', 'pool_world.c',

@@ -12,7 +12,8 @@
  * then.  A dirty page is taken from the cache, and belongs to one tree.
  *
  * Each page and block carries a mask of its owners among 64 trees.  If a round finds damage in a
- * store with more trees, it repeats the damaged part for each further 64.
+ * store with more trees, it repeats the damaged part for each further 64.  A deleted snapshot
+ * can leave its list meanwhile, which renumbers the later trees, so the repetitions then start over.
  */
 #include "engine/store/scrub/tree_walk.h"
 
@@ -79,8 +80,10 @@ struct tree_walk {
 
 	/* One pass: the round itself, or a repetition for other owners */
 	struct block_range range, damaged;
+	bool is_repeat;
 	uint32_t tree_count, first_owner;
 	struct walk_owner owners[OWNERS];
+	struct walk_owner previous_owner; /* of the tree before `first_owner` */
 	uint32_t nodes_max, blocks_max;
 	uint64_t
 		seen_pages[MAP_DEPTH_MAX + 1]; /* the first index that was not counted in `pages` */
@@ -109,14 +112,9 @@ static struct block_range range_of(const struct node *n)
 	return (struct block_range){n->index * blocks, (n->index + 1) * blocks};
 }
 
-static bool is_repeat(const struct tree_walk *w)
-{
-	return w->first_owner > 0;
-}
-
 static void limit_lower(struct tree_walk *w, uint64_t block)
 {
-	if (!is_repeat(w))
+	if (!w->is_repeat)
 		w->range.end = min_u64(w->range.end, block);
 }
 
@@ -229,6 +227,8 @@ static void root_add(struct tree_walk *w, struct node n, struct walk_owner owner
 
 	if (n.dirty == NULL && n.address == DISK_NONE)
 		return;
+	if (w->tree_count + 1 == w->first_owner)
+		w->previous_owner = owner;
 	if (w->tree_count++ >= w->first_owner && bit < OWNERS) {
 		w->owners[bit] = owner;
 		n.owners = (uint64_t)owner.exists << bit;
@@ -307,12 +307,24 @@ static void level_begin(struct tree_walk *w, uint32_t level)
 	w->started = w->visited = w->block_count = 0;
 }
 
+static bool is_same_owner(const struct walk_owner *a, const struct walk_owner *b)
+{
+	return uuid_equal(&a->group, &b->group) && uuid_equal(&a->snapshot, &b->snapshot) &&
+	       a->slot == b->slot;
+}
+
 static void pass_begin(struct tree_walk *w)
 {
+	const struct walk_owner last = w->owners[OWNERS - 1];
 	uint64_t bytes = w->s->opts.short_steps ? 0 : w->s->opts.memory_bytes / MEMORY_PART;
 	uint64_t least;
 
 	roots_add(w);
+	if (w->first_owner > 0 &&
+	    (w->tree_count < w->first_owner || !is_same_owner(&w->previous_owner, &last))) {
+		w->first_owner = 0;
+		roots_add(w);
+	}
 	least = 2ULL * w->tree_count + (w->s->opts.short_steps ? 2 * MAP_FAN : NODES_MIN);
 	w->nodes_max = (uint32_t)max_u64(least, min_u64((uint64_t)NODES_PER_TREE * w->tree_count,
 							bytes / sizeof(struct node)));
@@ -459,13 +471,13 @@ static void block_report(struct tree_walk *w, const struct walk_block *b, int rc
 static void leaves_end(struct tree_walk *w)
 {
 	blocks_merge(w);
-	w->visitor.blocks(w->visitor.ctx, w->leaf_begin, w->blocks, w->block_count, is_repeat(w));
+	w->visitor.blocks(w->visitor.ctx, w->leaf_begin, w->blocks, w->block_count, w->is_repeat);
 	for (struct walk_block *b = w->blocks; b < w->blocks + w->block_count; b++) {
 		if (b->is_lost)
 			block_report(w, b, -ERR_CORRUPT);
 		b->verify = b->verify && !b->is_lost && b->use == WALK_DATA && b->readers > 0;
 	}
-	if (!is_repeat(w))
+	if (!w->is_repeat)
 		w->round->block = min_u64(w->range.end, w->leaf_begin + LEAF_BLOCKS);
 	w->is_verifying = true;
 	w->verify_from = 0;
@@ -489,7 +501,7 @@ static void data_check(struct tree_walk *w, uint32_t i)
 			w->verify_from = (uint32_t)min_u64(w->verify_from, d->first);
 			continue;
 		}
-		w->round->verified += !is_repeat(w);
+		w->round->verified += !w->is_repeat;
 		if (d->req.done.rc < 0)
 			block_report(w, b, -ERR_IO);
 		else if (block_checksum(b->checksum, data_buffer(w, i) + (size_t)k * BLOCK_BYTES) !=
@@ -677,8 +689,9 @@ static bool level_next(struct tree_walk *w)
 		level_begin(w, w->level - 1);
 		return true;
 	}
-	if (!is_repeat(w))
+	if (!w->is_repeat)
 		w->round->block = w->range.end;
+	w->is_repeat = true;
 	w->first_owner += OWNERS;
 	w->range = (struct block_range){max_u64(w->range.begin, w->damaged.begin),
 					min_u64(w->range.end, w->damaged.end)};
@@ -720,6 +733,7 @@ void tree_walk_round(struct tree_walk *w, struct walk_round *round)
 	round->pages = round->verified = round->read_bytes = 0;
 	w->round = round;
 	w->rc = 0;
+	w->is_repeat = false;
 	w->first_owner = 0;
 	w->range = (struct block_range){round->block, TREE_WALK_END};
 	w->damaged = (struct block_range){TREE_WALK_END, 0};
