@@ -107,6 +107,11 @@ uint32_t journal_full_segments(const struct journal *j);
 void journal_release_memory(struct journal *j);
 /* The records come from a primary, which waits for them while it holds segments of its own. */
 void journal_set_follower(struct journal *j, bool follower);
+/*
+ * Destaging waits for blocks that arrive behind further records, so the journal cannot wait for it in turn.  It may
+ * exceed the share, up to the limit of all journals.
+ */
+void journal_set_capped(struct journal *j, bool is_capped);
 /* Would a checkpoint that keeps everything from `keep` on free a segment? */
 bool journal_can_trim(const struct journal *j, struct lsn keep);
 

@@ -59,7 +59,8 @@ static int ring_prepare(struct journal *j)
 
 static bool take_full(struct journal *j, uint32_t *ret_id)
 {
-	if (ring_prepare(j) < 0 || !space_journal_may_grow(j->o.space, j->full_held, j->follower) ||
+	if (ring_prepare(j) < 0 ||
+	    !space_journal_may_grow(j->o.space, j->full_held, j->follower, j->is_capped) ||
 	    space_segment_take(j->o.space, SEGMENT_JOURNAL, true, ret_id) < 0)
 		return false;
 	j->full_held++;
@@ -204,6 +205,11 @@ uint32_t journal_full_segments(const struct journal *j)
 void journal_set_follower(struct journal *j, bool follower)
 {
 	j->follower = follower;
+}
+
+void journal_set_capped(struct journal *j, bool is_capped)
+{
+	j->is_capped = is_capped;
 }
 
 uint64_t journal_used_bytes(const struct journal *j)

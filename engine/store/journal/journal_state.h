@@ -107,7 +107,7 @@ struct journal {
 	struct jsegment *segments;
 	uint64_t segment_mask, segment_head, segment_tail;
 	bool tail_open; /* the last one takes records; else the next append opens the reserved one */
-	bool follower;
+	bool follower, is_capped;
 	uint32_t full_held, small_held; /* segments, including the reserved one */
 	bool fresh;	   /* never written: the first segment's header goes with its records */
 	uint32_t next_id;

@@ -156,6 +156,7 @@ void replica_fold_cap(struct replica *r, struct lsn cap)
 	if (SEEDED_BUG(store_opts(r->s)->mutant, STORE_MUTANT_NO_FOLD_CAP))
 		cap.v = UINT64_MAX;
 	r->fold_cap = cap;
+	journal_set_capped(r->journal, cap.v != UINT64_MAX);
 	if (more)
 		store_kick(r->s);
 }

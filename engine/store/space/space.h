@@ -26,8 +26,8 @@ enum segment_kind { SEGMENT_FREE, SEGMENT_JOURNAL, SEGMENT_HOME, SEGMENT_META, S
  * share.  HOME leaves a reserve for META and journals.  `guaranteed` skips the share or the reserve. */
 MUST_CHECK int space_segment_take(struct space *sp, enum segment_kind kind, bool guaranteed,
 				  uint32_t *ret_segment);
-/* May a journal that holds `held` full-size segments take another? */
-bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower);
+/* May a journal that holds `held` full-size segments take another?  For `is_capped`, see journal_set_capped. */
+bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower, bool is_capped);
 /* There are so few journals that even idle ones can keep full-size segments. */
 bool space_journals_are_few(const struct space *sp);
 /* The journals hold segments that data needs by now. */

@@ -269,9 +269,10 @@ uint64_t space_committed_bytes(const struct space *sp)
 	return sp->committed_bytes;
 }
 
-bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower)
+bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower, bool is_capped)
 {
-	uint32_t limit = held < JOURNAL_PER_REPLICA ? journal_limit(sp) : space_journal_share(sp);
+	uint32_t limit = held < JOURNAL_PER_REPLICA || is_capped ? journal_limit(sp)
+								 : space_journal_share(sp);
 
 	/* A waiting follower delays the commits that would free segments, here and at its primary. */
 	if (follower && held < JOURNAL_PER_REPLICA && sp->free_count > space_reserve(sp) &&

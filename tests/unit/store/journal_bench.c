@@ -35,7 +35,7 @@ int space_segment_take(struct space *sp, enum segment_kind kind, bool guaranteed
 	return -ERR_JOURNAL_FULL;
 }
 
-bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower)
+bool space_journal_may_grow(const struct space *sp, uint32_t held, bool follower, bool is_capped)
 {
 	return true;
 }

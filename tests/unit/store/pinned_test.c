@@ -3,6 +3,7 @@
 
 #include "engine/store/destage_stall.h"
 #include "engine/store/replica/journal_pool.h"
+#include "engine/store/space/space_tables.h"
 #include "engine/store/state/replica_state.h"
 #include "tests/lib/test_main.h"
 #include "tests/unit/store/scatter_bench.h"
@@ -116,6 +117,26 @@ START_TEST(a_write_that_finds_only_pinned_segments_is_reported_until_the_store_g
 }
 END_TEST
 
+START_TEST(only_a_journal_whose_destaging_is_capped_grows_beyond_the_share)
+{
+	struct scatter *b = open_with_volumes();
+	struct space *sp = b->store->space;
+	struct replica *r = b->replicas[0];
+
+	space_cap_share(sp, 6 * space_segment_bytes(sp));
+	space_set_replicas(sp, 4); /* their limit is above the share */
+	pin(b, 3);
+	replica_fold_cap(r, r->commit);
+	while (journal_full_segments(r->journal) < 7)
+		overwrite(b, RUN);
+	ck_assert(space_journal_may_grow(sp, 7, true, true));
+	ck_assert(!space_journal_may_grow(sp, 7, true, false));
+	space_set_replicas(sp, SCATTER_GROUPS);
+	ck_assert(!space_journal_may_grow(sp, 7, true, true));
+	scatter_close(&b);
+}
+END_TEST
+
 Suite *make_suite(SRunner *runner)
 {
 	Suite *s = suite_create("store-pinned");
@@ -127,6 +148,7 @@ Suite *make_suite(SRunner *runner)
 			    5, 7);
 	tcase_add_test(t,
 		       a_write_that_finds_only_pinned_segments_is_reported_until_the_store_grows);
+	tcase_add_test(t, only_a_journal_whose_destaging_is_capped_grows_beyond_the_share);
 	suite_add_tcase(s, t);
 	return s;
 }
