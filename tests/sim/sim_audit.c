@@ -84,7 +84,7 @@ struct run {
 	uint64_t volume_bytes, spots[SPOTS];
 	struct tree trees[TREES];
 	uint32_t version;
-	bool audits_always;
+	bool audits_always, resyncs;
 	uint32_t written_volumes; /* the first so many */
 	struct runner_result *result;
 };
@@ -271,17 +271,12 @@ static bool snapshot_delete_any(struct run *r)
 	return true;
 }
 
-/* A copy of the first volume, which shares its blocks and pages. */
-static void imports_run(struct run *r)
+static void spots_import(struct run *r, const struct uuid *into, const char *name,
+			 const struct replica_stage_spec *spec)
 {
-	struct replica_volume volume = {.uuid = {{9}},
-					.name = "copy",
-					.bytes = r->volume_bytes,
-					.block_bytes = BLOCK_BYTES};
-	struct replica_stage_spec spec = {.volumes = &volume, .volume_count = 1};
 	struct replica *staging;
 
-	replica_stage_begin(r->store, &copied_group, "copy", &spec, &staging, arm(r, &r->done));
+	replica_stage_begin(r->store, into, name, spec, &staging, arm(r, &r->done));
 	if (!succeeds(r, &r->done, "replica_stage_begin"))
 		return;
 	for (uint32_t spot = 0; spot < SPOTS && is_running(r); spot++) {
@@ -292,6 +287,7 @@ static void imports_run(struct run *r)
 		r->crcs[i] = block_checksum(CHECKSUM_XXH3, r->data[i]);
 		r->imports[i] = (struct replica_import){.block = r->spots[spot],
 							.count = 1,
+							.over = spec->from_own,
 							.data = r->data[i],
 							.crcs = &r->crcs[i]};
 		completion_arm(&r->imports[i].done, &r->op, 1U << i);
@@ -301,6 +297,37 @@ static void imports_run(struct run *r)
 		if (i == IMPORTS - 1)
 			(void)succeeds(r, &r->imports[i].done, "an import");
 	}
+}
+
+/* A copy of the first volume, which shares its blocks and pages. */
+static void imports_run(struct run *r)
+{
+	struct replica_volume volume = {.uuid = {{9}},
+					.name = "copy",
+					.bytes = r->volume_bytes,
+					.block_bytes = BLOCK_BYTES};
+
+	spots_import(r, &copied_group, "copy",
+		     &(struct replica_stage_spec){.volumes = &volume, .volume_count = 1});
+}
+
+/* It begins with the group's own maps, so its imports drop references that an audit may have counted. */
+static void resync_run(struct run *r)
+{
+	struct replica_volume volumes[VOLUMES];
+	struct replica_stage_spec spec = {.from_own = true, .volumes = volumes};
+	struct replica_status st;
+
+	if (!destage(r))
+		return;
+	replica_status(replica_of(r), &st);
+	spec.begin = st.commit;
+	spec.chain = st.tail_chain;
+	spec.volume_count = replica_volumes(replica_of(r), volumes, VOLUMES);
+	spots_import(r, &group, "g", &spec);
+	if (is_running(r))
+		replica_stage_discard(r->store, &group, arm(r, &r->done));
+	(void)succeeds(r, &r->done, "replica_stage_discard");
 }
 
 /* --- stopping and starting --- */
@@ -619,6 +646,8 @@ static void play(struct run *r)
 	r->audits_always = true;
 	store_audit_pace(r->store, NULL, 0);
 	imports_run(r);
+	if (r->resyncs)
+		resync_run(r);
 	r->audits_always = false;
 	store_audit_request(r->store);
 	audit_disturb(r, BUSY);
@@ -651,6 +680,7 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	assert(r != NULL);
 	memset(r, 0, sizeof(*r));
 	r->result = ret;
+	r->resyncs = seed % 4 == 1;
 	r->w = world_new(seed);
 	r->node = world_node_new(r->w, "s");
 	r->node->user = r;
