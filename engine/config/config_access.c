@@ -120,7 +120,7 @@ const char *config_access_warning(const struct config *c, char ret[CONFIG_ACCESS
 	if (!has_no_rule(c))
 		return NULL;
 	if (!find_network_listener(c, &listener))
-		return "any user of this machine can read and write, over TCP, every group that has no "
+		return "any user of this machine can use the NBD port to read and write every group that has no "
 		       "allow list; name every client in 'twinshore allow add CLIENT...' and set "
 		       "'nbd.cluster_allow: required', or set 'nbd.client_certs: required'";
 	snprintf(

@@ -465,7 +465,7 @@ static void warning_add(struct arena *a, Adm__StatusReply *m, struct diagnosis *
 		return;
 	m->warnings[m->n_warnings++] = arena_text(a, text);
 	if (cause == CAUSE_ACCESS_OPEN) /* the warning ends with the cause's own advice */
-		text = "any user of its machine can use, over TCP, every group without an allow list";
+		text = "any user of its machine can use every group without an allow list through the NBD port";
 	diagnosis_add(d, &(struct cause_subject){.self = m->site},
 		      &(struct cause_arguments){cause, .evidence = text});
 }
