@@ -147,6 +147,7 @@ class Scenes:
         account = f"--as=system:serviceaccount:{SYSTEM}:{SYSTEM}-controller"
         rights = [line.split() for line in self.plane.kubectl("auth", "can-i", "--list", "-n", SYSTEM,
                                                               account).splitlines()]
+        expect("it may use volumes", any(r[0] == "persistentvolumes" for r in rights), rights)
         sensitive = sorted(" ".join(r) for r in rights if r[0] in ("secrets", "pods", "configmaps", "*.*"))
         expect("it reads no secret and only its own ConfigMap, and changes no pod",
                sensitive == [f"configmaps [] [{SYSTEM}-survey] [get]", "pods [] [] [list]"], rights)
