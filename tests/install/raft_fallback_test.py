@@ -43,6 +43,8 @@ def run(arguments):
         (work / "raft.pc").write_text("Name: raft\nDescription: too old\nVersion: 0.22.0\nLibs: -lraft\n")
         sh(["meson", "setup", "build", "--wrap-mode=nodownload", "-Doptimization=0", "-Ddebug=false"],
            cwd=source, env={**os.environ, "PKG_CONFIG_PATH": name})
+        for check in ("tidy", "lint --format-only"):  # they must leave out the unpacked source
+            sh(f"tools/dev/{check}".split(), cwd=source)
         sh(["ninja", "-C", str(build), f"-j{os.cpu_count()}", *DAEMONS, "tools/cmd/ctl/twinshore"])
         for daemon in DAEMONS:
             expect(f"{daemon} needs no libraft", "libraft" not in sh(["readelf", "--dynamic", str(build / daemon)]))

@@ -1,0 +1,1 @@
+/* The rules do not apply to a library that meson has unpacked. This file has no license line and no layer. */
