@@ -155,6 +155,7 @@ def test_a_new_copy_has_every_snapshot_of_a_random_history(cluster, seed, victim
         c.kill(victim)
         base = list(history.snapshots)[2]
         c.start(victim)
+        c.wait_admin(victim)
         c.wait_serving("east")
         history.ctl(f"snapshot delete pg@{base} --defer")
         del history.snapshots[base]
