@@ -80,11 +80,14 @@ static void add_members(struct unit_watch *w, const char *properties, const char
 	}
 }
 
+static bool has_job(const char *properties)
+{
+	return strtoul(unit_property(properties, "Job"), NULL, 10) != 0;
+}
+
 /* A member that was never active may be a task that has ended, or have a condition that is false. */
 static enum unit_state state_of(struct watched_unit *u, const char *properties, bool is_member)
 {
-	bool has_job = strtoul(unit_property(properties, "Job"), NULL, 10) != 0;
-
 	if (has_word(properties, "ActiveState", "active") ||
 	    has_word(properties, "ActiveState", "reloading")) {
 		u->was_active = true;
@@ -92,13 +95,14 @@ static enum unit_state state_of(struct watched_unit *u, const char *properties, 
 	}
 	if (has_word(properties, "SubState", "auto-restart"))
 		return UNIT_RESTARTING;
-	if (!has_job && has_word(properties, "ActiveState", "failed"))
+	if (!has_job(properties) && has_word(properties, "ActiveState", "failed"))
 		return has_word(properties, "ExecMainStatus", STATUS_AFTER_SIGTERM) ? UNIT_STOPPED
 										    : UNIT_FAILED;
 	if (is_member && !u->was_active)
 		return UNIT_UP;
-	return !has_job && has_word(properties, "ActiveState", "inactive") ? UNIT_STOPPED
-									   : UNIT_BUSY;
+	return !has_job(properties) && has_word(properties, "ActiveState", "inactive")
+		       ? UNIT_STOPPED
+		       : UNIT_BUSY;
 }
 
 /* Whether the run that we last saw has ended with success, as a worker does that has itself restarted. */
@@ -117,14 +121,25 @@ static bool has_exited_cleanly(const struct watched_unit *u, const char *propert
 /* Such a worker runs its stop commands first, without a job. */
 static bool is_exiting_cleanly(const char *properties)
 {
-	return strtoul(unit_property(properties, "Job"), NULL, 10) == 0 &&
-	       has_word(properties, "ActiveState", "deactivating") &&
+	return !has_job(properties) && has_word(properties, "ActiveState", "deactivating") &&
 	       has_word(properties, "Result", "success") &&
 	       (has_word(properties, "Restart", "always") ||
 		has_word(properties, "Restart", "on-success"));
 }
 
-/* NRestarts increases only after RestartSec, and returns to 0 at a start by hand. */
+/*
+ * NRestarts increases after RestartSec, when the restart's job is queued, but the unit stays in auto-restart until that
+ * job runs.  A start by hand also queues a job, and returns the counter to 0 if the unit had stopped.
+ */
+static uint32_t count_exits(const struct watched_unit *u, const char *properties,
+			    enum unit_state state)
+{
+	uint32_t restarts = (uint32_t)strtoul(unit_property(properties, "NRestarts"), NULL, 10);
+
+	return restarts +
+	       (state == UNIT_RESTARTING && (!has_job(properties) || u->crashes > restarts));
+}
+
 static void read_unit(struct unit_watch *w, uint32_t index, const char *properties)
 {
 	static const char *const phrases[] = {
@@ -136,8 +151,7 @@ static void read_unit(struct unit_watch *w, uint32_t index, const char *properti
 	struct watched_unit *u = &w->units[index];
 	struct unit_symptoms *s = &w->symptoms;
 	enum unit_state state = state_of(u, properties, index >= w->named);
-	uint32_t crashes = (uint32_t)strtoul(unit_property(properties, "NRestarts"), NULL, 10) +
-			   (state == UNIT_RESTARTING);
+	uint32_t crashes = count_exits(u, properties, state);
 	const char *value = unit_property(properties, "InvocationID");
 	char invocation[SERVICE_TEXT_BYTES];
 
