@@ -134,6 +134,26 @@ START_TEST(loss_on_one_path_makes_no_site_sick)
 }
 END_TEST
 
+static struct world_link *inbound_link(const struct pool_node *from)
+{
+	return &r->pool.w->links[from->node->id][primary->node->id];
+}
+
+/* Only the peer counts the losses between the two.  They alone do not show whose fault it is. */
+START_TEST(a_primary_that_loses_only_inbound_packets_gives_way)
+{
+	open_pair(_i, POOL_RAFT, true);
+	inbound_link(peer)->loss_ppm = 200000;
+	inbound_link(peer)->hides_gaps = true;
+	expect_role_kept(60);
+	inbound_link(third)->loss_ppm = 200000;
+	expect_primary_within(30, peer);
+	expect_role_kept(60);
+	inbound_link(peer)->loss_ppm = inbound_link(third)->loss_ppm = 0;
+	close_pair();
+}
+END_TEST
+
 START_TEST(a_plain_client_keeps_the_role_in_place)
 {
 	open_pair(0, POOL_RAFT, false);
@@ -248,6 +268,7 @@ int main(void)
 			    seeds / 2);
 	tcase_add_loop_test(t, nothing_moves_when_both_disks_stall, 0, seeds / 4);
 	tcase_add_loop_test(t, loss_on_one_path_makes_no_site_sick, 0, 2);
+	tcase_add_loop_test(t, a_primary_that_loses_only_inbound_packets_gives_way, 0, seeds / 2);
 	tcase_add_loop_test(t, saturating_load_on_three_copies_drops_none_and_moves_no_role, 0, 3);
 	tcase_add_test(t, a_dropped_peer_with_a_stalling_disk_does_not_hold_up_the_clients);
 	tcase_add_test(t, a_sick_primary_does_not_hand_over_to_a_site_in_maintenance);

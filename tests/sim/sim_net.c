@@ -158,7 +158,7 @@ static void pipe_push(struct sim_conn *c, struct sim_chunk *k)
 		     l->backs_off && prng_ppm(&w->prng_net, l->loss_ppm); timeout *= 2)
 			k->arrive += timeout;
 		c->packets.retransmitted++;
-		conn_peer(c)->packets.out_of_order++;
+		conn_peer(c)->packets.out_of_order += !l->hides_gaps;
 		w->stats.retransmits++;
 	}
 	if (!list_empty(&c->pipe)) {

@@ -130,6 +130,7 @@ struct world_link {
 	uint64_t window_bytes;	/* of each TCP connection; 0: 1 MiB */
 	uint32_t loss_ppm;	/* per chunk: delays it by a retransmission */
 	bool backs_off;		/* retransmissions are lost too, and their timeout doubles */
+	bool hides_gaps;	/* a retransmission precedes the next packet */
 	uint64_t busy_until;
 };
 

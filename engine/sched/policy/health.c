@@ -18,14 +18,15 @@
 #define FLAPPING_LOSSES 4U
 #define STABLE_MS 30000U
 
-enum { KNOWN, DISK_SICK, NETWORK_SICK, OBSERVER, PROBATION, STALLED = 8, LOSS = 16 };
+enum { KNOWN, DISK_SICK, NETWORK_SICK, OBSERVER, PROBATION, PATH_LOSSY, STALLED = 8, LOSS = 16 };
 
 uint64_t health_encode(const struct health_report *r)
 {
 	return (uint64_t)r->known << KNOWN | (uint64_t)r->disk_is_sick << DISK_SICK |
 	       (uint64_t)r->network_is_sick << NETWORK_SICK |
 	       (uint64_t)r->has_observer << OBSERVER | (uint64_t)r->on_probation << PROBATION |
-	       (uint64_t)r->stalled_percent << STALLED | (uint64_t)r->loss_percent << LOSS;
+	       (uint64_t)r->path_is_lossy << PATH_LOSSY | (uint64_t)r->stalled_percent << STALLED |
+	       (uint64_t)r->loss_percent << LOSS;
 }
 
 struct health_report health_decode(uint64_t word)
@@ -36,7 +37,8 @@ struct health_report health_decode(uint64_t word)
 				      .has_observer = (word >> OBSERVER & 1) != 0,
 				      .loss_percent = (uint8_t)(word >> LOSS),
 				      .network_is_sick = (word >> NETWORK_SICK & 1) != 0,
-				      .on_probation = (word >> PROBATION & 1) != 0};
+				      .on_probation = (word >> PROBATION & 1) != 0,
+				      .path_is_lossy = (word >> PATH_LOSSY & 1) != 0};
 }
 
 bool health_explains_loss(const struct health_report *a, const struct health_report *b)

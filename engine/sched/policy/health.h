@@ -14,7 +14,8 @@ struct health_report {
 	bool has_observer;    /* it reaches a quorum member other than that peer */
 	uint8_t loss_percent; /* on the best path to such a member */
 	bool network_is_sick;
-	bool on_probation; /* it has just started, or has given way more than once */
+	bool on_probation;  /* it has just started, or has given way more than once */
+	bool path_is_lossy; /* to that peer */
 };
 
 uint64_t health_encode(const struct health_report *r);

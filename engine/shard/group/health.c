@@ -47,14 +47,14 @@ static void link_tick(struct conductor *c, struct conductor_peer *p, uint64_t ti
 		.stalled_percent = (uint8_t)(disk->stalled_percent / STEP_PERCENT * STEP_PERCENT),
 		.disk_is_sick = disk->sick,
 		.network_is_sick = h->suspect_ms >= (h->own.network_is_sick ? 1 : SUSPECT_MS_MAX),
-		.on_probation = c->health.on_probation};
+		.on_probation = c->health.on_probation,
+		.path_is_lossy = h->path.loss_percent != 0};
 	observe_network(c, p->site, &h->own);
 	h->path = repl_path_exchange(c->repl, p->link, health_encode(&h->own));
 	h->peer = health_decode(h->path.peer_health);
 	if (health_is_worse(&h->peer, &h->own))
 		p->sick_at = clock_now(c->env->clock);
-	h->own_network_is_suspect =
-		h->path.loss_percent != 0 && health_explains_loss(&h->own, &h->peer);
+	h->own_network_is_suspect = link_is_lossy(h) && health_explains_loss(&h->own, &h->peer);
 	h->suspect_ms = h->own_network_is_suspect
 				? min_u64(h->suspect_ms + tick_ms, SUSPECT_MS_MAX)
 				: sub_or_zero(h->suspect_ms, ACQUITTAL_FACTOR * tick_ms);

@@ -232,7 +232,7 @@ static struct group_sickness link_sickness(const struct group *g, uint32_t site)
 		s.kind = SICKNESS_NETWORK;
 	} else if (harmed && h->path.drops_large_packets) {
 		s.kind = SICKNESS_MTU;
-	} else if (harmed && h->path.loss_percent != 0) {
+	} else if (harmed && link_is_lossy(h)) {
 		s.kind = SICKNESS_PATH;
 	}
 	return s;

@@ -26,6 +26,12 @@ struct link_health {
 	uint64_t suspect_ms;
 };
 
+/* If a retransmission arrives before the next packet, only the sender notices the loss. */
+static inline bool link_is_lossy(const struct link_health *h)
+{
+	return h->path.loss_percent != 0 || h->peer.path_is_lossy;
+}
+
 /* The session with one shard of another site. */
 struct conductor_peer {
 	uint32_t site, link;

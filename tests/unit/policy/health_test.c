@@ -154,10 +154,10 @@ START_TEST(the_report_has_the_documented_layout)
 {
 	struct health_report r = health_decode(0xff1450ebULL);
 
-	ck_assert(r.known && r.disk_is_sick && r.has_observer);
+	ck_assert(r.known && r.disk_is_sick && r.has_observer && r.path_is_lossy);
 	ck_assert(!r.network_is_sick && !r.on_probation);
 	ck_assert(r.stalled_percent == 80 && r.loss_percent == 20);
-	ck_assert_uint_eq(health_encode(&r), 0x14500bULL);
+	ck_assert_uint_eq(health_encode(&r), 0x14502bULL);
 }
 END_TEST
 
