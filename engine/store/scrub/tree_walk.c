@@ -747,12 +747,13 @@ int tree_walk_open(struct store *s, const struct walk_visitor *visitor, struct t
 {
 	struct tree_walk *w = calloc(1, sizeof(*w));
 
-	if (w != NULL)
-		w->arena = aligned_alloc(BLOCK_BYTES,
-					 (size_t)(2 * PAGE_READS + DATA_READS * RUN_BLOCKS) *
-						 BLOCK_BYTES);
-	if (w == NULL || w->arena == NULL) {
-		free(w);
+	if (w == NULL)
+		return -ERR_NOMEM;
+	w->arena = aligned_alloc(BLOCK_BYTES,
+				 (size_t)(2 * PAGE_READS + DATA_READS * RUN_BLOCKS) * BLOCK_BYTES);
+	w->blocks = grow(w, NULL, &w->block_capacity, sizeof(*w->blocks));
+	if (w->arena == NULL || w->blocks == NULL) {
+		tree_walk_close(&w);
 		return -ERR_NOMEM;
 	}
 	w->s = s;

@@ -36,9 +36,9 @@ int leaks_drop(const struct leaks *l, struct space *sp)
 	for (size_t i = 0; i < l->count; i++)
 		if (space_refs(sp, l->at[i].at) != l->at[i].counted)
 			return -ERR_CORRUPT;
-	for (const struct leak *k = l->at; k < l->at + l->count; k++)
-		for (uint64_t b = 0; b < k->blocks; b++)
-			space_lower_refs(sp, k->at + b * BLOCK_BYTES, k->reached);
+	for (size_t i = 0; i < l->count; i++)
+		for (uint64_t b = 0; b < l->at[i].blocks; b++)
+			space_lower_refs(sp, l->at[i].at + b * BLOCK_BYTES, l->at[i].reached);
 	space_set_overflow_pages(sp, l->overflow_pages);
 	return 0;
 }
