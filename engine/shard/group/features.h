@@ -27,6 +27,7 @@ struct group_shortage {
 	uint64_t retry_ms, free, needed, missing;
 	bool measure;	 /* the next attempt only counts the blocks that differ */
 	bool measured;	 /* differing_bytes is known */
+	bool is_current; /* and comes from the last attempt */
 	bool fits;	 /* the next attempt is a comparison, which should fit */
 	bool fell_short; /* an attempt has failed although it seemed to fit */
 	bool has_room;	 /* SH6: until an attempt fails */

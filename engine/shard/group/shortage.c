@@ -276,6 +276,7 @@ void shortage_begin(struct group *g, const struct repl_follower_status *fs)
 	s->in_round = rounds_are_received(g);
 	s->discarded = false;
 	s->measured |= fs->measured;
+	s->is_current = fs->measured;
 	if (fs->measured) {
 		s->differing_bytes = fs->differing_bytes;
 		s->needed_when_measured = s->primary_heard.v >= s->since.v ? s->needed : UINT64_MAX;
@@ -367,6 +368,11 @@ void shortage_progress(struct group *g)
 		s->free = free_bytes + 1;
 		s->measure = false;
 		s->gave = false;
+		g->follow.follow_next.v = 0;
+	} else if (s->measure && s->is_current && s->differing_bytes <= free_bytes) {
+		/* The measurement has given back its own pages.  Only an attempt can claim more. */
+		s->measure = false;
+		s->fits = true;
 		g->follow.follow_next.v = 0;
 	}
 }

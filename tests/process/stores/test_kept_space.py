@@ -7,6 +7,7 @@ import pytest
 
 from cases import MIB
 from cluster import wait_for
+from job_costs import settle as await_destaging
 from kept_space import NEAR, Bed, mebibyte
 from snapshots.test_policy import ON_REQUEST, own, run
 
@@ -184,6 +185,26 @@ def test_a_former_primary_gives_up_only_the_last_copy_that_a_shipment_needs():
         await_shipment(bed)
         assert own(bed, "east") == [second]
         bed.verify("east", f"pg/second@{second}", bed.share(35))
+
+
+def test_a_resync_is_tried_if_it_lacks_only_the_pages_of_its_measurement():
+    """A copy may take about 1.7 MiB more than a client, and a measurement takes about 0.3 MiB."""
+    with pair() as bed:
+        ballast, group = bed.new_group("west"), bed.new_group("east", "--sync", "west")
+        bed.fill("west", f"{ballast}/db", bed.share(42))
+        bed.fill("east", f"{group}/old", 14)
+        bed.settle("east", group)
+        await_destaging(bed)
+        fitting = bed.ctl("west", "df")["writable"] + (1600 << 10)
+        bed.reboot("west")
+        bed.fill("east", f"{group}/db", fitting // MIB + 4)
+        bed.overwrite("east", f"{group}/db", fitting // MIB + 4, 1)
+        bed.resume("west")
+        bed.until("west has measured the resync", lambda: "measuring the resync" in bed.log("west"))
+        with bed.volume("east", f"{group}/db") as v:
+            v.trim(v.get_size() - fitting, fitting)
+        bed.settle("east", group)
+        bed.verify_replica("east", group, "west", fitting // MIB, 1)
 
 
 @full
