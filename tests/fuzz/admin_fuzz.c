@@ -22,11 +22,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 static struct fake_rooms rooms;
 static enum admin_role role;
+static uint32_t unaudited; /* requests that admin.proto exempts from the audit */
 
 static const char *identify(struct net_conn *conn, struct admin_principal *ret)
 {
 	*ret = (struct admin_principal){"fuzzer", role};
 	return role == ADMIN_ROLE_NONE ? "no role" : NULL;
+}
+
+static bool is_unaudited(const struct conductor_request *r)
+{
+	if (r->kind != REQUEST_SERVICE)
+		return strcmp(r->kind->name, "REQUEST_ABSENCE") == 0;
+	return service_args(r)->action == ADM__SERVICE_REQUEST__ACTION__QUERY ||
+	       service_args(r)->action == ADM__SERVICE_REQUEST__ACTION__REPORT;
 }
 
 static void answer_requests(struct fake *f)
@@ -36,6 +45,7 @@ static void answer_requests(struct fake *f)
 		assert(role >= ADMIN_ROLE_OPERATOR || rooms.conductor.request->excluded ||
 		       service_args(rooms.conductor.request)->action ==
 			       ADM__SERVICE_REQUEST__ACTION__QUERY);
+		unaudited += is_unaudited(rooms.conductor.request);
 		fake_request_answer(&rooms, 0, "");
 		fake_run_for(f, 200 * MS_NS);
 	}
@@ -101,6 +111,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	if (bytes == 0 || bytes > INPUT_BYTES_MAX)
 		return 0;
 	role = (enum admin_role)(data[0] & ROLE_MASK);
+	unaudited = 0;
 	fake_rooms_init(&rooms);
 	fake_group_add(&rooms, "g");
 	fake_snapshot_add(&rooms, "s");
@@ -108,7 +119,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	opts.remote_net = f->env->net;
 	assert(admin_server_open(f->env, &opts, &server, &which) == 0);
 	talk(f, data, bytes);
-	assert(rooms.conductor.audit_count >= rooms.conductor.submitted);
+	assert(rooms.conductor.audit_count + unaudited >= rooms.conductor.submitted);
 	admin_server_stop(server, fake_arm(f, &wait));
 	assert(fake_wait(f, &wait) == 0);
 	admin_server_close(&server);
