@@ -255,8 +255,14 @@ def test_full_store_takes_overwrites_trims_and_restarts():
         site = c.in_sync()
         c.snapshot(site, "one")
         c.fio(site, size, fails=True)
-        c.do_io(site, *[f"discard {at} 4k" for at in range(0, size, MIB)])
+        trims = [f"discard {at} 4k" for at in range(0, size, MIB)]
+        assured = max(32, len(trims) // 2)  # a large store reserves the map pages for about a tenth of its size
+        c.do_io(site, *trims[:assured])
+        refusals = [line for line in (c.io_error(site, trims, "pg/db") or "").splitlines() if "failed" in line]
+        print(f"{len(refusals)} of {len(trims)} trims were refused")
+        expect("only space is lacking", all("No space left" in line for line in refusals), refusals)
         c.ctl(site, "snapshot", "delete", "pg@one")
+        wait_for("every trim succeeds", PATIENCE, lambda: c.try_io(site, *trims))
         c.move("thin", site)
         c.do_io(site, f"discard 0 {size}", f"write -P 7 256G {size // 2}", volume="thin/filler")
         c.ctl(site, "volume", "delete", "thin/filler", "--purge")
