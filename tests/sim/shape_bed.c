@@ -184,7 +184,7 @@ static int attach(struct shape_bed *b, struct bed_client *c)
 	op_init(&c->revoked, x->env->ready, ignore_step);
 	completion_arm(&c->client.revoked, &c->revoked, 1);
 	rc = volume_attach(v, &c->client);
-	c->at = rc == 0 ? x : NULL;
+	c->at = rc < 0 ? NULL : x;
 	return rc;
 }
 
