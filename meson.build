@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 project('twinshore', 'c', version: '0.9.0', license: 'Apache-2.0', meson_version: '>=1.0',
         subproject_dir: 'tools/subprojects',
-        default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized',
+        default_options: ['warning_level=2', 'buildtype=debugoptimized',
                           'b_ndebug=false', 'b_staticpic=false', 'b_pie=true'])
 
 cc = meson.get_compiler('c')
-add_project_arguments('-D_GNU_SOURCE', language: 'c')
+if not cc.version().version_compare({'gcc': '>=16', 'clang': '>=22'}.get(cc.get_id(), '<0'))
+  error('the compiler is @0@ @1@, but GCC 16 or Clang 22 is needed; name one in CC'.format(cc.get_id(), cc.version()))
+endif
+# Meson 1.0 has no c_std for C23.  GCC otherwise initializes only the first member of a union, and no padding.
+language_args = ['-std=gnu23', '-D_GNU_SOURCE'] + cc.get_supported_arguments('-fzero-init-padding-bits=all')
+add_project_arguments(language_args, language: 'c')
 add_project_arguments(cc.get_supported_arguments([
   '-Wconversion', '-Wshadow', '-Wswitch-enum', '-Wvla', '-Wstrict-prototypes', '-Wmissing-prototypes',
   '-Wold-style-definition', '-Wpointer-arith', '-Wundef', '-Wwrite-strings', '-Wcast-qual',
@@ -50,7 +55,8 @@ root_inc = include_directories('.')
 raft_is_usable = dep_raft.found()
 if raft_is_usable and meson.can_run_host_binaries()
   raft_probe = cc.run('#include "engine/quorum/raft/raft_probe.c"\nint main(void) { return !raft_probe_is_compatible(); }',
-                      include_directories: root_inc, dependencies: dep_raft, name: 'raft memory ownership')
+                      args: language_args, include_directories: root_inc, dependencies: dep_raft,
+                      name: 'raft memory ownership')
   raft_is_usable = raft_probe.compiled() and raft_probe.returncode() == 0
 endif
 if not raft_is_usable

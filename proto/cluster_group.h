@@ -3,7 +3,6 @@
 #ifndef TS_PROTO_CLUSTER_GROUP_H
 #define TS_PROTO_CLUSTER_GROUP_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "proto/admin.pb-c.h"

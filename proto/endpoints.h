@@ -8,8 +8,6 @@
 #ifndef TS_PROTO_ENDPOINTS_H
 #define TS_PROTO_ENDPOINTS_H
 
-#include <stdbool.h>
-
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
 #include "proto/cursor.h"

@@ -20,9 +20,9 @@
 #define FREE " free"
 #define SERIAL_DIGITS 10U
 
-_Static_assert(SERIAL_DIGITS + sizeof(HELD) + FENCE_SESSIONS_MAX * (size_t)(18 + SERIAL_DIGITS) <=
-		       LABEL_VALUE_BYTES_MAX,
-	       "a full list of sessions fits into a label");
+static_assert(SERIAL_DIGITS + sizeof(HELD) + FENCE_SESSIONS_MAX * (size_t)(18 + SERIAL_DIGITS) <=
+		      LABEL_VALUE_BYTES_MAX,
+	      "a full list of sessions fits into a label");
 
 struct fence_serial fence_serial_get(const struct label_set *set)
 {

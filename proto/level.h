@@ -14,7 +14,6 @@
 #ifndef TS_PROTO_LEVEL_H
 #define TS_PROTO_LEVEL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LEVEL_CURRENT 2u

@@ -3,7 +3,6 @@
 #ifndef TS_PROTECT_H
 #define TS_PROTECT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -10,9 +10,9 @@
 #define EXTENSION_MAGIC 0x31585354u /* "TSX1" */
 #define FIXED_BYTES (4u + sizeof(struct volume_origin) + VOLUME_OPTIONS_BYTES + VOLUMES_MAX / 8)
 
-_Static_assert(sizeof(struct volume_origin) == 48, "three UUIDs without padding");
-_Static_assert(VOLUME_BODY_BYTES + FIXED_BYTES + RECORD_LABEL_BYTES_MAX <= RECORD_BODY_BYTES_MAX,
-	       "the largest extension fits");
+static_assert(sizeof(struct volume_origin) == 48, "three UUIDs without padding");
+static_assert(VOLUME_BODY_BYTES + FIXED_BYTES + RECORD_LABEL_BYTES_MAX <= RECORD_BODY_BYTES_MAX,
+	      "the largest extension fits");
 
 uint32_t record_extension_append(const struct record_extension *x,
 				 uint8_t body[RECORD_BODY_BYTES_MAX], uint32_t bytes)

@@ -3,7 +3,6 @@
 #ifndef TS_PROTO_SETTINGS_H
 #define TS_PROTO_SETTINGS_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "proto/admin.pb-c.h"

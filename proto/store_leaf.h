@@ -20,7 +20,7 @@ struct disk_addresses {
 	uint16_t high[LEAF_BLOCKS];
 	uint8_t zero[PAGE_BYTES - PAGE_HEADER_BYTES - 6 * LEAF_BLOCKS];
 };
-_Static_assert(sizeof(struct disk_addresses) == PAGE_BYTES, "address page");
+static_assert(sizeof(struct disk_addresses) == PAGE_BYTES, "address page");
 
 /* Some blocks of one physical chunk. */
 struct chunk_part {

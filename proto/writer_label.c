@@ -18,8 +18,8 @@
 #define PLAIN "-"
 #define UNKNOWN "*"
 
-_Static_assert(WRITER_LABEL_BYTES <= LABEL_VALUE_BYTES_MAX,
-	       "the writer and the replaced sessions fit in a label");
+static_assert(WRITER_LABEL_BYTES <= LABEL_VALUE_BYTES_MAX,
+	      "the writer and the replaced sessions fit in a label");
 
 static bool is_current(const char *label, const char *writer)
 {

@@ -31,6 +31,13 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - name: Install GCC 16, which Debian 12 lacks
+        run: |
+          micromamba create -y -p /opt/gcc -c conda-forge gcc_impl_linux-64=16
+          for name in cc gcc; do
+            printf '#!/bin/sh\nexec /opt/gcc/bin/x86_64-conda-linux-gnu-gcc --sysroot=/ "$@"\n' >"/usr/local/bin/$name"
+            chmod +x "/usr/local/bin/$name"
+          done
       - run: .ci/run
         env: # the checkout belongs to the runner's user, and the tests run as root
           GIT_CONFIG_COUNT: 1

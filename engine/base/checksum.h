@@ -12,7 +12,6 @@
 #ifndef TS_BASE_CHECKSUM_H
 #define TS_BASE_CHECKSUM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum __attribute__((packed)) checksum_kind { CHECKSUM_CRC32C, CHECKSUM_XXH3 };

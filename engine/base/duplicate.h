@@ -3,7 +3,6 @@
 #ifndef TS_BASE_DUPLICATE_H
 #define TS_BASE_DUPLICATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/types.h"

@@ -3,7 +3,6 @@
 #ifndef TS_BASE_LOSS_H
 #define TS_BASE_LOSS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What TCP has counted on one connection.  The counters wrap. */

@@ -3,7 +3,6 @@
 #ifndef TS_BASE_PACK_STREAM_H
 #define TS_BASE_PACK_STREAM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/uio.h>
 

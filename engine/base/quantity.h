@@ -10,7 +10,6 @@
 #ifndef TS_BASE_QUANTITY_H
 #define TS_BASE_QUANTITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/attr.h"

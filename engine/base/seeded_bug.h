@@ -10,8 +10,6 @@
 #ifndef TS_BASE_SEEDED_BUG_H
 #define TS_BASE_SEEDED_BUG_H
 
-#include <stdbool.h>
-
 #include "engine/base/attr.h"
 
 #ifdef TS_SEEDED_BUGS

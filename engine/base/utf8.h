@@ -3,7 +3,6 @@
 #ifndef TS_BASE_UTF8_H
 #define TS_BASE_UTF8_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /*

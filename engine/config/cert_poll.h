@@ -3,7 +3,6 @@
 #ifndef TS_CONFIG_CERT_POLL_H
 #define TS_CONFIG_CERT_POLL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CERT_POLL_FILES 4U /* the CA, the certificate, the key and the revocation list */

@@ -4,7 +4,6 @@
 #define TS_CONFIG_CONFIG_TREE_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 struct yaml_document_s;
 

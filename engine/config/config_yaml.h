@@ -3,7 +3,6 @@
 #ifndef TS_CONFIG_CONFIG_YAML_H
 #define TS_CONFIG_CONFIG_YAML_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <yaml.h>
 

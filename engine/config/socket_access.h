@@ -3,8 +3,6 @@
 #ifndef TS_CONFIG_SOCKET_ACCESS_H
 #define TS_CONFIG_SOCKET_ACCESS_H
 
-#include <stdbool.h>
-
 #include "engine/base/attr.h"
 
 /* Sockets are created with this mode and opened up by socket_access_apply. */

@@ -8,7 +8,6 @@
 #ifndef TS_BDEV_BDEV_H
 #define TS_BDEV_BDEV_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/allow.h"
@@ -193,7 +192,7 @@ struct volume_look {
 		uint32_t extent_count;	     /* out, 1.. */
 	} contexts[VOLUME_CONTEXTS_MAX];
 };
-_Static_assert(sizeof(struct volume_look) <= VOLUME_STATUS_HEAD, "extents begin behind it");
+static_assert(sizeof(struct volume_look) <= VOLUME_STATUS_HEAD, "extents begin behind it");
 
 static inline struct volume_look *volume_look(const struct buf *buf)
 {

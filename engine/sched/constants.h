@@ -135,18 +135,18 @@ static const struct sched_job_parameters {
 	[SCHED_BACKUP] = {2, SCHED_JOB_BYTES_S},
 };
 
-_Static_assert(SCHED_PIECE_BYTES_MIN < SCHED_SPARSE_BYTES &&
-		       SCHED_SPARSE_BYTES < SCHED_UNLOADED_BYTES &&
-		       SCHED_UNLOADED_BYTES < SCHED_PIPELINE_BYTES,
-	       "one sparse volume does not load a path, and two of its requests fit any window");
-_Static_assert(SCHED_EXTRA_BYTES >= 2ull * SCHED_PIECE_BYTES_MIN, "a window holds two pieces");
-_Static_assert(SCHED_PIECE_BYTES_SHARED <= SCHED_MEDIUM_BYTES && SCHED_MEDIUM_BYTES < IO_BYTES_MAX,
-	       "a single request of the largest size makes a volume a copier");
-_Static_assert(SCHED_YIELDING_SLACK_NS < SCHED_SLACK_NS && SCHED_SLACK_NS < SCHED_INTERVAL_NS,
-	       "a full queue completes something in each interval");
-_Static_assert(SCHED_QUEUE_NS_MAX < SCHED_ACTIVE_NS && SCHED_ACTIVE_NS < SCHED_STALL_NS,
-	       "a class that only waits is neither idle nor hung");
-_Static_assert(SCHED_REJOIN_CLIENT_PERCENT < 100, "a peer gains on the clients");
-_Static_assert(SCHED_COPY_BYTES_MIN <= SCHED_WINDOW_BYTES_MAX, "a copy fits the largest window");
+static_assert(SCHED_PIECE_BYTES_MIN < SCHED_SPARSE_BYTES &&
+		      SCHED_SPARSE_BYTES < SCHED_UNLOADED_BYTES &&
+		      SCHED_UNLOADED_BYTES < SCHED_PIPELINE_BYTES,
+	      "one sparse volume does not load a path, and two of its requests fit any window");
+static_assert(SCHED_EXTRA_BYTES >= 2ull * SCHED_PIECE_BYTES_MIN, "a window holds two pieces");
+static_assert(SCHED_PIECE_BYTES_SHARED <= SCHED_MEDIUM_BYTES && SCHED_MEDIUM_BYTES < IO_BYTES_MAX,
+	      "a single request of the largest size makes a volume a copier");
+static_assert(SCHED_YIELDING_SLACK_NS < SCHED_SLACK_NS && SCHED_SLACK_NS < SCHED_INTERVAL_NS,
+	      "a full queue completes something in each interval");
+static_assert(SCHED_QUEUE_NS_MAX < SCHED_ACTIVE_NS && SCHED_ACTIVE_NS < SCHED_STALL_NS,
+	      "a class that only waits is neither idle nor hung");
+static_assert(SCHED_REJOIN_CLIENT_PERCENT < 100, "a peer gains on the clients");
+static_assert(SCHED_COPY_BYTES_MIN <= SCHED_WINDOW_BYTES_MAX, "a copy fits the largest window");
 
 #endif

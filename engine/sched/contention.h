@@ -3,8 +3,6 @@
 #ifndef TS_SCHED_CONTENTION_H
 #define TS_SCHED_CONTENTION_H
 
-#include <stdbool.h>
-
 #include "engine/sched/constants.h"
 
 /* By the bytes that a volume has recently had outstanding. */

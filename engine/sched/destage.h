@@ -3,8 +3,6 @@
 #ifndef TS_SCHED_DESTAGE_H
 #define TS_SCHED_DESTAGE_H
 
-#include <stdbool.h>
-
 #include "engine/sched/constants.h"
 
 /* Starts zeroed. */

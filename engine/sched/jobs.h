@@ -3,8 +3,6 @@
 #ifndef TS_SCHED_JOBS_H
 #define TS_SCHED_JOBS_H
 
-#include <stdbool.h>
-
 #include "engine/base/counters.h"
 #include "engine/sched/budget.h"
 

@@ -3,8 +3,6 @@
 #ifndef TS_SCHED_WINDOW_H
 #define TS_SCHED_WINDOW_H
 
-#include <stdbool.h>
-
 #include "engine/sched/constants.h"
 
 struct sched_window {

@@ -3,8 +3,6 @@
 #ifndef TS_STORE_FAILURE_H
 #define TS_STORE_FAILURE_H
 
-#include <stdbool.h>
-
 struct store;
 
 /* As after a failed write.  `what` names the operation for the log, and `rc` is its error. */

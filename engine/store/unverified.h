@@ -3,8 +3,6 @@
 #ifndef TS_STORE_UNVERIFIED_H
 #define TS_STORE_UNVERIFIED_H
 
-#include <stdbool.h>
-
 struct replica;
 
 bool replica_is_unverified(const struct replica *r);

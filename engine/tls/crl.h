@@ -3,7 +3,6 @@
 #ifndef TS_TLS_CRL_H
 #define TS_TLS_CRL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define CRL_ISSUER_BYTES 17U

@@ -3,8 +3,6 @@
 #ifndef TS_ADMIN_COMMAND_TABLE_H
 #define TS_ADMIN_COMMAND_TABLE_H
 
-#include <stdbool.h>
-
 #include "engine/base/role.h"
 #include "proto/admin.pb-c.h"
 

@@ -16,7 +16,7 @@ from machine import outcome
 from scenes import expect, play
 
 CROSS = """[binaries]
-c = 'aarch64-linux-gnu-gcc'
+c = ['clang-22', '--target=aarch64-linux-gnu']
 ar = 'aarch64-linux-gnu-ar'
 strip = 'aarch64-linux-gnu-strip'
 pkg-config = 'aarch64-linux-gnu-pkg-config'

@@ -33,11 +33,11 @@ BUILDS = {
     "gcc": ("gcc", [*TESTS, "-Dprefix=/usr", f"-Dc_args=-g1 {os.environ.get('CFLAGS', '')}"], []),
     "coverage": ("gcc", ["-Doptimization=0", "-Dtests=true", "-Dprefix=/usr", "-Db_coverage=true", "-Dwerror=false",
                          "-Dc_args=-g1 -fprofile-update=atomic", f"-Dc_link_args=--coverage {COVERAGE_HOOK}"], []),
-    "asan": ("clang", [*TESTS, "-Db_sanitize=address,undefined", "-Db_lundef=false", "-Dslow_asserts=true",
+    "asan": ("clang-22", [*TESTS, "-Db_sanitize=address,undefined", "-Db_lundef=false", "-Dslow_asserts=true",
                        "-Dfuzz=true"], []),
-    "programs-address": ("clang", [*SANITIZED, "-Db_sanitize=address,undefined"],
+    "programs-address": ("clang-22", [*SANITIZED, "-Db_sanitize=address,undefined"],
                          [*DAEMONS, "tools/cmd/csi/twinshore-csi", "tools/cmd/app/twinshore-app"]),
-    "programs-thread": ("clang", [*SANITIZED, "-Db_sanitize=thread"], DAEMONS),
+    "programs-thread": ("clang-22", [*SANITIZED, "-Db_sanitize=thread"], DAEMONS),
 }
 
 

@@ -29,8 +29,8 @@ def test_a_changed_header_is_linted_again(tree, monkeypatch):
         Path("a.h").write_text(f"#define DIVISOR {divisor}\n")
         return subprocess.call(["tools/dev/lint", "--build", ".", "a.c"]), Path("calls").read_text().count("a.c")
 
-    Path("clang-tidy").write_text(f'#!/bin/sh\necho "$@" >>calls\nexec {shutil.which("clang-tidy")} "$@"')
-    Path("clang-tidy").chmod(0o755)
+    Path("clang-tidy-22").write_text(f'#!/bin/sh\necho "$@" >>calls\nexec {shutil.which("clang-tidy-22")} "$@"')
+    Path("clang-tidy-22").chmod(0o755)
     monkeypatch.setenv("PATH", str(tree), prepend=os.pathsep)
     Path("a.c").write_text('#include "a.h"\nint f(int n)\n{\n\treturn n / DIVISOR;\n}\n')
     Path("compile_commands.json").write_text(

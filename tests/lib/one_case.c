@@ -7,7 +7,6 @@
  * matches no test is an error.
  */
 #include <check.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

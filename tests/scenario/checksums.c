@@ -21,7 +21,7 @@
 #define COLLISIONS_MIN 8u
 
 struct images {
-	_Alignas(BLOCK_BYTES) uint8_t before[BLOCKS][BLOCK_BYTES];
+	alignas(BLOCK_BYTES) uint8_t before[BLOCKS][BLOCK_BYTES];
 	uint8_t after[BLOCKS][BLOCK_BYTES];
 	uint8_t read[BLOCK_BYTES];
 	struct replica_read request;

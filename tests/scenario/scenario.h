@@ -3,8 +3,6 @@
 #ifndef TS_TESTS_SCENARIO_SCENARIO_H
 #define TS_TESTS_SCENARIO_SCENARIO_H
 
-#include <stdbool.h>
-
 #include "engine/repl/repl.h"
 
 struct sim;

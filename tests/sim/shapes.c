@@ -43,7 +43,7 @@
 #define UNKNOWN_COPY_NS (600 * SEC_NS)
 
 struct shapes {
-	_Alignas(BLOCK_BYTES) uint8_t got[BLOCK_BYTES];
+	alignas(BLOCK_BYTES) uint8_t got[BLOCK_BYTES];
 	uint8_t expected[BLOCK_BYTES];
 	struct shape_bed own_bed, *bed;
 	const struct bed_site *source, *target, *full; /* `full` is one of the others */

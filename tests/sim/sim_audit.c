@@ -69,7 +69,7 @@ struct tree {
 };
 
 struct run {
-	_Alignas(BLOCK_BYTES) uint8_t data[IMPORTS][BLOCK_BYTES];
+	alignas(BLOCK_BYTES) uint8_t data[IMPORTS][BLOCK_BYTES];
 	uint32_t crcs[IMPORTS];
 	struct replica_import imports[IMPORTS];
 	struct op op;

@@ -26,7 +26,7 @@
 enum image { LIVE, SNAPSHOT, IMAGES };
 
 struct tracked {
-	_Alignas(BLOCK_BYTES) uint8_t content[IMAGES][BLOCKS][BLOCK_BYTES];
+	alignas(BLOCK_BYTES) uint8_t content[IMAGES][BLOCKS][BLOCK_BYTES];
 	char name[8];
 	bool damaged[BLOCKS];
 	struct pool_node *damaged_at;

@@ -70,8 +70,8 @@ static const char *const mutants[] = {"none",
 				      "join-incomplete",
 				      "salvage-unlisted",
 				      NULL};
-_Static_assert(ARRAY_COUNT(mutants) - 4 == PLAN_MUTANT_JOIN_INCOMPLETE - PLAN_MUTANT_FIRST,
-	       "every seeded bug has a name");
+static_assert(ARRAY_COUNT(mutants) - 4 == PLAN_MUTANT_JOIN_INCOMPLETE - PLAN_MUTANT_FIRST,
+	      "every seeded bug has a name");
 
 static uint32_t draw(struct run *r, uint32_t below)
 {

@@ -54,7 +54,7 @@ struct content {
 };
 
 struct run {
-	_Alignas(BLOCK_BYTES) uint8_t data[IN_FLIGHT_MAX][BLOCK_BYTES];
+	alignas(BLOCK_BYTES) uint8_t data[IN_FLIGHT_MAX][BLOCK_BYTES];
 	uint32_t crcs[IN_FLIGHT_MAX];
 	struct replica_import imports[IN_FLIGHT_MAX];
 	struct op op;

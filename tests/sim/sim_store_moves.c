@@ -20,7 +20,7 @@
 static const char *const mutants[] = {
 	"none",	   "partial-owns",  "switch-behind", "skip-snapshots",	"resume-early",
 	"no-hold", "discard-early", "delete-unique", "rebuild-at-once", NULL};
-_Static_assert(ARRAY_COUNT(mutants) - 2 == MOVE_MUTANT_END - MOVE_MUTANT_FIRST, "one name each");
+static_assert(ARRAY_COUNT(mutants) - 2 == MOVE_MUTANT_END - MOVE_MUTANT_FIRST, "one name each");
 
 static void set_mutant(struct sim *s, uint32_t mutant)
 {

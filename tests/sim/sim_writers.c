@@ -273,7 +273,7 @@ static void reader_stays_at_frozen_primary(struct scene *s)
 	struct world *w = s->r->pool.w;
 	struct pool_node *frozen = run_primary(s->r, s->g), *peer = run_peer(s->r, s->g);
 	struct client *writer = start(s, SESSION), *reader = start(s, READER);
-	__typeof__(w->check) check = w->check;
+	typeof(w->check) check = w->check;
 
 	expect_writes(s, writer, SOON_NS, "to a new volume");
 	pass(s, 300 * MS_NS);

@@ -20,7 +20,7 @@
 #define ACTIONS_MAX 60u
 
 struct ss_import {
-	_Alignas(BLOCK_BYTES) uint8_t data[COPIES][RANGE_BYTES];
+	alignas(BLOCK_BYTES) uint8_t data[COPIES][RANGE_BYTES];
 	uint8_t read[RANGE_BYTES];
 	uint32_t crcs[COPIES][BLOCKS_MAX];
 	struct replica_volume volumes[COPIES];

@@ -3,7 +3,6 @@
 #ifndef TS_SIM_VERDICT_H
 #define TS_SIM_VERDICT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum verdict {

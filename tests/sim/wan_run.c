@@ -191,7 +191,7 @@ static bool finish(struct wan_run *r, struct op *op, const struct completion *do
 
 static void read_versions(struct wan_run *r, const struct uuid *snapshot, uint32_t ret[WAN_BLOCKS])
 {
-	static _Alignas(BLOCK_BYTES) uint8_t data[READ_BLOCKS][BLOCK_BYTES];
+	static alignas(BLOCK_BYTES) uint8_t data[READ_BLOCKS][BLOCK_BYTES];
 	struct pool_node *n = &r->pool.nodes[WAN_DISTANT];
 	struct snapshot *opened = NULL;
 	struct replica_read rd = {0};

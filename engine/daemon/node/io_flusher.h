@@ -3,8 +3,6 @@
 #ifndef TS_NODE_IO_FLUSHER_H
 #define TS_NODE_IO_FLUSHER_H
 
-#include <stdbool.h>
-
 /* For the calling thread, and the threads and processes that it starts later.  False: errno says why. */
 bool io_flusher_set(bool on);
 

@@ -3,8 +3,6 @@
 #ifndef TS_NODE_RELOAD_REPLY_H
 #define TS_NODE_RELOAD_REPLY_H
 
-#include <stdbool.h>
-
 /* In the daemon.  These never block.  -1 means that nobody waits, and the other two accept it. */
 int reload_reply_open(void);
 void reload_reply_add(int fd, const char *phrase, const char *text);

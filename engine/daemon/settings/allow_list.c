@@ -107,10 +107,10 @@ void allow_list_resolve(const struct config *config, const Adm__Settings *set,
 		snprintf(ret->text, sizeof(ret->text), ALLOW_LOOPBACK_ONLY);
 }
 
-_Static_assert((CLUSTER_SITES_MAX + CONFIG_MEMBERS_MAX) * (SITE_NAME_BYTES_MAX + 2) +
-			       sizeof(ALLOW_EVERYBODY) <=
-		       CONFIG_ALLOW_LIST_BYTES,
-	       "the list can refuse every member");
+static_assert((CLUSTER_SITES_MAX + CONFIG_MEMBERS_MAX) * (SITE_NAME_BYTES_MAX + 2) +
+			      sizeof(ALLOW_EVERYBODY) <=
+		      CONFIG_ALLOW_LIST_BYTES,
+	      "the list can refuse every member");
 
 void allow_list_refuse_members(const struct config *config, struct allow_list *list)
 {

@@ -95,7 +95,7 @@ void shard_step(struct op *op)
 
 static uint32_t groups_max(const struct site_opts *o)
 {
-	_Static_assert(STORE_GROUPS_MAX + STORE_GROUPS_SPARE + 8 <= FLOORS_MAX, "each has a floor");
+	static_assert(STORE_GROUPS_MAX + STORE_GROUPS_SPARE + 8 <= FLOORS_MAX, "each has a floor");
 	return o->groups_max != 0 ? o->groups_max : STORE_GROUPS_MAX + STORE_GROUPS_SPARE;
 }
 

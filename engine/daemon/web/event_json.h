@@ -4,7 +4,6 @@
 #define TS_WEB_EVENT_JSON_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 struct event;
 

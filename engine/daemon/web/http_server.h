@@ -3,8 +3,6 @@
 #ifndef TS_WEB_HTTP_SERVER_H
 #define TS_WEB_HTTP_SERVER_H
 
-#include <stdbool.h>
-
 struct admin_server;
 struct config;
 struct http_server;

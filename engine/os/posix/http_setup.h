@@ -11,7 +11,6 @@
 #define TS_URING_HTTP_SETUP_H
 
 #include <curl/curl.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 struct http_setup {

@@ -3,7 +3,6 @@
 #ifndef TS_URING_CALL_H
 #define TS_URING_CALL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/attr.h"

@@ -3,7 +3,6 @@
 #ifndef TS_URING_SPIN_H
 #define TS_URING_SPIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct spin {

@@ -17,7 +17,7 @@
 #define PART_MAGIC 0x50525354U /* "TSRP" */
 #define PART_BYTES 480U
 
-_Static_assert(ROSTER_BYTES_MAX <= 63 * PART_BYTES, "a bit for each part");
+static_assert(ROSTER_BYTES_MAX <= 63 * PART_BYTES, "a bit for each part");
 
 struct roster_parts {
 	uint64_t version, received;

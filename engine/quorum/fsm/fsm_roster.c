@@ -17,7 +17,7 @@
 
 #define ENTRY_HEADER_BYTES 16U
 
-_Static_assert(ENTRY_HEADER_BYTES + ROSTER_BYTES_MAX <= FSM_BATCH_BYTES_MAX, "an entry holds it");
+static_assert(ENTRY_HEADER_BYTES + ROSTER_BYTES_MAX <= FSM_BATCH_BYTES_MAX, "an entry holds it");
 
 const struct roster *fsm_roster(const struct fsm *f)
 {

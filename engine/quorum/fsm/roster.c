@@ -27,7 +27,7 @@ enum {
 	FLAGS_ALL = 63
 };
 
-_Static_assert(sizeof(struct roster) <= ROSTER_BYTES_MAX, "no field grows when it is encoded");
+static_assert(sizeof(struct roster) <= ROSTER_BYTES_MAX, "no field grows when it is encoded");
 
 const struct roster_site *roster_find(const struct roster *r, uint32_t id)
 {

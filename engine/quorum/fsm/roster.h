@@ -10,7 +10,6 @@
 #ifndef TS_QUORUM_ROSTER_H
 #define TS_QUORUM_ROSTER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/attr.h"

@@ -11,7 +11,7 @@
 #include "engine/quorum/member/member_state.h"
 
 typedef unsigned __int128 seat_set;
-_Static_assert(QUORUM_PEERS_MAX < 128, "a seat is a bit");
+static_assert(QUORUM_PEERS_MAX < 128, "a seat is a bit");
 
 #define SEAT(seat) ((seat_set)1 << (seat))
 

@@ -17,9 +17,9 @@
 
 #define HEADER_BYTES 32U
 
-_Static_assert(HEADER_BYTES + QUORUM_INVITE_BYTES_MAX + FSM_STATE_BYTES_MAX + HEADS_BYTES(1) <=
-		       QUORUM_PAYLOAD_BYTES_MAX,
-	       "a frame holds the largest state");
+static_assert(HEADER_BYTES + QUORUM_INVITE_BYTES_MAX + FSM_STATE_BYTES_MAX + HEADS_BYTES(1) <=
+		      QUORUM_PAYLOAD_BYTES_MAX,
+	      "a frame holds the largest state");
 
 static uint64_t last_term(const struct consensus *c)
 {

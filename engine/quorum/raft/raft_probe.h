@@ -3,8 +3,6 @@
 #ifndef TS_QUORUM_RAFT_PROBE_H
 #define TS_QUORUM_RAFT_PROBE_H
 
-#include <stdbool.h>
-
 /*
  * Whether the loaded library behaves like release 0.22.1.  It replaces the library's allocator for
  * a moment, so no other thread may be using the library.

@@ -11,7 +11,6 @@
 #ifndef TS_QUORUM_COPY_RANK_H
 #define TS_QUORUM_COPY_RANK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The fields are in the order of their weight.  A caller that compares only data sets the first two. */

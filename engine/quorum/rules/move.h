@@ -27,7 +27,7 @@
 #define VG_FLAGS_DEMOTION (VG_FLAG_DEMOTED | VG_FLAGS_SETTLED | VG_FLAGS_RECALLED)
 #define VG_FLAGS_LOCAL (VG_FLAG_TAKEN | VG_FLAG_OWN_SITES) /* the primary decides alone */
 
-_Static_assert(SITES_MAX <= 7, "a bit of VG_FLAGS_SETTLED and VG_FLAGS_RECALLED for each site");
+static_assert(SITES_MAX <= 7, "a bit of VG_FLAGS_SETTLED and VG_FLAGS_RECALLED for each site");
 
 #define VG_HISTORY_WARNING                                                                        \
 	"a move shortens the history: the new replica can recover only points in time after its " \

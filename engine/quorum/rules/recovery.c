@@ -30,7 +30,7 @@
 #define OFFSET_NONCES (1U << 14)
 #define RIVAL_DISTANCE_MIN 1024U /* a floor that is closer shows a quorum that was rolled back */
 
-_Static_assert(2ULL * OFFSET_SITES * OFFSET_SITE_STEP <= EPOCH_STEP, "generations do not overlap");
+static_assert(2ULL * OFFSET_SITES * OFFSET_SITE_STEP <= EPOCH_STEP, "generations do not overlap");
 
 #define FOR_EACH_SITE(s, f)                                                                    \
 	for (const struct recovery_site *(s) = (f)->sites; (s) < (f)->sites + (f)->site_count; \

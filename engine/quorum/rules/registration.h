@@ -3,7 +3,6 @@
 #ifndef TS_QUORUM_REGISTRATION_H
 #define TS_QUORUM_REGISTRATION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Seeded bugs; their numbers follow those of the rules and of the planner. */

@@ -3,7 +3,6 @@
 #ifndef TS_POLICY_CATCHUP_H
 #define TS_POLICY_CATCHUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/types.h"

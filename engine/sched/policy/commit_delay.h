@@ -3,8 +3,6 @@
 #ifndef TS_POLICY_COMMIT_DELAY_H
 #define TS_POLICY_COMMIT_DELAY_H
 
-#include <stdbool.h>
-
 #include "engine/base/types.h"
 
 /* Starts zeroed. */

@@ -3,7 +3,6 @@
 #ifndef TS_POLICY_HEALTH_H
 #define TS_POLICY_HEALTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What a store tells one peer about itself. */

@@ -3,7 +3,6 @@
 #ifndef TS_POLICY_ROUNDS_H
 #define TS_POLICY_ROUNDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ROUNDS_BACKLOG_BYTES_MIN (1U << 20) /* a smaller backlog is always streamed */

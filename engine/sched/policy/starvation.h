@@ -3,7 +3,6 @@
 #ifndef TS_POLICY_STARVATION_H
 #define TS_POLICY_STARVATION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All zero is the initial state. */

@@ -3,7 +3,6 @@
 #ifndef TS_SHARD_BULLETIN_H
 #define TS_SHARD_BULLETIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define BULLETIN_BYTES_MAX (512U << 10)

@@ -14,7 +14,7 @@
 #include "engine/base/version.h"
 #include "engine/shard/core/private.h"
 
-_Static_assert(2 * ENDPOINT_BYTES <= LINK_VIEW_BYTES_MAX, "both addresses fit in one message");
+static_assert(2 * ENDPOINT_BYTES <= LINK_VIEW_BYTES_MAX, "both addresses fit in one message");
 
 void conductor_set_endpoints(struct conductor *c, const struct site_endpoints *own)
 {

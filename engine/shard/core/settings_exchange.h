@@ -3,8 +3,6 @@
 #ifndef TS_SHARD_SETTINGS_EXCHANGE_H
 #define TS_SHARD_SETTINGS_EXCHANGE_H
 
-#include <stdbool.h>
-
 #include "engine/base/types.h"
 
 /* Concurrent changes can merge into more than one site would accept. */

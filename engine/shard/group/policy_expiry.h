@@ -3,7 +3,6 @@
 #ifndef TS_GROUP_POLICY_EXPIRY_H
 #define TS_GROUP_POLICY_EXPIRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct group;

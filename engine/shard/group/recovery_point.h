@@ -3,8 +3,6 @@
 #ifndef TS_VOLUME_RECOVERY_POINT_H
 #define TS_VOLUME_RECOVERY_POINT_H
 
-#include <stdbool.h>
-
 #include "engine/shard/group/transfer_watch.h"
 
 struct group;

@@ -3,7 +3,6 @@
 #ifndef TS_VOLUME_SPLIT_BRAIN_H
 #define TS_VOLUME_SPLIT_BRAIN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "engine/base/op.h"

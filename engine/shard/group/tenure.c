@@ -93,7 +93,7 @@ void tenure_pinged(struct group *g, uint64_t cfg)
 		earn(g, cfg < g->floor.cfg ? cfg : g->floor.cfg);
 }
 
-_Static_assert(PEER_WAIT_FOREVER == MEMBERSHIP_WAIT_FOREVER, "one value for both");
+static_assert(PEER_WAIT_FOREVER == MEMBERSHIP_WAIT_FOREVER, "one value for both");
 
 struct membership_facts tenure_membership(const struct group *g)
 {

@@ -3,7 +3,6 @@
 #ifndef TS_VOLUME_TENURE_H
 #define TS_VOLUME_TENURE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/base/attr.h"

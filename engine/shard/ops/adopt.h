@@ -3,8 +3,6 @@
 #ifndef TS_VOLUME_ADOPT_H
 #define TS_VOLUME_ADOPT_H
 
-#include <stdbool.h>
-
 #include "engine/base/attr.h"
 #include "engine/quorum/fsm/view.h"
 

@@ -67,14 +67,14 @@ struct conductor_request {
 };
 
 /* Define NAME(r), which returns the struct NAME of a request whose kind has those arguments. */
-#define REQUEST_ARGUMENTS(NAME)                                                                   \
-	static inline struct NAME *NAME(const struct conductor_request *r)                        \
-	{                                                                                         \
-		assert(strcmp(r->kind->arguments, #NAME) == 0);                                   \
-		return (struct NAME *)(uintptr_t)r->arguments;                                    \
-	}                                                                                         \
-	_Static_assert(sizeof(struct NAME) <= sizeof(((struct conductor_request *)0)->arguments), \
-		       "fits")
+#define REQUEST_ARGUMENTS(NAME)                                                                  \
+	static inline struct NAME *NAME(const struct conductor_request *r)                       \
+	{                                                                                        \
+		assert(strcmp(r->kind->arguments, #NAME) == 0);                                  \
+		return (struct NAME *)(uintptr_t)r->arguments;                                   \
+	}                                                                                        \
+	static_assert(sizeof(struct NAME) <= sizeof(((struct conductor_request *)0)->arguments), \
+		      "fits")
 
 static inline struct conductor_request *request_of_kind(struct conductor_request *r,
 							const struct request_kind *kind)

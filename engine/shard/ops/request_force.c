@@ -501,12 +501,13 @@ static void list_newer_copies(const struct group *g, const struct copy_reports *
 	text[0] = '\0';
 	for (const struct copy_report *x = reports->of; x < reports->of + reports->count; x++) {
 		size_t used = text[0] != '\0' ? strlen(text) - 1 : 0;
-		const char *name = conductor_site_name(g->c, x->site);
+		char item[sizeof(" (also newer: )") + SITE_NAME_BYTES_MAX];
+		int length =
+			snprintf(item, sizeof(item), "%s%s)", used == 0 ? " (also newer: " : ", ",
+				 conductor_site_name(g->c, x->site));
 
-		if (x != best && is_newer_copy(g, x) &&
-		    used + strlen(name) + sizeof(" (also newer: )") <= bytes)
-			snprintf(text + used, bytes - used, "%s%s)",
-				 used == 0 ? " (also newer: " : ", ", name);
+		if (x != best && is_newer_copy(g, x) && used + (size_t)length < bytes)
+			memcpy(text + used, item, strlen(item) + 1);
 	}
 }
 

@@ -18,7 +18,7 @@
 #include "proto/deleted.h"
 #include "proto/round.h"
 
-_Static_assert(DELTA_RUNS_MAX <= WALK_RUNS_MAX, "a delta fits a part");
+static_assert(DELTA_RUNS_MAX <= WALK_RUNS_MAX, "a delta fits a part");
 
 enum look_phase { LOOK_LIST, LOOK_OWNED, LOOK_OPEN_FROM, LOOK_OPEN_TO, LOOK_VOLUME, LOOK_RUNS };
 

@@ -23,7 +23,7 @@
 #define INTERVAL_SETTLED_NS (8 * SEC_NS)
 
 struct unreadable_repair {
-	_Alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES];
+	alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES];
 	struct op op;
 	struct conductor *c;
 	bool running;

@@ -3,8 +3,6 @@
 #ifndef TS_OPS_UNREGISTERED_H
 #define TS_OPS_UNREGISTERED_H
 
-#include <stdbool.h>
-
 struct group;
 struct group_status;
 

@@ -12,7 +12,7 @@
 #include "engine/base/placeholder.h"
 #include "engine/shard/ops/verify.h"
 
-_Static_assert(LEAF_CHUNKS == VERIFY_CHILDREN, "a row has a hash for each chunk");
+static_assert(LEAF_CHUNKS == VERIFY_CHILDREN, "a row has a hash for each chunk");
 
 static bool has_data(const struct verify_query *q, uint32_t block)
 {

@@ -30,7 +30,7 @@ static const struct option_row volume_rows[] = {
 };
 const struct option_table group_option_table = {group_rows, ARRAY_COUNT(group_rows)};
 const struct option_table volume_option_table = {volume_rows, ARRAY_COUNT(volume_rows)};
-_Static_assert(ARRAY_COUNT(group_rows) <= OPTION_ROWS_MAX, "a mask has a bit for each row");
+static_assert(ARRAY_COUNT(group_rows) <= OPTION_ROWS_MAX, "a mask has a bit for each row");
 
 static const struct {
 	int (*parse)(const char *text, uint64_t *ret);

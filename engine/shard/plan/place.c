@@ -76,7 +76,7 @@ bool plan_is_urgent(const struct vg_view *v)
 	return vg_isr_count(v) < vg_sync_count(v) && v->config.relocation.from != v->primary;
 }
 
-_Static_assert(CLUSTER_SITES_MAX <= 64, "plan_site.partners has a bit for each site");
+static_assert(CLUSTER_SITES_MAX <= 64, "plan_site.partners has a bit for each site");
 
 static uint64_t bit_of(const struct plan_cluster *c, const struct plan_site *s)
 {

@@ -15,10 +15,10 @@
 #define PEER_TABLE_SHAPE(table) sizeof(table) / sizeof((table)[0]), sizeof((table)[0])
 /* The entry of `site`, or NULL. */
 #define PEER_TABLE_FIND(table, site) \
-	((__typeof__(&(table)[0]))peer_table_find(table, PEER_TABLE_SHAPE(table), site))
+	((typeof(&(table)[0]))peer_table_find(table, PEER_TABLE_SHAPE(table), site))
 /* The entry of `site`, zeroed if it is new.  Never NULL for a table of GROUP_PEERS_MAX entries. */
 #define PEER_TABLE_TAKE(table, view, site) \
-	((__typeof__(&(table)[0]))peer_table_take(table, PEER_TABLE_SHAPE(table), view, site))
+	((typeof(&(table)[0]))peer_table_take(table, PEER_TABLE_SHAPE(table), view, site))
 
 void *peer_table_find(const void *table, size_t count, size_t entry_bytes, uint32_t site);
 void *peer_table_take(void *table, size_t count, size_t entry_bytes, const struct vg_view *v,

@@ -23,7 +23,7 @@
 #include "proto/holders.h"
 #include <string.h>
 
-_Static_assert(BDEV_TOKEN_BYTES == HOLDER_TOKEN_BYTES, "a client records its holder's token");
+static_assert(BDEV_TOKEN_BYTES == HOLDER_TOKEN_BYTES, "a client records its holder's token");
 
 static bool find_holder(const struct volume *v, const char *suffix, uint32_t suffix_bytes,
 			struct holder *ret)

@@ -30,7 +30,7 @@
 
 #define CHANGE_BYTES (LABEL_OVERHEAD_BYTES + sizeof(LABEL_SESSIONS) + LABEL_VALUE_BYTES_MAX)
 
-_Static_assert(CHANGE_BYTES <= RECORD_LABEL_BYTES_MAX, "a record holds the label of one volume");
+static_assert(CHANGE_BYTES <= RECORD_LABEL_BYTES_MAX, "a record holds the label of one volume");
 
 static const struct label_set *labels_of(const struct group *g)
 {

@@ -17,7 +17,7 @@
 #include "engine/shard/volume/export.h"
 #include "engine/shard/volume/io.h"
 
-_Static_assert(STANDBY_TOKEN_BYTES == BDEV_TOKEN_BYTES, "a client records the lock's token");
+static_assert(STANDBY_TOKEN_BYTES == BDEV_TOKEN_BYTES, "a client records the lock's token");
 
 bool standby_lock_get(const struct group *g, struct standby_lock *ret)
 {

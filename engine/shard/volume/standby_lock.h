@@ -3,8 +3,6 @@
 #ifndef TS_VOLUME_STANDBY_LOCK_H
 #define TS_VOLUME_STANDBY_LOCK_H
 
-#include <stdbool.h>
-
 #include "engine/base/attr.h"
 #include "engine/base/types.h"
 #include "proto/standby.h"

@@ -75,7 +75,7 @@ static bool budgets_admit(struct group *g, struct write_turn *turn)
 	uint32_t slots[SCHED_NEEDS_MAX];
 	bool admitted;
 
-	_Static_assert(GROUP_SOURCES_MAX < SCHED_NEEDS_MAX, "each source and the store");
+	static_assert(GROUP_SOURCES_MAX < SCHED_NEEDS_MAX, "each source and the store");
 	r->sparse = turn->sparse_only;
 	r->only = g->io.flight_count == 0;
 	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_NO_GRANTS))

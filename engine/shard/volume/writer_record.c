@@ -31,7 +31,7 @@
 	(4 * LABEL_OVERHEAD_BYTES + 3 * sizeof(LABEL_WRITER_EPOCH) + LABEL_KEY_BYTES_MAX + \
 	 WRITER_LABEL_BYTES + STAMP_BYTES + WRITER_CLAIM_BYTES + WRITER_WHO_BYTES)
 
-_Static_assert(CHANGE_BYTES <= RECORD_LABEL_BYTES_MAX, "a record holds the labels of one volume");
+static_assert(CHANGE_BYTES <= RECORD_LABEL_BYTES_MAX, "a record holds the labels of one volume");
 
 static const char *label_of(const struct volume *v, const char *key)
 {

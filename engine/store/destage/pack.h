@@ -3,7 +3,6 @@
 #ifndef TS_STORE_PACK_H
 #define TS_STORE_PACK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct fold_batch;

@@ -3,8 +3,6 @@
 #ifndef TS_STORE_JOURNAL_POOL_H
 #define TS_STORE_JOURNAL_POOL_H
 
-#include <stdbool.h>
-
 #include "engine/base/types.h"
 
 struct replica;

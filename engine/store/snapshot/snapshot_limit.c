@@ -51,7 +51,7 @@ enum snapshot_limit replica_snapshot_limit(const struct replica *r, uint32_t vol
 
 const char *snapshot_limit_text(enum snapshot_limit limit)
 {
-	_Static_assert(SNAPSHOTS_MAX == 4096 && SNAPSHOT_VOLUMES_MAX == 1048576, "as in the texts");
+	static_assert(SNAPSHOTS_MAX == 4096 && SNAPSHOT_VOLUMES_MAX == 1048576, "as in the texts");
 
 	switch (limit) {
 	case SNAPSHOT_LIMIT_NONE:

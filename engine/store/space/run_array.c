@@ -9,7 +9,6 @@
  */
 #include "engine/store/space/run_array.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -3,8 +3,6 @@
 #ifndef TS_STORE_IDLE_H
 #define TS_STORE_IDLE_H
 
-#include <stdbool.h>
-
 #include "engine/base/types.h"
 
 struct replica;

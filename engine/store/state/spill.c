@@ -37,7 +37,7 @@
 #define WRITE_BLOCKS ((uint32_t)(BESIDE_REQ_BYTES / BLOCK_BYTES))
 #define BIT_WRITES 1U
 
-_Static_assert(RUN_BLOCKS_MAX <= INDEX_SPILL_MAX, "an index entry holds a position");
+static_assert(RUN_BLOCKS_MAX <= INDEX_SPILL_MAX, "an index entry holds a position");
 
 struct spill_run {
 	struct lsn newest;

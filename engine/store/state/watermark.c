@@ -41,7 +41,7 @@ struct watermark_table {
 	struct watermark_slot slots[WATERMARK_SLOTS];
 };
 
-_Static_assert(sizeof(struct watermark_table) <= WATERMARK_BYTES, "the table fits");
+static_assert(sizeof(struct watermark_table) <= WATERMARK_BYTES, "the table fits");
 
 static struct watermark_id id_of(const struct uuid *uuid)
 {

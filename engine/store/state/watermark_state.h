@@ -3,7 +3,6 @@
 #ifndef TS_STORE_WATERMARK_STATE_H
 #define TS_STORE_WATERMARK_STATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct replica;

@@ -72,9 +72,10 @@ class System:
             path.chmod(0o755)
         (directory / "installed").touch()
 
-    def deps(self, *args):
+    def deps(self, *args, **env):
         result = subprocess.run([ROOT / "tools/deps", *args], capture_output=True, text=True, check=False,
-                                cwd=self.directory, env={"PATH": str(self.directory), "TS_OS_RELEASE": "os-release"})
+                                cwd=self.directory,
+                                env={"PATH": str(self.directory), "TS_OS_RELEASE": "os-release", **env})
         return result.returncode, result.stdout + result.stderr
 
     def installed(self):
@@ -83,7 +84,7 @@ class System:
 
 def ubuntu(directory, release, **versions):
     """A package has the version 9 unless another is given."""
-    versions = {"chromium": "(none)", "chromium_driver": "(none)", **versions}
+    versions = {"chromium": "(none)", "chromium_driver": "(none)", "gcc": "4:16.2.0-1", **versions}
     cases = "".join(f"{name.replace('_', '-')}) v='{version}' ;; " for name, version in versions.items())
     return System(
         directory, f'ID=ubuntu\nID_LIKE=debian\nPRETTY_NAME="Ubuntu {release}"\n',
@@ -99,17 +100,27 @@ def test_deps_installs_on_ubuntu_and_leaves_libraft_to_meson(tmp_path):
     assert {"meson", "libisal-dev", "python3-pytest"} <= set(system.installed())
     assert "libraft" not in " ".join(system.installed())
     status, output = system.deps("--test")
-    assert status == 2 and "missing for testing: chromium" in output and "clang" in system.installed(), output
+    assert status == 2 and "missing for testing: chromium" in output and "clang-22" in system.installed(), output
 
 
 @pytest.mark.parametrize("versions, cause", [
     ({"meson": "0.61.2-1"}, "cannot build on Ubuntu 22.04: it has meson 0.61.2-1, and 1.0 is needed"),
     ({"liburing_dev": "2.1-2build1"}, "it has liburing-dev 2.1-2build1, and 2.3 is needed"),
+    ({"gcc": "4:11.2.0-1ubuntu1"}, "cannot build with GCC 11: install GCC 16"),
     ({"libisal_dev": "(none)"}, "add-apt-repository universe")])
 def test_deps_installs_nothing_on_a_system_that_cannot_build(tmp_path, versions, cause):
     system = ubuntu(tmp_path, "22.04", **versions)
     status, output = system.deps()
     assert status == 1 and cause in output and "install" not in system.installed(), output
+
+
+def test_deps_accepts_an_old_package_of_gcc_if_there_is_another_compiler(tmp_path):
+    system = ubuntu(tmp_path, "24.04", gcc="4:13.2.0-7ubuntu1")
+    assert system.deps(CC="clang-22")[0] == 0 and "clang-22" in system.installed()
+    assert system.deps()[0] == 1
+    (tmp_path / "gcc").write_text("#!/bin/sh\necho 16\n")
+    (tmp_path / "gcc").chmod(0o755)
+    assert system.deps()[0] == 0
 
 
 def test_deps_names_the_packages_for_dnf(tmp_path):

@@ -8,7 +8,6 @@
 #include <curl/curl.h>
 #include <dlfcn.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

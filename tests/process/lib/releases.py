@@ -15,6 +15,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 PREVIOUS = "d7e8f76"  # 0.8.0: where a rolling upgrade starts, and the only release that the tests build
 PROGRAMS = ("twinshored", "twinshore-witness", "twinshore")
+CFLAGS = "-fzero-init-padding-bits=unions"  # earlier releases rely on what was the default until GCC 14
 
 
 def program_folders(name):
@@ -62,8 +63,9 @@ def release_packages(commit):
     with _cached(commit, f"{commit}-packages") as folder:
         if not (folder / "complete").exists():
             _export(commit, folder / "source")
+            env = {**os.environ, "CC": "gcc", "DEB_CFLAGS_APPEND": CFLAGS, "DEB_BUILD_OPTIONS": "noopt noautodbgsym"}
             subprocess.run(["dpkg-buildpackage", "--no-sign", "--build=binary"], cwd=folder / "source", check=True,
-                           env={**os.environ, "DEB_BUILD_OPTIONS": "noopt noautodbgsym"}, stdout=subprocess.DEVNULL)
+                           env=env, stdout=subprocess.DEVNULL)
             shutil.rmtree(folder / "source")
             (folder / "complete").touch()
         return sorted(folder.glob("*.deb"))
@@ -76,7 +78,8 @@ def release_build(commit, *more_programs):
         # An upgrade of the system's libraries can invalidate a complete build.
         if not (source / "complete").exists() or not _succeeds(build / _targets(source, "twinshored")[0], "--version"):
             _export(commit, source)
-            subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false", "-Dc_args=-w"],
+            subprocess.run(["meson", "setup", build, source, "-Dbuildtype=plain", "-Dtests=false",
+                            f"-Dc_args=-w {CFLAGS}"], env={**os.environ, "CC": "gcc"},
                            stdout=subprocess.DEVNULL, check=True)
             targets = _targets(source, *PROGRAMS, "twinshore-protect")
             subprocess.run(["ninja", "-C", build, *targets], check=True)

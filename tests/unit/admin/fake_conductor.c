@@ -5,7 +5,7 @@
 #include "engine/base/log.h"
 #include "engine/shard/state/shard.h"
 
-_Static_assert(sizeof(struct conductor) <= FAKE_REAL_CONDUCTOR_BYTES, "the real one fits");
+static_assert(sizeof(struct conductor) <= FAKE_REAL_CONDUCTOR_BYTES, "the real one fits");
 
 void fake_conductor_init(struct conductor *c, struct authority *authority)
 {

@@ -242,7 +242,8 @@ END_TEST
 /* A list costs more the more there is to list, and a client needs no permission to ask for it. */
 START_TEST(many_lists_do_not_hold_up_others)
 {
-	uint8_t all[4 + 3 + 4 + 4 + 10] = "\0\0\0\3g/v\0\0\0\1\0\0\0\12twinshore:";
+	[[gnu::nonstring]] uint8_t all[4 + 3 + 4 + 4 + 10] =
+		"\0\0\0\3g/v\0\0\0\1\0\0\0\12twinshore:";
 	struct raw_client c;
 	uint64_t before;
 	char name[16];

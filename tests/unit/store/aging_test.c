@@ -59,7 +59,7 @@ static void back_up(struct scatter *b, uint32_t id, uint32_t kept)
 
 static void read_blocks(struct scatter *b, uint64_t block, uint32_t count)
 {
-	static _Alignas(BLOCK_BYTES) uint8_t data[MIB];
+	static alignas(BLOCK_BYTES) uint8_t data[MIB];
 	struct replica_read read = {.block = block, .count = count, .data = data};
 	struct fake_wait wait;
 

@@ -268,7 +268,7 @@ void scatter_rest(struct scatter *b)
 
 void scatter_verify(struct scatter *b)
 {
-	_Alignas(BLOCK_BYTES) uint8_t got[BLOCK_BYTES], want[BLOCK_BYTES];
+	alignas(BLOCK_BYTES) uint8_t got[BLOCK_BYTES], want[BLOCK_BYTES];
 
 	for (uint32_t i = 0; i < MODEL_SLOTS; i++) {
 		const struct scatter_block *block = &b->model[i];

@@ -13,7 +13,7 @@ static struct index_item item_of(uint64_t block)
 
 static void fill(struct write_cache_user *user, uint64_t first, uint32_t count)
 {
-	_Alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES] = {0};
+	alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES] = {0};
 
 	for (uint64_t block = first; block < first + count; block++) {
 		struct index_item item = item_of(block);

@@ -337,7 +337,7 @@ static struct lsn append_volume(struct vb *b, struct replica *r, uint32_t op, ui
 
 START_TEST(an_uncommitted_clone_keeps_its_deleted_origin)
 {
-	_Alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES];
+	alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES];
 	struct replica_read read = {.count = 1, .data = data};
 	const struct uuid group = {
 		{_i == 0 ? 0 : 255, 1}}; /* recovered before or after the origin */
@@ -374,7 +374,7 @@ END_TEST
 
 START_TEST(a_late_resync_block_does_not_reach_the_next_volume_of_its_slot)
 {
-	_Alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES] = {1};
+	alignas(BLOCK_BYTES) uint8_t data[BLOCK_BYTES] = {1};
 	const struct replica_volume old = {0, {{1}}, "v", STRIDE_BYTES, BLOCK_BYTES};
 	const struct replica_stage_spec spec = {
 		.begin = {BLOCK_BYTES}, .volumes = &old, .volume_count = 1};

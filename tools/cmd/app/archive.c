@@ -22,7 +22,7 @@
 #define PLAIN_BYTES_MAX (1u << 30)
 #define KEY_HINT "Create a key with 'openssl rand -hex 32'."
 
-_Static_assert(sizeof(struct slot_header) == 88, "the layout of proto/app.md");
+static_assert(sizeof(struct slot_header) == 88, "the layout of proto/app.md");
 
 json_t *keys_parse(const json_t *content, const char *name)
 {

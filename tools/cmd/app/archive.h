@@ -9,7 +9,7 @@
 #define KEY_ID_BYTES 8
 
 struct slot_header {
-	char magic[4];
+	[[gnu::nonstring]] char magic[4];
 	uint32_t version;
 	uint64_t sequence;
 	uint32_t plain_bytes, payload_bytes;

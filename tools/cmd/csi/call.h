@@ -9,7 +9,6 @@
 #define TS_CSI_CALL_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

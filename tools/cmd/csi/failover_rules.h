@@ -3,7 +3,6 @@
 #ifndef TS_CSI_FAILOVER_RULES_H
 #define TS_CSI_FAILOVER_RULES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LEASE_RENEWAL_MS 1000

@@ -42,7 +42,7 @@ struct page {
 	uint8_t digests[PAGE_DIGESTS][DIGEST_BYTES];
 };
 
-_Static_assert(sizeof(struct page) == SIZE_UNIT_BYTES, "a page is written atomically");
+static_assert(sizeof(struct page) == SIZE_UNIT_BYTES, "a page is written atomically");
 
 struct block {
 	uint64_t offset;

@@ -125,7 +125,7 @@ static int run_with_key(struct call *call, const char *passphrase, char option[6
 static int read_header(struct call *call, const struct attachment *attachment,
 		       char ret[SIZE_UNIT_BYTES])
 {
-	_Alignas(SIZE_UNIT_BYTES) char block[SIZE_UNIT_BYTES];
+	alignas(SIZE_UNIT_BYTES) char block[SIZE_UNIT_BYTES];
 	int fd = open(attachment->device, O_RDONLY | O_DIRECT | O_CLOEXEC), rc = 0;
 
 	if (fd >= 0 && pread(fd, block, sizeof(block), 0) == sizeof(block))

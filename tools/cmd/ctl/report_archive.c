@@ -19,7 +19,7 @@ struct ustar_header {
 	char name[REPORT_NAME_BYTES], mode[8], uid[8], gid[8], size[12], time[12], checksum[8];
 	char type, link[100], magic[6], version[2], owners_and_device[80], prefix[167];
 };
-_Static_assert(sizeof(struct ustar_header) == RECORD_BYTES, "a header is one record");
+static_assert(sizeof(struct ustar_header) == RECORD_BYTES, "a header is one record");
 
 static const char zeroes[2 * RECORD_BYTES];
 

@@ -4,7 +4,6 @@
 #define TS_ATTACH_STACK_H
 
 #include <dirent.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/types.h>

@@ -4,7 +4,6 @@
 #define TS_BACKUP_RETENTION_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

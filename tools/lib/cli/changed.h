@@ -3,8 +3,6 @@
 #ifndef TS_CLI_CHANGED_H
 #define TS_CLI_CHANGED_H
 
-#include <stdbool.h>
-
 struct json_t;
 
 /* From ctl_parse. */

@@ -50,7 +50,7 @@ struct reader {
 
 #define INVALID(r, node, format, ...)                                    \
 	FAIL(&(r)->config.error, "config", "%s:%zu: " format, (r)->path, \
-	     (node)->start_mark.line + 1, ##__VA_ARGS__)
+	     (node)->start_mark.line + 1 __VA_OPT__(, ) __VA_ARGS__)
 
 static char *text_of(const yaml_node_t *node)
 {

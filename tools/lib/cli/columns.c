@@ -2,7 +2,6 @@
 /* The rows are collected in memory, and then read twice: to measure the cells and to print them. */
 #include "tools/lib/cli/columns.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

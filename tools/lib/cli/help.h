@@ -3,8 +3,6 @@
 #ifndef TS_CTL_HELP_H
 #define TS_CTL_HELP_H
 
-#include <stdbool.h>
-
 enum help_kind {
 	HELP_END,
 	HELP_SECTION,

@@ -3,7 +3,6 @@
 #ifndef TS_CTL_LABEL_CONDITION_H
 #define TS_CTL_LABEL_CONDITION_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "proto/admin.pb-c.h"

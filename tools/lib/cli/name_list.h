@@ -3,7 +3,6 @@
 #ifndef TS_CTL_NAME_LIST_H
 #define TS_CTL_NAME_LIST_H
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

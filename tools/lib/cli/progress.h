@@ -3,7 +3,6 @@
 #ifndef TS_CTL_PROGRESS_H
 #define TS_CTL_PROGRESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PROGRESS_LINE_BYTES 256u

@@ -3,7 +3,6 @@
 #ifndef TS_CTL_SERVICE_SHOW_H
 #define TS_CTL_SERVICE_SHOW_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "proto/admin.pb-c.h"

@@ -3,7 +3,6 @@
 #ifndef TS_CTL_TIMESTAMP_H
 #define TS_CTL_TIMESTAMP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
 

@@ -17,11 +17,11 @@
 	(&(Adm__Request){.base = PROTOBUF_C_MESSAGE_INIT(&adm__request__descriptor), \
 			 .command_case = ADM__REQUEST__COMMAND_##CASE,               \
 			 .field = (message)})
-#define REQUEST_OF(CASE, field, ...)                                                   \
-	REQUEST(CASE, field,                                                           \
-		message_complete(&(__typeof__(*(Adm__Request){0}.field)){__VA_ARGS__}, \
-				 protobuf_c_message_descriptor_get_field_by_name(      \
-					 &adm__request__descriptor, #field)            \
+#define REQUEST_OF(CASE, field, ...)                                               \
+	REQUEST(CASE, field,                                                       \
+		message_complete(&(typeof(*(Adm__Request){0}.field)){__VA_ARGS__}, \
+				 protobuf_c_message_descriptor_get_field_by_name(  \
+					 &adm__request__descriptor, #field)        \
 					 ->descriptor))
 #define OBJECT_QUERY(...)                                                     \
 	((Adm__ObjectList *)message_complete(&(Adm__ObjectList){__VA_ARGS__}, \

@@ -33,9 +33,9 @@ struct key {
 	bool seen;
 };
 
-#define invalid(r, node, format, ...)                                                         \
-	FAIL((r)->error, "config", "%s:%zu: " format, (r)->path, (node)->start_mark.line + 1, \
-	     ##__VA_ARGS__)
+#define invalid(r, node, format, ...)                            \
+	FAIL((r)->error, "config", "%s:%zu: " format, (r)->path, \
+	     (node)->start_mark.line + 1 __VA_OPT__(, ) __VA_ARGS__)
 
 char *csi_hash(struct region *memory, const char *text, size_t chars)
 {

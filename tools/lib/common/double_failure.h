@@ -3,8 +3,6 @@
 #ifndef TS_COMMON_DOUBLE_FAILURE_H
 #define TS_COMMON_DOUBLE_FAILURE_H
 
-#include <stdbool.h>
-
 #include "proto/admin.pb-c.h"
 
 struct double_failure {

@@ -3,7 +3,6 @@
 #ifndef TS_COMMON_ENVELOPE_H
 #define TS_COMMON_ENVELOPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,7 @@
 
 #define NAME_DIGITS 24U
 
-static _Thread_local json_t *recorded; /* name of an event: when it was last recorded */
+static thread_local json_t *recorded; /* name of an event: when it was last recorded */
 
 static const char *name_of(const struct kube_event *e)
 {

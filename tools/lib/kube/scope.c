@@ -8,9 +8,9 @@
 #define PAUSE_MIN_NS (20 * MS_NS)
 #define PAUSE_MAX_NS SEC_NS
 
-_Thread_local struct ts_error failure;
+thread_local struct ts_error failure;
 
-_Thread_local struct region scope_region;
+thread_local struct region scope_region;
 
 size_t scope_begin(void)
 {

@@ -14,7 +14,7 @@
 #include "tools/lib/common/util.h"
 
 #define SCOPE __attribute__((cleanup(scope_end), unused)) size_t scope_mark = scope_begin()
-extern _Thread_local struct region scope_region;
+extern thread_local struct region scope_region;
 size_t scope_begin(void);
 void scope_end(const size_t *mark);
 
@@ -25,7 +25,7 @@ json_t *scoped(json_t *value);
 PRINTF_LIKE(1, 2) char *format(const char *fmt, ...) __attribute__((returns_nonnull));
 #define PACK(...) scoped(json_pack(__VA_ARGS__))
 
-extern _Thread_local struct ts_error failure;
+extern thread_local struct ts_error failure;
 #define fail(code, ...) FAIL(&failure, code, __VA_ARGS__)
 #define fail_hint(code, hint, ...) FAIL_HINT(&failure, code, hint, __VA_ARGS__)
 #define fail_null(code, hint, ...) (error_set(&failure, code, hint, __VA_ARGS__), NULL)

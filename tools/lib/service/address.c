@@ -97,7 +97,7 @@ int service_address_parse(const char *text, struct service_address *ret, struct 
 static int netlink_call(struct nlmsghdr *request, mnl_cb_t each, void *arg)
 {
 	struct mnl_socket *s = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC);
-	_Alignas(struct nlmsghdr) char answer[NETLINK_BYTES];
+	alignas(struct nlmsghdr) char answer[NETLINK_BYTES];
 	int rc = MNL_CB_ERROR, cause;
 
 	if (s != NULL && mnl_socket_bind(s, 0, MNL_SOCKET_AUTOPID) == 0 &&
@@ -226,7 +226,7 @@ int service_address_check_link(const struct service_address *a, bool is_own, str
 /* A lifetime of 0 removes the address. */
 static int change(const struct service_address *a, const struct interface *i, uint32_t lifetime_s)
 {
-	_Alignas(struct nlmsghdr) char buffer[NETLINK_BYTES] = {0};
+	alignas(struct nlmsghdr) char buffer[NETLINK_BYTES] = {0};
 	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
 	struct ifaddrmsg *m = mnl_nlmsg_put_extra_header(request, sizeof(*m));
 	const struct ifa_cacheinfo times = {.ifa_valid = lifetime_s};

@@ -3,7 +3,6 @@
 #ifndef TS_SERVICE_BACKOFF_H
 #define TS_SERVICE_BACKOFF_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SERVICE_PROVEN_NS (15 * SEC_NS) /* of good health, which shows that the service can work */

@@ -54,7 +54,7 @@ static const struct {
 	{"address_last", "--address-last"},
 	{"health_listen", "--health-listen"},
 };
-_Static_assert(ARRAY_COUNT(shared_options) * DIGEST_DIGITS <= SERVICE_OPTIONS_BYTES_MAX, "fits");
+static_assert(ARRAY_COUNT(shared_options) * DIGEST_DIGITS <= SERVICE_OPTIONS_BYTES_MAX, "fits");
 
 const char *service_name(const struct service_definition *d, char separator,
 			 char ret[SERVICE_NAME_BYTES])

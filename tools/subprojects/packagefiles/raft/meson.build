@@ -14,7 +14,9 @@ foreach name : ['byte', 'client', 'configuration', 'convert', 'election', 'entry
   sources += 'src' / name + '.c'
 endforeach
 
+# The library was written for the defaults of older compilers.
+language_args = ['-std=gnu17'] + meson.get_compiler('c').get_supported_arguments('-fzero-init-padding-bits=unions')
 headers = include_directories('include', is_system: true)
 raft_dep = declare_dependency(include_directories: headers, link_with: static_library(
-  'raft', sources, c_args: ['-D_GNU_SOURCE', '-DV0_ENABLED', '-fno-strict-aliasing', '-fstack-protector-strong', '-w'],
-  include_directories: headers))
+  'raft', sources, include_directories: headers,
+  c_args: language_args + ['-D_GNU_SOURCE', '-DV0_ENABLED', '-fno-strict-aliasing', '-fstack-protector-strong', '-w']))
