@@ -34,7 +34,7 @@ BUILDS = {
     "coverage": ("gcc", ["-Doptimization=0", "-Dtests=true", "-Dprefix=/usr", "-Db_coverage=true", "-Dwerror=false",
                          "-Dc_args=-g1 -fprofile-update=atomic", f"-Dc_link_args=--coverage {COVERAGE_HOOK}"], []),
     "asan": ("clang-22", [*TESTS, "-Db_sanitize=address,undefined", "-Db_lundef=false", "-Dslow_asserts=true",
-                       "-Dfuzz=true"], []),
+                          "-Dfuzz=true"], []),
     "programs-address": ("clang-22", [*SANITIZED, "-Db_sanitize=address,undefined"],
                          [*DAEMONS, "tools/cmd/csi/twinshore-csi", "tools/cmd/app/twinshore-app"]),
     "programs-thread": ("clang-22", [*SANITIZED, "-Db_sanitize=thread"], DAEMONS),

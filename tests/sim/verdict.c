@@ -38,7 +38,7 @@ static enum verdict run_child(verdict_run *passes, const void *arg, uint64_t see
 	}
 	if (pid > 0)
 		waitpid(pid, &status, 0);
-	rewind(errors);
+	(void)fseek(errors, 0, SEEK_SET);
 	while (fgets(line, sizeof(line), errors) != NULL) {
 		asserted |= strstr(line, "assertion failed: ") == line;
 		fputs(line, stderr);

@@ -127,13 +127,13 @@ static int compare(uint64_t a, uint64_t b)
 static void *grow(struct tree_walk *w, void *all, uint32_t *capacity, size_t item_bytes)
 {
 	uint32_t more = *capacity + *capacity / 2 + OWNERS;
+	void *larger = realloc(all, more * item_bytes);
 
-	all = realloc(all, more * item_bytes);
-	if (all == NULL)
+	if (larger == NULL)
 		w->rc = -ERR_NOMEM;
 	else
 		*capacity = more;
-	return all;
+	return larger;
 }
 
 /* --- the pages of the next level --- */

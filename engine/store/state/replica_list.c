@@ -77,8 +77,7 @@ void store_add_replica(struct store *s, struct replica *r)
 	assert(e != NULL && replica_entry(r) == NULL); /* a few words, control plane */
 	if (s->entry_count == s->by_index_max) {
 		s->by_index_max = 2 * s->by_index_max + 8;
-		s->by_index =
-			realloc(s->by_index, s->by_index_max * sizeof(struct replica_entry *));
+		s->by_index = reallocarray(s->by_index, s->by_index_max, sizeof(*s->by_index));
 		assert(s->by_index != NULL);
 	}
 	e->r = r;

@@ -70,7 +70,9 @@ static int report_print(const struct ctl *ctl, const struct report *r, bool list
 		report_json(r, lists_moved);
 		return r->error.exit_code;
 	}
-	for (const struct outcome *o = r->outcomes; o < r->outcomes + r->count; o++) {
+	for (size_t i = 0; i < r->count; i++) {
+		const struct outcome *o = &r->outcomes[i];
+
 		if (o->error.exit_code != 0)
 			ctl_note("left out %s: %s", o->group, o->error.message);
 		else

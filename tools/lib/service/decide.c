@@ -155,7 +155,9 @@ static struct service_decision decide_remedy(const struct service_facts *f)
 	const struct service_decision resume = {SERVICE_RESUME, f->verdict.reason},
 				      wait = {SERVICE_WAIT};
 
-	switch (f->now_ns - f->view.asked_ns < FRESH_NS ? f->verdict.remedy : REMEDY_NONE) {
+	if (f->now_ns - f->view.asked_ns >= FRESH_NS)
+		return wait;
+	switch (f->verdict.remedy) {
 	case REMEDY_NONE:
 		return wait;
 	case REMEDY_RESUME:
