@@ -339,7 +339,7 @@ START_TEST(the_position_of_an_import_survives_a_power_cut_and_claims_only_stored
 	archive_read_abandon(&a);
 	vb_crash(b);
 	vb_boot(b);
-	ck_assert_str_eq(kept(b).name, "copy");
+	ck_assert_int_eq(strcmp(kept(b).name, "copy"), 0);
 	for (uint64_t at = 0; at < kept(b).position;
 	     at += ARCHIVE_HEADER_BYTES + h.head_bytes + h.payload_bytes) {
 		ck_assert_int_eq(archive_header_decode(f->data + at, &h), 0);

@@ -174,8 +174,9 @@ START_TEST(another_member_takes_the_place_of_one_that_was_removed)
 	cluster_run_ms(&c, 3000);
 	ck_assert(authority_has_quorum(c.n[0].authority));
 	ck_assert(!authority_has_quorum(c.n[2].authority));
+	const struct member_status status = cluster_status(&c, 0);
 	ck_assert_str_eq(
-		cluster_status(&c, 0).notice,
+		status.notice,
 		"q4 is a quorum member at q4:7000, but the configuration file does not list it");
 	cluster_crash(&c, 1, WORLD_CRASH_POWER);
 	cluster_run_ms(&c, 3000);
