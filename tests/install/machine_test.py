@@ -39,6 +39,7 @@ while exec 3< <(exec "$@"); do
         sleep "0.$((RANDOM % 4))"
         kill -KILL $pid 2> /dev/null && killed=yes && break
     done <&3
+    while read -r -t 0.2 step; do echo "$step"; done <&3 # what it printed just before the kill
     wait $pid && exit
     [[ $killed ]] || exit 1
 done
