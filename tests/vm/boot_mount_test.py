@@ -20,7 +20,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/distro"))
 import trixie  # noqa: E402
-from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome, sh  # noqa: E402
+from machine import (Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome,  # noqa: E402
+                     put_libraries, sh)
 from cluster import die_with_parent, find_bin  # noqa: E402
 from manual import commands, follow, read  # noqa: E402
 from scenes import expect, play  # noqa: E402
@@ -78,9 +79,7 @@ def base_system():
 
 def install_program(program, root):
     shutil.copy(program, root / "usr/bin")
-    for library in re.findall(r"(/\S+) \(0x", sh(["ldd", program])):
-        if not os.path.lexists(f"{root}{library}"):
-            shutil.copy(library, f"{root}{library}")
+    put_libraries(root, program)
 
 
 def install_client(build, root):

@@ -109,14 +109,21 @@ def unpack(folder):
     (folder / "boot/vmlinux").write_bytes(packed)
 
 
+def put_libraries(root, program):
+    """Those that `root` lacks.  One that only this machine's ld.so.conf finds goes where the loader always looks."""
+    libraries = subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout
+    for library in re.findall(r"(/\S+) \(0x", libraries):
+        to = str(root) + (library if library.startswith(("/lib", "/usr/lib")) else f"/usr/lib/{Path(library).name}")
+        if not os.path.lexists(to):
+            os.makedirs(os.path.dirname(to), exist_ok=True)
+            shutil.copy(library, to)
+
+
 def put(root, path, name=None):
     """A program with its libraries."""
     to = os.path.join(root, "bin", name or os.path.basename(path))
     shutil.copy(path, to)
-    libraries = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
-    for library in re.findall(r"(/\S+) \(0x", libraries):
-        os.makedirs(root + os.path.dirname(library), exist_ok=True)
-        shutil.copy(library, root + library)
+    put_libraries(root, path)
 
 
 def install_nbd_driver(packages, root):

@@ -19,7 +19,7 @@ import threading
 from pathlib import Path
 
 from boot_mount_test import CONSOLE, ROOT, as_root, base_system, setup_from_directories, trixie, until
-from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome, sh
+from machine import Machine, Skipped, cached, initramfs, install_nbd_driver, kernel, outcome, put_libraries, sh
 from cluster import die_with_parent, find_bin, wait_for
 from manual import blocks, commands, follow, run_block
 from scenes import expect, play
@@ -71,9 +71,7 @@ class Lab(contextlib.ExitStack):
         for name, folder in PROGRAMS.items():
             program = find_bin(self.build, name)
             shutil.copy(program, root / "usr" / folder)
-            for library in re.findall(r"(/\S+) \(0x", sh(["ldd", program])):
-                if not os.path.lexists(f"{root}{library}"):
-                    shutil.copy(library, f"{root}{library}")
+            put_libraries(root, program)
         for path in [*self.build.glob("tools/deploy/systemd/*.service"),
                      self.build / "tools/deploy/systemd/60-twinshore.rules"]:
             folder = "udev/rules.d" if path.suffix == ".rules" else "systemd/system"
