@@ -115,6 +115,21 @@ static bool take(struct input *in, void *to, size_t bytes)
 	return done == bytes;
 }
 
+/* Refills an empty buffer.  A poll can complete for data that the previous read has already taken. */
+static bool is_readable(struct input *in)
+{
+	ssize_t bytes;
+
+	if (in->begin < in->end)
+		return true;
+	bytes = recv(in->fd, in->data, INPUT_BYTES, MSG_DONTWAIT);
+	if (bytes < 0 && errno == EAGAIN)
+		return false;
+	in->begin = 0;
+	in->end = (size_t)must(bytes, "read a socket");
+	return true;
+}
+
 static struct io_uring_sqe *entry(struct site *s, uint64_t tag)
 {
 	struct io_uring_sqe *sqe = io_uring_get_sqe(&s->ring);
@@ -159,7 +174,7 @@ static bool receive(struct site *s)
 	struct output forward = {0};
 	uint32_t i = 0;
 
-	do {
+	for (bool more = is_readable(&s->client); more; more = s->client.begin < s->client.end) {
 		struct request r;
 		uint32_t bytes;
 		char *data;
@@ -186,7 +201,7 @@ static bool receive(struct site *s)
 		} else {
 			s->slots[i].state = DONE; /* a flush: every answered write is durable */
 		}
-	} while (s->client.begin < s->client.end);
+	}
 	if (s->peer.fd >= 0)
 		send_all(s->peer.fd, &forward);
 	io_uring_prep_poll_add(entry(s, CLIENT_READY), s->client.fd, POLLIN);
@@ -195,13 +210,13 @@ static bool receive(struct site *s)
 
 static void receive_acknowledgments(struct site *s)
 {
-	do {
+	for (bool more = is_readable(&s->peer); more; more = s->peer.begin < s->peer.end) {
 		struct reply reply;
 
 		if (!take(&s->peer, &reply, sizeof(reply)))
 			errx(1, "the secondary has ended");
 		s->slots[reply.cookie % SLOTS].awaits_peer = false;
-	} while (s->peer.begin < s->peer.end);
+	}
 	io_uring_prep_poll_add(entry(s, PEER_READY), s->peer.fd, POLLIN);
 }
 
