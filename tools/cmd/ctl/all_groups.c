@@ -118,7 +118,11 @@ static int switchover_site(const struct ctl *ctl, Adm__Request *request)
 	if (s.head == NULL)
 		ctl_note("cannot list the groups that stayed; run 'twinshore status'");
 	r.outcomes = calloc(s.group_count + 1, sizeof(*r.outcomes));
-	for (size_t i = 0; i < s.group_count && r.outcomes != NULL; i++) {
+	if (r.outcomes == NULL) {
+		client_close(&c);
+		return ctl_fail(ctl, CTL_FAILED, "failed", "", "out of memory");
+	}
+	for (size_t i = 0; i < s.group_count; i++) {
 		if (strcmp(s.groups[i]->primary, self) != 0 || strcmp(self, r.site) == 0)
 			continue;
 		r.outcomes[r.count].group = s.groups[i]->name;
