@@ -23,7 +23,7 @@ def libraries(*args):
 
 def link(directory, name, function, *options):
     subprocess.run(["cc", "-w", "-fno-builtin", "-o", directory / name, "-xc", "-", *options], text=True, check=True,
-                   input=f"int main(void) {{ return {function}(); }}")
+                   input=f"void *{function}(void); int main(void) {{ return {function}() ? 7 : 1; }}")
     return directory / name
 
 
@@ -46,7 +46,7 @@ def test_the_lint_names_what_is_not_portable(tmp_path, name, function, options, 
 @on_debian_12
 def test_a_program_that_is_linked_against_the_stub_uses_the_real_libcurl(tmp_path):
     libraries("stub", tmp_path / "stub").check_returncode()
-    program = link(tmp_path, "program", "7 * !!curl_version", "-include", "curl/curl.h", f"-L{tmp_path}/stub", "-lcurl")
+    program = link(tmp_path, "program", "curl_version", f"-L{tmp_path}/stub", "-lcurl")
     libraries("check", program).check_returncode()
     assert subprocess.run([program], check=False).returncode == 7
 

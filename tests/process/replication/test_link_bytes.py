@@ -22,8 +22,8 @@ def crossed(line):
     return sum(line.say("stats")["bytes"])
 
 
-def catch_up(c, primary="east", replica="south"):
-    head = c.wait_serving(primary)["head_lsn"]
+def catch_up(c, primary="east", replica="south", head=None):
+    head = head or c.wait_serving(primary)["head_lsn"]
     wait_for(f"{replica} has caught up", 60, lambda: (c.group(replica) or {}).get("commit_lsn", 0) >= head)
 
 
@@ -50,8 +50,9 @@ def test_the_stream_and_the_first_copy_of_postgresql_are_small(cluster):
     for old, new, *mode in (("south", "north", "stream"), ("north", "west", "snapshot", "--every", "1h")):
         c.ctl("east", "group", "set", "pg", "--remove", old)
         crossed(c.link)
+        head = c.wait_serving("east")["head_lsn"]  # records after the first snapshot would wait for the next
         c.ctl("east", "group", "set", "pg", "--async", new, "--mode", *mode)
-        catch_up(c, replica=new)
+        catch_up(c, replica=new, head=head)
         copies[mode[0]] = crossed(c.link)
     print(f"{ratio:.2f} per byte written; first copies: {copies}")
     assert ratio <= 0.3
