@@ -118,11 +118,8 @@ static int switchover_site(const struct ctl *ctl, Adm__Request *request)
 	if (s.head == NULL)
 		ctl_note("cannot list the groups that stayed; run 'twinshore status'");
 	r.outcomes = calloc(s.group_count + 1, sizeof(*r.outcomes));
-	if (r.outcomes == NULL) {
-		client_close(&c);
-		return ctl_fail(ctl, CTL_FAILED, "failed", "", "out of memory");
-	}
-	for (size_t i = 0; i < s.group_count; i++) {
+	r.count = 0;
+	for (size_t i = 0; i < s.group_count && r.outcomes != NULL; i++) {
 		if (strcmp(s.groups[i]->primary, self) != 0 || strcmp(self, r.site) == 0)
 			continue;
 		r.outcomes[r.count].group = s.groups[i]->name;
