@@ -15,6 +15,7 @@ if get_option('tests')
              include_directories: [root_inc, '../../tools/lib/client'], dependencies: [dep_protobuf, dep_threads])
   executable('nbd_timeout', 'lib/nbd_timeout.c', dependencies: attach_helper_dep)
   shared_module('clock_step', 'lib/clock_step.c', override_options: ['b_sanitize=none'])
+  shared_module('slow_answers', 'lib/slow_answers.c', override_options: ['b_sanitize=none'])
   shared_module('refusing_curl', 'lib/refusing_curl.c', dependencies: dep_curl, override_options: ['b_sanitize=none'])
   shared_module('fake_nbd_driver', 'lib/fake_nbd_driver.c', override_options: ['b_sanitize=none'])
 endif

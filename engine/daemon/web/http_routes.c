@@ -28,6 +28,7 @@
 
 struct stream {
 	struct http_routes *routes;
+	struct MHD_Connection *connection;
 	struct metrics_scrape *scrape;
 	struct text text;
 	size_t sent_bytes;
@@ -40,6 +41,16 @@ struct health {
 	const char *group; /* NULL: the site */
 	int rc;
 };
+
+/*
+ * libmicrohttpd counts the time in our callbacks as the client's idleness, and would cut off the response of a busy
+ * engine.  It starts counting anew when a timeout replaces none.
+ */
+static void restart_idle_timeout(struct MHD_Connection *c)
+{
+	MHD_set_connection_option(c, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
+	MHD_set_connection_option(c, MHD_CONNECTION_OPTION_TIMEOUT, HTTP_IDLE_TIMEOUT_S);
+}
 
 /* Takes the response, which may be NULL. */
 static enum MHD_Result respond(struct MHD_Connection *c, unsigned status, const char *type,
@@ -58,6 +69,7 @@ static enum MHD_Result respond(struct MHD_Connection *c, unsigned status, const 
 		"default-src 'self'; img-src data:; style-src 'self' 'unsafe-inline'");
 	if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
 		MHD_add_response_header(response, "Allow", "GET, HEAD");
+	restart_idle_timeout(c);
 	result = MHD_queue_response(c, status, response);
 	MHD_destroy_response(response);
 	return result;
@@ -116,6 +128,7 @@ static bool stream_refill(struct stream *s)
 			return false;
 		s->complete = metrics_scrape_format(s->scrape, &s->text);
 	}
+	restart_idle_timeout(s->connection);
 	return !s->text.failed;
 }
 
@@ -152,6 +165,7 @@ static enum MHD_Result answer_metrics(struct http_routes *r, struct MHD_Connecti
 	if (s == NULL)
 		return MHD_NO;
 	s->routes = r;
+	s->connection = c;
 	text_init(&s->text, METRICS_TEXT_BYTES_MAX);
 	if (atomic_fetch_add(&r->scrapes, 1) >= SCRAPES_MAX) {
 		stream_free(s);

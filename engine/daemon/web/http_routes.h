@@ -11,6 +11,8 @@
 struct admin_server;
 struct call_queue;
 
+constexpr unsigned HTTP_IDLE_TIMEOUT_S = 10;
+
 struct http_routes {
 	const struct admin_server *admin; /* read only through `engine` */
 	struct call_queue *engine;

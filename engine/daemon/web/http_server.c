@@ -28,7 +28,6 @@
 #include "engine/port/env.h"
 
 #define CONNECTIONS_MAX 512u
-#define IDLE_TIMEOUT_S 10u
 #define STACK_BYTES ((size_t)256 << 10)
 #define UNIX_MODE 0660
 
@@ -76,7 +75,7 @@ static void *supervisor_main(void *arg)
 		MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_ITC, 0, NULL,
 		NULL, http_routes_answer, &s->routes, MHD_OPTION_LISTEN_SOCKET, s->bound.fd,
 		MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX, MHD_OPTION_CONNECTION_TIMEOUT,
-		IDLE_TIMEOUT_S, MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, MHD_OPTION_END);
+		HTTP_IDLE_TIMEOUT_S, MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, MHD_OPTION_END);
 	if (mhd == NULL) {
 		log_error(s->log, "node",
 			  "cannot start the HTTP server on %s; continuing without metrics",

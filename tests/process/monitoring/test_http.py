@@ -9,6 +9,7 @@ import urllib.request
 import pytest
 
 from cases import Sites
+from cluster import BUILD
 from marks import full
 from scenes import expect
 
@@ -66,6 +67,25 @@ def test_idle_connections_delay_nobody():
         expect("the check succeeds", exchange(c, "GET /healthz HTTP/1.1\r\n\r\n").endswith("ok\n"))
         expect("it did not wait for idle clients to time out", not select.select(idle, [], [], 0)[0])
         c.stop("east")
+
+
+def test_a_slow_engine_does_not_make_the_client_idle(cluster, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setenv("LD_PRELOAD", f"{BUILD}/tests/process/libslow_answers.so")
+        c = cluster(sites=("east",), size="512MiB", stores=1)
+    c.ctl("east", "group", "create", "g")
+    volumes = [f"g/{i:060}" for i in range(100)]
+    for volume in volumes:
+        c.ctl("east", "volume", "create", volume, "--size", "1MiB")
+    c.sh(["/usr/bin/python3", "-c", USE_VOLUMES], input=" ".join(c.uri("east", v) for v in volumes))
+    assert exchange(c, "GET /healthz HTTP/1.1\r\n\r\n").endswith("ok\n")
+    assert exchange(c, "GET /metrics HTTP/1.1\r\n\r\n").endswith("\r\n0\r\n\r\n"), "the last of several chunks"
+
+
+@pytest.mark.full
+def test_an_idle_client_is_disconnected(cluster):
+    with connect(cluster(sites=("east",))) as idle:
+        assert idle.recv(1) == b""
 
 
 @pytest.mark.parametrize("count", [1000, full(10000)])
