@@ -11,21 +11,21 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/base/assert.h"
+#include "engine/base/counters.h"
+#include "engine/base/err.h"
+#include "engine/base/hist.h"
 #include "engine/daemon/admin/budget_metrics.h"
 #include "engine/daemon/admin/problems.h"
 #include "engine/daemon/admin/protect.h"
 #include "engine/daemon/admin/server_state.h"
 #include "engine/daemon/admin/shards.h"
 #include "engine/daemon/admin/status.h"
-#include "engine/base/assert.h"
-#include "engine/base/counters.h"
-#include "engine/base/err.h"
-#include "engine/base/hist.h"
 #include "engine/nbd/nbd_server.h"
-#include "engine/shard/ops/command.h"
-#include "engine/shard/ops/service.h"
 #include "engine/quorum/authority/authority.h"
 #include "engine/quorum/member/member.h"
+#include "engine/shard/ops/command.h"
+#include "engine/shard/ops/service.h"
 #include "proto/protect.h"
 
 enum metric_id {
@@ -185,8 +185,9 @@ static void service_samples(struct text *t, struct conductor *c, const struct gr
 	for (uint32_t at = 0;
 	     g->role == GROUP_ROLE_PRIMARY && conductor_service_next(c, g->name, &at, &report);) {
 		if (id != METRIC_SERVICE_RUNNING)
-			text_add(t, "%s{group=\"%s\",service=\"%s\"} %u\n", metrics[id].name, g->name,
-				 s->name, id == METRIC_SERVICE_STANDBYS ? s->standbys : s->failures);
+			text_add(t, "%s{group=\"%s\",service=\"%s\"} %u\n", metrics[id].name,
+				 g->name, s->name,
+				 id == METRIC_SERVICE_STANDBYS ? s->standbys : s->failures);
 		for (size_t i = 0; id == METRIC_SERVICE_RUNNING && i < s->n_machines; i++)
 			text_add(t, "%s{group=\"%s\",service=\"%s\",machine=\"%s\"} %d\n",
 				 metrics[id].name, g->name, s->name, s->machines[i]->name,
@@ -509,6 +510,8 @@ static void scrape_begin(struct metrics_scrape *m, const struct admin_server *s)
 	problem_samples_of_site(samples_of(m, METRIC_PROBLEM), samples_of(m, METRIC_PROBLEM_ALERT),
 				s);
 	for (uint32_t cursor = 0; admin_stranded(s, &cursor, &g);) {
+		if (g.deleted)
+			continue;
 		group_problems(m, s, &g);
 		group_samples(&m->groups[METRIC_GROUP_ROLE], NULL, &g, METRIC_GROUP_ROLE);
 		group_samples(&m->groups[METRIC_GROUP_STATE], NULL, &g, METRIC_GROUP_STATE);

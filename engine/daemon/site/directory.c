@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/daemon/site/shard_state.h"
+#include "proto/deleted.h"
 
 static struct shard_set *set_of(struct shard_directory *d)
 {
@@ -179,6 +180,7 @@ static bool stranded(struct shard_directory *d, uint32_t *cursor, struct group_s
 					     .primary = v->primary,
 					     .epoch = v->epoch,
 					     .cfg = v->cfg,
+					     .deleted = is_deleted_group_name(v->name, &v->vg),
 					     .outlook.store_unavailable = true,
 					     .guarantee = "unknown at this site"};
 		memcpy(ret->name, v->name, sizeof(ret->name));

@@ -519,8 +519,9 @@ const struct conductor_peer *cluster_best_store(const struct conductor *c, uint3
 struct site_set cluster_available_sites(struct conductor *c, const struct vg_view *v)
 {
 	const struct group *g = conductor_group(c, &v->vg);
-	bool lost_here = g != NULL && shard_may_act(c, &v->vg) &&
-			 (c->store_failed || vg_is_replaced(v, c->o.site, &c->store_uuid));
+	bool lost_here = site_store_is_missing(c, v) ||
+			 (g != NULL && shard_may_act(c, &v->vg) &&
+			  (c->store_failed || vg_is_replaced(v, c->o.site, &c->store_uuid)));
 	struct site_set set = site_set_of(lost_here ? 0 : c->o.site);
 	struct repl_peer_status link;
 

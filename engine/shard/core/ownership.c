@@ -31,6 +31,16 @@ bool site_store_is_replaced(const struct conductor *c, const struct vg_view *v)
 		shard_map_store(map, &v->site[vg_site_index(v, c->o.site)].replica) == SHARD_NONE);
 }
 
+bool site_store_is_missing(const struct conductor *c, const struct vg_view *v)
+{
+	const struct shard_map *map = c->o.map;
+	int self = vg_site_index(v, c->o.site);
+
+	return self >= 0 && map != nullptr && map->incomplete &&
+	       shard_map_owner(map, &v->vg) == SHARD_NONE &&
+	       shard_map_store(map, &v->site[self].replica) == SHARD_NONE;
+}
+
 void conductor_map_changed(struct conductor *c)
 {
 	c->version_seen = 0;

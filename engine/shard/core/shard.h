@@ -21,6 +21,8 @@ bool group_is_orphan(const struct group *g);
 /* ownership.c */
 /* Any shard may act on news of a group, unless another one owns it. */
 bool shard_may_act(const struct conductor *c, const struct uuid *group);
+/* This site has a copy of the group, but on none of the stores that it could read. */
+bool site_store_is_missing(const struct conductor *c, const struct vg_view *v);
 
 /* taken.c: groups taken without the quorum */
 /* Raise the epoch and cfg of v above anything that the group's other sites may still decide. */

@@ -234,6 +234,7 @@ def missing_store(c, page):
     page.shows("#groups", r"thick\t.*\tunknown\tunknown\t")
     page.shows("#inventory", r"thick/…\s+store out of service")
     page.shows("#totals", r"2 of 3\s*served")
+    assert "gone" not in page.text("#groups") + page.text("#problems")
     page.capture("missing-store")
     page.click("#groups a[href$=thick]")
     page.shows("#volumes", "Not known while the store is out of service")

@@ -67,3 +67,29 @@ def test_a_dead_disk_is_one_problem_that_names_store_replace(site, is_gone, stor
             lines = problem_lines(c, at, *words)
             assert len(lines) == 1 and f"store replace DIR {site}" in lines[0], (words, lines)
         c.stop(site)
+
+
+@pytest.fixture(name="stranded")
+def stranded_fixture():
+    """East has lost the store with the only copies of solo and of a deleted group, but not its other store."""
+    with Stores(timers=PATIENT, admin_tcp=True) as c:
+        for name, store in ("solo", "a"), ("gone", "a"), ("here", "b"):
+            words = "group", "create", name, "--copies", "1", "--primary", "east", "--store", c.path("east", store)
+            wait_for(name, 60, lambda create=words: c.run("east", *create)[0] == 0)
+            c.ctl("east", "volume", "create", f"{name}/v", "--size", "4MiB")
+        c.ctl("east", "group", "delete", "gone", "--force", "--cluster")
+        c.stop("east")
+        os.rename(c.path("east", "a"), c.path("east", "away"))
+        c.start("east")
+        c.wait_serving("east", "here")
+        yield c
+
+
+def test_a_group_on_a_missing_store_is_not_served_and_a_deleted_one_is_no_error(stranded):
+    c = stranded
+    for site in c.sites:
+        wait_for(f"{site} knows which group is served", 30, lambda at=site: {
+            g["name"]: (g["blocked"], g["in_sync"]) for g in c.ctl(at, "status", "--cluster")["groups"]
+        } == {"solo": (True, 0), "here": (False, 1)})
+    assert [g["name"] for g in c.status("east")["groups"]] == ["here", "solo"]
+    assert 'group="solo"' in c.metrics("east") and "gone.deleted" not in c.metrics("east")
