@@ -26,6 +26,7 @@
 #include "engine/shard/diagnosis/site.h"
 #include "engine/shard/event/event_history.h"
 #include "proto/admin/frame.h"
+#include "proto/cluster_group.h"
 #include "proto/deleted.h"
 
 #define STEP_VOLUMES 64u
@@ -305,11 +306,6 @@ static bool next_part(struct survey *s, const Adm__StatusReply **ret)
 	return *ret != NULL;
 }
 
-bool dashboard_lacks_store(const Adm__Group *g)
-{
-	return strcmp(g->state, "failed") == 0 && g->n_volumes == 0;
-}
-
 /* The path of a store is not among the published fields, so a group has the index of its store. */
 static json_t *group_to_json(const struct survey *s, const Adm__Group *g)
 {
@@ -317,7 +313,7 @@ static json_t *group_to_json(const struct survey *s, const Adm__Group *g)
 	json_int_t store = json_integer_value(json_object_get(s->store_indexes, g->store));
 
 	if (json_object_set_new(json, "store", json_integer(store)) == 0 &&
-	    (!dashboard_lacks_store(g) || json_object_set_new(json, "usage", json_null()) == 0))
+	    (!group_lacks_store(g) || json_object_set_new(json, "usage", json_null()) == 0))
 		return json;
 	json_decref(json);
 	return nullptr;

@@ -65,9 +65,6 @@ json_t *dashboard_kept_json(const struct admin_server *admin);
 
 constexpr uint32_t DASHBOARD_EVENTS_PER_CLASS = 40;
 
-/* The group's store is out of service, so the status has neither its volumes nor their sizes. */
-bool dashboard_lacks_store(const Adm__Group *g);
-
 /* Only the fields that may be published.  NULL without memory. */
 json_t *dashboard_message_json(const ProtobufCMessage *m);
 json_t *dashboard_problem_json(const char *group, const Adm__Problem *problem);

@@ -23,6 +23,7 @@
 #include "engine/shard/ops/clients.h"
 #include "engine/shard/ops/snapshot_space.h"
 #include "proto/admin/frame.h"
+#include "proto/cluster_group.h"
 #include "proto/protect.h"
 
 #define ROWS_MAX 200U
@@ -154,7 +155,7 @@ static bool is_served(const Adm__Group *g)
 /* A copy without its store ranks below every other, even one in the last bulletin of a site that is down. */
 static void add_group(struct writer *w, const Adm__Group *g)
 {
-	bool storeless = dashboard_lacks_store(g);
+	bool storeless = group_lacks_store(g);
 	json_t *volumes = json_array(), *entry;
 	int64_t backup_s = 0;
 

@@ -2,6 +2,7 @@
 """What the administrator is told about a dead disk with several groups."""
 import fcntl
 import os
+import re
 import shutil
 import subprocess
 
@@ -9,6 +10,7 @@ import pytest
 
 from cluster import wait_for
 from test_stores import PATIENT, Stores
+from workstation import Workstation
 
 GROUPS = "g1", "g2", "g3"
 
@@ -93,3 +95,24 @@ def test_a_group_on_a_missing_store_is_not_served_and_a_deleted_one_is_no_error(
         } == {"solo": (True, 0), "here": (False, 1)})
     assert [g["name"] for g in c.status("east")["groups"]] == ["here", "solo"]
     assert 'group="solo"' in c.metrics("east") and "gone.deleted" not in c.metrics("east")
+
+
+def test_no_answer_passes_over_a_group_on_a_missing_store(stranded):
+    c, w = stranded, Workstation.of(stranded)
+    note = "left out 1 group whose store is out of service: solo"
+    for command in "volume list", "label list", "assess":
+        answer = w.run(*command.split())
+        assert note in answer.stderr and answer.doc["omitted_groups"] == ["solo"], answer
+    assert not answer.doc["ok"]
+    assert "left out group solo" in w.run(*w.at("east"), "--no-cluster", "volume", "list").stderr
+    assert re.search(r"\nsolo +unknown,", c.sh([c.bin("twinshore"), "--admin", c.path("east", "admin"), "df"]))
+    assert "omitted_groups" not in w.ok("group", "list")
+    w.refuses("solo", "config")
+    c.refuses("east", "solo", "config")
+
+    os.rename(c.path("east", "away"), c.path("east", "a"))
+    c.restart("east")
+    for name in "solo", "here":
+        c.wait_serving("east", name)
+    assert "left out" not in w.run("volume", "list").stderr
+    assert "solo" in str(w.ok("config"))

@@ -114,6 +114,7 @@ int cluster_objects(const struct ctl *ctl, Adm__ObjectList *query, struct object
 		if (g->status != NULL)
 			rc = add_objects(ctl, g, o);
 	}
+	cluster_report_storeless(ctl);
 	return rc;
 }
 

@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "engine/base/size.h"
+#include "proto/cluster_group.h"
 #include "tools/cmd/ctl/cluster_listing.h"
 #include "tools/cmd/ctl/commands.h"
 #include "tools/cmd/ctl/deleted.h"
@@ -79,6 +80,10 @@ static void print_text(const struct snapshot *s)
 		if ((u = s->groups[i]->usage) == NULL)
 			continue;
 		printf("%-*s", width, s->groups[i]->name);
+		if (group_lacks_store(s->groups[i])) {
+			puts(" unknown, because its store is out of service");
+			continue;
+		}
 		print_size(u->provisioned, false);
 		print_size(u->live, false);
 		printf(" %11s", u->snapshots_known ? SIZE_SHORT(u->snapshots) : "unknown");

@@ -9,16 +9,17 @@
 #include <unistd.h>
 
 #include "engine/base/size.h"
-#include "tools/lib/cli/client.h"
+#include "proto/cluster_group.h"
 #include "tools/cmd/ctl/cluster_listing.h"
-#include "tools/lib/cli/cluster_mode.h"
 #include "tools/cmd/ctl/cmd_cluster.h"
 #include "tools/cmd/ctl/commands.h"
+#include "tools/cmd/ctl/status_query.h"
+#include "tools/lib/cli/client.h"
+#include "tools/lib/cli/cluster_mode.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
 #include "tools/lib/cli/moment.h"
 #include "tools/lib/cli/show.h"
-#include "tools/cmd/ctl/status_query.h"
 
 /* Put the parts of one snapshot together; 0 or an exit code. */
 static int snapshot_take(struct client *c, struct snapshot *ret)
@@ -76,6 +77,11 @@ struct snapshot status_peek(const struct ctl *ctl, const char *group)
 
 typedef void show_fn(FILE *out, const struct snapshot *s);
 
+static bool lists_volumes(show_fn *show)
+{
+	return show == show_volumes || show == show_volumes_json;
+}
+
 /* One snapshot of all groups, or of one, told by show. */
 static int look(struct ctl *ctl, const char *group, bool watch, show_fn *show)
 {
@@ -92,6 +98,10 @@ static int look(struct ctl *ctl, const char *group, bool watch, show_fn *show)
 			printf("\033[H\033[2J"); /* a fresh screen */
 		if (rc == 0)
 			show(stdout, &snapshot);
+		for (size_t i = 0; rc == 0 && lists_volumes(show) && i < snapshot.group_count; i++)
+			if (group_lacks_store(snapshot.groups[i]))
+				ctl_note("left out group %s, whose store is out of service",
+					 snapshot.groups[i]->name);
 		client_forget();
 		if (fflush(stdout) != 0 || !watch)
 			break;
@@ -127,6 +137,8 @@ static int list(struct ctl *ctl, int argc, char **argv, bool needs_group, show_f
 		return rc;
 	if (ctl->cluster && group == NULL) {
 		rc = cluster_snapshot(ctl, &all);
+		if (rc == 0 && lists_volumes(text))
+			cluster_report_storeless(ctl);
 		if (rc == 0)
 			(ctl->json ? json : text)(stdout, &all);
 		return rc;
@@ -302,9 +314,8 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 	bool follow = false;
 	const char *since = "0", *none;
 	uint64_t since_ns;
-	const struct opt opts[] = {{"--follow", NULL, &follow},
-				   {"--since", &since, NULL},
-				   {NULL, NULL, NULL}};
+	const struct opt opts[] = {
+		{"--follow", NULL, &follow}, {"--since", &since, NULL}, {NULL, NULL, NULL}};
 	Adm__EventsRequest events = ADM__EVENTS_REQUEST__INIT;
 	struct client c;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, &none);

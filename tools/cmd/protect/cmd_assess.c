@@ -156,8 +156,9 @@ static void note_unassessed(const struct invocation *v)
 	if (v->group[0] == '\0')
 		cluster_groups_elsewhere(&v->ctl, &others);
 	if (others.count != 0)
-		ctl_note("left out the groups of other sites, which --cluster includes: %s",
-			 others.text);
+		ctl_note(
+			"left out the groups without a working copy here, which --cluster includes: %s",
+			others.text);
 }
 
 static int assess_all(struct invocation *v, struct assessment *a, const char *path, json_t *groups)
@@ -175,8 +176,8 @@ static int assess_all(struct invocation *v, struct assessment *a, const char *pa
 	fclose(s.plan);
 	note_unassessed(v);
 	/* A caller who has only listed addresses does not expect to reach the other sites. */
-	ok = s.misses == 0 &&
-	     (v->ctl.widened ? cluster_omitted_group(0) == NULL : cluster_failed_site(0) == NULL);
+	ok = s.misses == 0 && cluster_unread_group(0) == NULL &&
+	     (v->ctl.widened || cluster_failed_site(0) == NULL);
 	if (rc >= 0 && path != NULL && strcmp(path, "-") != 0)
 		rc = write_plan(path, text, &v->error);
 	if (rc >= 0 && path != NULL && strcmp(path, "-") == 0)

@@ -245,14 +245,18 @@ static int check_complete(struct invocation *v)
 				 "Repeat the command when it is back, or name a group.",
 				 "cannot print the configuration: site %s has not answered",
 				 silent->name);
-	if (cluster_omitted_group(0) != nullptr)
-		name_list_add(&missing, cluster_omitted_group(0));
+	if (cluster_unread_group(0) != nullptr)
+		name_list_add(&missing, cluster_unread_group(0));
 	cluster_groups_elsewhere(&v->ctl, &missing);
 	return missing.count == 0
 		       ? 0
-		       : FAIL_HINT(&v->error, "incomplete", "Pass --cluster, or name a group.",
-				   "cannot print the configuration: no site has answered for %s",
-				   missing.text);
+		       : FAIL_HINT(
+				 &v->error, "incomplete",
+				 v->ctl.cluster
+					 ? "Repeat the command when that is served again, or name a group."
+					 : "Pass --cluster, or name a group.",
+				 "cannot print the configuration: no site has answered for %s",
+				 missing.text);
 }
 
 static int print_script(struct invocation *v, struct export *e)

@@ -274,7 +274,7 @@ static int find_users(struct invocation *v, struct target_users *u)
 {
 	if (sites_each(v, note_users, u) < 0)
 		return -1;
-	if (v->ctl.cluster && cluster_omitted_group(0) != nullptr) {
+	if (v->ctl.cluster && cluster_unread_group(0) != nullptr) {
 		name_list_add(&u->policies, "any policy of the groups that are out of reach");
 		name_list_add(&u->groups, "the groups that are out of reach");
 	}
@@ -685,11 +685,11 @@ static int remove_from_cluster(struct invocation *v, char *target)
 	}
 	if (check_defaults(v, target) < 0 || sites_each(v, check_unused, target) < 0)
 		return -1;
-	if (cluster_omitted_group(0) != NULL)
+	if (cluster_unread_group(0) != NULL)
 		return FAIL(
 			&v->error, "incomplete",
 			"cannot remove backup target %s: group %s is out of reach and may use it",
-			target, cluster_omitted_group(0));
+			target, cluster_unread_group(0));
 	if (!command_accept(
 		    v, setting_store(&v->ctl, &(struct setting_draft){SETTING_TARGET, target})))
 		return -1;

@@ -100,6 +100,7 @@ int sites_each(struct invocation *v, int (*visit)(struct invocation *v, void *ar
 		return command_load_views(v) ? visit(v, arg) : -1;
 	if (!command_accept(v, cluster_list(&v->ctl, &cluster, &groups)))
 		return -1;
+	cluster_report_storeless(&v->ctl);
 	v->listed = &groups;
 	for (size_t i = 0; ok && (site = ts_cluster_site(cluster, i)) != NULL; i++)
 		if (answers_for(&groups, site->name, NULL))
@@ -114,7 +115,7 @@ void sites_add_omissions(json_t *document)
 	json_t *sites, *groups;
 	const char *group;
 
-	if (cluster_failed_site(0) == NULL)
+	if (cluster_failed_site(0) == NULL && cluster_unread_group(0) == NULL)
 		return;
 	sites = json_array();
 	groups = json_array();
@@ -122,7 +123,7 @@ void sites_add_omissions(json_t *document)
 		json_array_append_new(sites,
 				      json_pack("{ss ss ss}", "site", site->name, "code",
 						site->error.code, "message", site->error.message));
-	for (size_t i = 0; (group = cluster_omitted_group(i)) != NULL; i++)
+	for (size_t i = 0; (group = cluster_unread_group(i)) != NULL; i++)
 		json_array_append_new(groups, json_string(group));
 	json_object_set_new(document, "omitted_sites", sites);
 	json_object_set_new(document, "omitted_groups", groups);

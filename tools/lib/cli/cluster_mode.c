@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/base/plural.h"
+#include "proto/cluster_group.h"
 #include "tools/lib/cli/client_config.h"
 #include "tools/lib/cli/json.h"
 #include "tools/lib/common/site_cache.h"
@@ -25,7 +26,7 @@ static struct {
 	uint64_t opened_ms;
 	struct ts_cluster_groups listed;
 	char warned[CLUSTER_SITES_MAX][SITE_NAME_BYTES_MAX + 1];
-	size_t warned_omissions;
+	size_t warned_omissions, warned_storeless;
 } shared;
 
 /* Every request of these commands must go to one site, which the caller chooses. */
@@ -209,12 +210,40 @@ const char *cluster_omitted_group(size_t index)
 	return NULL;
 }
 
+const char *cluster_unread_group(size_t index)
+{
+	for (size_t i = 0; i < shared.listed.count; i++) {
+		const struct ts_cluster_group *g = &shared.listed.items[i];
+
+		if ((g->status == nullptr || group_lacks_store(g->status)) && index-- == 0)
+			return g->name;
+	}
+	return nullptr;
+}
+
+void cluster_report_storeless(const struct ctl *ctl)
+{
+	struct name_list names = {};
+
+	for (size_t i = 0; i < shared.listed.count; i++)
+		if (shared.listed.items[i].status != nullptr &&
+		    group_lacks_store(shared.listed.items[i].status))
+			name_list_add(&names, shared.listed.items[i].name);
+	if (!ctl->quiet && names.count > shared.warned_storeless) {
+		ctl_note("left out %zu group%s whose store is out of service: %s", names.count,
+			 plural(names.count), names.text);
+		shared.warned_storeless = names.count;
+	}
+}
+
 static void add_omissions(struct json *j)
 {
 	const struct ts_site *site;
+	const char *(*group_at)(size_t) =
+		shared.warned_storeless != 0 ? cluster_unread_group : cluster_omitted_group;
 	const char *group;
 
-	if (cluster_failed_site(0) == NULL)
+	if (cluster_failed_site(0) == NULL && group_at(0) == NULL)
 		return;
 	json_array(j, "omitted_sites");
 	for (size_t i = 0; (site = cluster_failed_site(i)) != NULL; i++) {
@@ -226,7 +255,7 @@ static void add_omissions(struct json *j)
 	}
 	json_close_array(j);
 	json_array(j, "omitted_groups");
-	for (size_t i = 0; (group = cluster_omitted_group(i)) != NULL; i++)
+	for (size_t i = 0; (group = group_at(i)) != NULL; i++)
 		json_text(j, NULL, group);
 	json_close_array(j);
 }
@@ -291,7 +320,7 @@ static bool has_group(const ts_status *status, const char *name)
 {
 	for (size_t i = 0; i < status->n_groups; i++)
 		if (strcmp(status->groups[i]->name, name) == 0)
-			return true;
+			return !group_lacks_store(status->groups[i]);
 	return false;
 }
 

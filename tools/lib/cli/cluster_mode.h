@@ -37,8 +37,11 @@ void cluster_report_failures(const struct ctl *ctl);
 /* What the answer lacks.  NULL beyond the end. */
 const struct ts_site *cluster_failed_site(size_t index);
 const char *cluster_omitted_group(size_t index);
+/* For a command that needs what is in the groups: the omitted ones, and those whose store is out of service. */
+const char *cluster_unread_group(size_t index);
+void cluster_report_storeless(const struct ctl *ctl);
 
-/* Adds the groups of the quorum that the site lacks, unless the caller has chosen the scope. */
+/* Adds the groups of the quorum that the site lacks or cannot read, unless the caller has chosen the scope. */
 void cluster_groups_elsewhere(const struct ctl *ctl, struct name_list *ret);
 
 #endif
