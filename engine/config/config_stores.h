@@ -13,7 +13,7 @@ MUST_CHECK int config_stores_check(struct config *config, const struct config_no
 bool config_store_is_device(const char *path);
 /* Record next to a store where the site's files are. */
 void config_store_mark(const char *store, const char *site_files);
-/* What to do about a store that does not exist.  It looks for the disk under other names, which can block. */
+/* What to do about a store that is not at its path.  It looks for the disk under other names, which can block. */
 const char *config_missing_store_advice(const struct config *config, const char *path,
 					char ret[CONFIG_ADVICE_BYTES]);
 /* The host memory for each store.  Only a site with a quorum uses journal watermarks. */

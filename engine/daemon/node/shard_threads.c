@@ -94,11 +94,19 @@ static int worker_call(struct shard_host *h, void (*function)(void *arg), void *
 
 static void report_unopened(const struct worker *w, const char *path, int rc)
 {
+	bool is_absent = rc == -ERR_NOT_FOUND || rc == -ERR_NOT_STORE;
 	char advice[CONFIG_ADVICE_BYTES];
 
 	log_error(w->host.env->log, "node", "cannot open the store %s: %s%s%s", path, err_text(rc),
-		  rc == -ERR_NOT_FOUND ? "; " : "",
-		  rc == -ERR_NOT_FOUND ? config_missing_store_advice(w->config, path, advice) : "");
+		  is_absent ? "; " : "",
+		  is_absent ? config_missing_store_advice(w->config, path, advice) : "");
+}
+
+/* Another disk can have taken the name of ours. */
+static void worker_report_no_store(struct shard_host *h, const char *path)
+{
+	if (config_store_is_device(path))
+		report_unopened(container_of(h, struct worker, host), path, -ERR_NOT_STORE);
 }
 
 static int worker_open_disk(struct shard_host *h, const char *path, struct store_opts *opts,
@@ -163,8 +171,13 @@ static void worker_init(struct worker *w, struct uring_loop *loop)
 	struct env *env = uring_loop_env(loop);
 
 	w->loop = loop;
-	w->host = (struct shard_host){env,	   {env->net},	     {env->net},
-				      worker_call, worker_open_disk, worker_close_disk};
+	w->host = (struct shard_host){env,
+				      {env->net},
+				      {env->net},
+				      worker_call,
+				      worker_open_disk,
+				      worker_close_disk,
+				      worker_report_no_store};
 }
 
 static int worker_run(struct uring_loop *loop, void *arg)

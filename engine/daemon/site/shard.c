@@ -30,8 +30,12 @@ static struct completion *await(struct shard_local *l)
 	return &l->done;
 }
 
-static void store_opened(struct shard_local *l)
+static void store_opened(struct shard *s)
 {
+	struct shard_local *l = &s->local;
+
+	if (l->done.rc == -ERR_NOT_STORE && s->host->report_no_store != nullptr)
+		s->host->report_no_store(s->host, s->path);
 	if (l->done.rc < 0) {
 		l->view.store = NULL;
 		fail(l, l->done.rc, "opening the store");
@@ -80,7 +84,7 @@ void shard_step(struct op *op)
 			store_open(l->view.env, l->disk, &l->opts.store, &l->view.store, await(l));
 	}
 	if (l->stage == STAGE_OPEN_STORE && op->waits == 0) {
-		store_opened(l);
+		store_opened(s);
 		l->stage = STAGE_OPEN;
 	}
 	if (l->stage == STAGE_OPEN && l->conductor != NULL &&

@@ -19,6 +19,8 @@ struct shard_host {
 	int (*open_disk)(struct shard_host *h, const char *path, struct store_opts *opts,
 			 struct disk **ret_disk);
 	void (*close_disk)(struct shard_host *h, struct disk **disk);
+	/* In that thread too, after the disk has turned out to have no store.  May be NULL. */
+	void (*report_no_store)(struct shard_host *h, const char *path);
 };
 
 /* Add the stores and pass the set to site_open.  `inbox` belongs to env's thread.  -ERR_NOMEM. */

@@ -4,7 +4,8 @@
  *
  * The kernel numbers the disks of a driver in the order in which it finds them, so /dev/sdc can be /dev/sdb after a
  * reboot.  A search therefore reads only the devices of that driver.  That also keeps it away from NBD devices, whose
- * server may be the caller.
+ * server may be the caller.  A link in /dev/disk can change too, with the controller or with udev's rules, and does not
+ * tell the driver.  The search then reads the disks, but nothing that can be stacked on an NBD device.
  */
 #include "engine/os/posix/device.h"
 
@@ -30,7 +31,7 @@ bool device_is_same(const char *a, const char *b)
 	       first.st_rdev == second.st_rdev;
 }
 
-static bool begins_with(const char *path, uint64_t magic)
+bool device_begins_with(const char *path, uint64_t magic)
 {
 	alignas(4096) uint64_t block[4096 / sizeof(uint64_t)];
 	int fd = open(path, O_RDONLY | O_DIRECT | O_NONBLOCK | O_CLOEXEC);
@@ -53,21 +54,25 @@ static const char *name_among(const char *const *paths, const char *device)
 void device_find_renamed(const char *path, uint64_t magic, const char *const *known, char *ret,
 			 size_t bytes)
 {
-	static const char *const drivers[] = {"/dev/sd*", "/dev/vd*",	"/dev/xvd*",
-					      "/dev/md*", "/dev/loop*", "/dev/nvme*"};
+	static const char *const drivers[] = {"/dev/sd*",   "/dev/vd*", "/dev/xvd*",
+					      "/dev/nvme*", "/dev/md*", "/dev/loop*"};
+	constexpr size_t disk_drivers = 4;
+	bool is_link = strncmp(path, "/dev/disk/", strlen("/dev/disk/")) == 0;
 	glob_t devices = {}, links = {};
 	size_t used = 0;
 
 	ret[0] = '\0';
 	for (size_t i = 0; i < ARRAY_COUNT(drivers); i++)
-		if (strncmp(path, drivers[i], strlen(drivers[i]) - 1) == 0)
-			(void)glob(drivers[i], 0, nullptr, &devices);
+		if (is_link ? i < disk_drivers
+			    : strncmp(path, drivers[i], strlen(drivers[i]) - 1) == 0)
+			(void)glob(drivers[i], devices.gl_pathc != 0 ? GLOB_APPEND : 0, nullptr,
+				   &devices);
 	(void)glob("/dev/disk/by-id/*", 0, nullptr, &links);
 	for (size_t i = 0; i < devices.gl_pathc && used < bytes; i++) {
 		const char *device = devices.gl_pathv[i], *link;
 
 		if (!is_block_device(device, &(struct stat){}) ||
-		    name_among(known, device) != nullptr || !begins_with(device, magic))
+		    name_among(known, device) != nullptr || !device_begins_with(device, magic))
 			continue;
 		link = name_among((const char *const *)links.gl_pathv, device);
 		used += (size_t)snprintf(ret + used, bytes - used, "%s%s%s%s",

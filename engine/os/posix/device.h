@@ -8,8 +8,9 @@
 
 /* Whether two paths in /dev lead to one block device.  It touches no disk. */
 bool device_is_same(const char *a, const char *b);
+bool device_begins_with(const char *path, uint64_t magic); /* this can block */
 /*
- * Where the disk of a missing kernel name may be now: the devices of its driver that begin with `magic`, other than
+ * Where the disk of a kernel name or a link may be now: the devices of its driver that begin with `magic`, other than
  * those in `known`, which ends with NULL.  `ret` gets their names for a message, or "".  This can block.
  */
 void device_find_renamed(const char *path, uint64_t magic, const char *const *known, char *ret,

@@ -9,7 +9,8 @@ import pytest
 from cluster import Cluster, wait_for
 from marks import needs_root
 from releases import PREVIOUS, release_build
-from test_machine import CONFIG, EAST, SPARE, VOLUME, WEST, WITNESS, bed_fixture, machines, namespaces  # noqa: F401
+from test_machine import CONFIG, EAST, SPARE, VOLUME, WEST, WITNESS
+from test_machine import bed_fixture, machines, namespaces  # noqa: F401
 
 pytestmark = [pytest.mark.may_skip, needs_root("/dev/loop-control")]
 FILE, BY_ID = "/var/lib/twinshore/store", "/dev/disk/by-id"
@@ -56,7 +57,7 @@ def disks_fixture(bed):
 
 
 def listed(bed, address):
-    return re.findall(r"/dev/[\w/-]+", bed.on(address, f"cat {CONFIG}"))
+    return re.findall(r"/dev/[\w/-]+", bed.on(address, f"grep -v '^#' {CONFIG}"))
 
 
 def expect_copy_at_west(bed):
@@ -121,13 +122,41 @@ def test_a_renamed_store_is_found_and_never_offered_for_erasure(bed, disks):
     bed.run(f"twinshore store replace cluster west {FILE} --store /dev/sdc; {IN_SYNC}")
     assert listed(bed, WEST) == ["/dev/sdc"]
     disks.reboot(WEST, sdb="a", sdd="b")
-    wait_for("the log says where it is", 60, lambda: "there is a store on /dev/sdb;" in bed.on(WEST, "cat ~/log"))
-    assert "there is a store on /dev/sdb;" in bed.on(WEST, "twinshore doctor || true")
+    expect_pointer(bed, "/dev/sdb")
     wait_for("explain points there", 60, lambda: "doctor on its machine" in bed.try_to("twinshore explain pg").stdout)
     elsewhere = "store replace cluster west /dev/sdc --store /dev/sdd"
     bed.refuses("/dev/sdb has a store with groups such as pg", elsewhere)
     bed.run(f"twinshore {elsewhere} --force --dry-run")
     follow_advice(bed, "store replace cluster west /dev/sdc --store /dev/sdb --force")
+
+
+def expect_pointer(bed, place):
+    wait_for("the log says where it is", 60, lambda: f"there is a store on {place};" in bed.on(WEST, "cat ~/log"))
+    assert f"there is a store on {place};" in bed.on(WEST, "twinshore doctor || true")
+
+
+@pytest.mark.full
+def test_a_store_is_found_after_a_blank_disk_has_taken_its_name(bed, disks):
+    disks.name(WEST, sdb="a", sdc="b")
+    bed.start()
+    bed.run(f"twinshore store replace cluster west {FILE} --store /dev/sdb; {IN_SYNC}")
+    for stop in "true", "systemctl stop twinshored":
+        assert "/dev/sdb is a block device" in bed.on(WEST, f"{stop}; twinshore doctor || true")
+    disks.reboot(WEST, sdb="b", sdc="a")
+    expect_pointer(bed, "/dev/sdc")
+    follow_advice(bed, "store replace cluster west /dev/sdb --store /dev/sdb")
+
+
+@pytest.mark.full
+def test_a_store_is_found_after_its_link_has_changed(bed, disks):
+    disks.name(WEST, sdb="A", sdc="B")
+    bed.start()
+    bed.run(f"twinshore store replace cluster west {FILE} --store /dev/sdb; {IN_SYNC}")
+    bed.on(WEST, f"mv {BY_ID}/ata-A {BY_ID}/scsi-A; systemctl stop twinshored; systemctl start --no-block twinshored")
+    expect_pointer(bed, f"/dev/sdb = {BY_ID}/scsi-A")
+    elsewhere = f"store replace cluster west {BY_ID}/ata-A --store /dev/sdc"
+    bed.run(f"twinshore {elsewhere} --force --dry-run")
+    follow_advice(bed, elsewhere)
 
 
 def swap_in_the_drained_disk(bed, disks):

@@ -20,7 +20,9 @@
 #include "engine/config/config_access.h"
 #include "engine/config/config_stores.h"
 #include "engine/os/posix/address.h"
+#include "engine/os/posix/device.h"
 #include "engine/os/posix/file.h"
+#include "proto/store.h"
 #include "tools/cmd/ctl/doctor.h"
 
 #define EXPIRY_WARNING_DAYS 30
@@ -91,6 +93,15 @@ static const char *store_file_problem(const char *path, int fd)
 	return NULL;
 }
 
+/* A daemon that holds the device reports on it itself, and a read could hang. */
+static bool lacks_store(const char *path, int fd)
+{
+	struct flock holder = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
+
+	return fcntl(fd, F_OFD_GETLK, &holder) == 0 && holder.l_type == F_UNLCK &&
+	       !device_begins_with(path, SUPER_MAGIC);
+}
+
 static void check_store(struct doctor *d, const char *path)
 {
 	int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
@@ -104,6 +115,9 @@ static void check_store(struct doctor *d, const char *path)
 	} else if (fd < 0 || fstat(fd, &st) != 0) {
 		doctor_report(d, DOCTOR_ERROR, "store", "cannot open %s: %s", path,
 			      strerror(errno));
+	} else if (S_ISBLK(st.st_mode) && lacks_store(path, fd)) {
+		doctor_report(d, DOCTOR_ERROR, "store", "cannot read a store on %s; %s", path,
+			      config_missing_store_advice(&d->config, path, advice));
 	} else if (S_ISBLK(st.st_mode)) {
 		doctor_report(d, DOCTOR_OK, "store", "%s is a block device", path);
 	} else if (!S_ISREG(st.st_mode) || st.st_size == 0) {

@@ -408,11 +408,12 @@ refuse_unlisted_store() {
 		"If that disk has a new name, put $(stable_name "$1") in place of $missing in $(config_file) there, and restart twinshored. $2"
 }
 
-# The kernel renames a disk only among those of its driver.
+# The kernel renames a disk only among those of its driver.  A link can change too, and does not tell the driver.
 find_missing_store() {
 	refuse_unlisted_store "$new" "Otherwise name a blank disk with --store."
-	for driver in sd vd xvd md loop nvme; do
-		case $force$missing in "/dev/$driver"*) ;; *) continue ;; esac
+	case $missing in /dev/disk/*) stacked='' ;; *) stacked='md loop' ;; esac
+	for driver in sd vd xvd nvme $stacked; do
+		case $force$missing in "/dev/$driver"* | /dev/disk/*) ;; *) continue ;; esac
 		for disk in "/dev/$driver"*; do
 			refuse_unlisted_store "$disk" "If it is another disk, add --force."
 		done
