@@ -9,7 +9,7 @@ import pytest
 from cluster import Cluster, wait_for
 from marks import needs_root
 from releases import PREVIOUS, release_build
-from test_machine import CONFIG, EAST, SPARE, VOLUME, WEST, WITNESS
+from test_machine import CONFIG, EAST, OTHER, SPARE, VOLUME, WEST, WITNESS
 from test_machine import bed_fixture, machines, namespaces  # noqa: F401
 
 pytestmark = [pytest.mark.may_skip, needs_root("/dev/loop-control")]
@@ -157,6 +157,41 @@ def test_a_store_is_found_after_its_link_has_changed(bed, disks):
     elsewhere = f"store replace cluster west {BY_ID}/ata-A --store /dev/sdc"
     bed.run(f"twinshore {elsewhere} --force --dry-run")
     follow_advice(bed, elsewhere)
+
+
+@pytest.mark.full
+def test_the_installer_of_a_directory_lists_disks_by_their_links(bed, disks):
+    disks.name(EAST, sdb="A", sdc="B")
+    disks.name(WEST, sdb="c")
+    disks.name(SPARE, sdb="D", sdc="E")
+    disks.name(OTHER, sdb="F")
+    bed.run(f"""twinshore init cluster --cluster --site east={EAST} --site west={WEST} --witness {WITNESS} \\
+        --store /dev/sdb; sh cluster/install.sh admin; twinshore wait --for sites-up --timeout 1m""")
+    assert [listed(bed, address) for address in (EAST, WEST)] == [[f"{BY_ID}/ata-A"], ["/dev/sdb"]]
+
+    add = f"twinshore machine add cluster --site north={SPARE} --like east.yaml --store /dev/sdb --output out"
+    bed.run(f"ssh {EAST} cat {CONFIG} > east.yaml; cp release/apt/bin/* {SPARE}/bin; {add}; cp -r out/north copy")
+    bed.on(SPARE, "sh $MACHINES/out/north/install.sh")
+    assert listed(bed, SPARE) == [f"{BY_ID}/ata-D"]
+    bed.run(add)
+    bed.await_report("north", "ata-D")
+    bed.run(add)
+
+    disks.name(EAST, sdb="B", sdc="A")
+    disks.name(SPARE, sdb="E", sdc="D")
+    bed.run("sh cluster/install.sh admin")
+    bed.on(SPARE, "sh $MACHINES/out/north/install.sh; sh $MACHINES/copy/install.sh")
+    assert [listed(bed, address) for address in (EAST, SPARE)] == [[f"{BY_ID}/ata-A"], [f"{BY_ID}/ata-D"]]
+    for address in EAST, SPARE:
+        bed.on(address, "cmp -n 8 /dev/sdb /dev/zero")
+
+    add = f"machine add cluster --site south={OTHER} --release release --like east --dry-run"
+    assert f"store {BY_ID}/ata-F" in bed.run(f"twinshore {add}")
+    bed.refuses("named twice", f"{add} --store /dev/sdb --store {BY_ID}/ata-F", 2)
+    disks.reboot(EAST, sdb="B")
+    wait_for("east is down", 60, lambda: bed.sites()["east"]["state"] == "down")
+    bed.run("twinshore store replace cluster east /dev/sdb --store /dev/sdb")
+    assert listed(bed, EAST) == [f"{BY_ID}/ata-B"]
 
 
 def swap_in_the_drained_disk(bed, disks):

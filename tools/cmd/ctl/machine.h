@@ -61,8 +61,8 @@ struct machine {
 	bool is_upgraded, shares_machine; /* the latter: with an earlier name */
 	int rank;
 
-	const char *new_store;	   /* for store_replace.c */
-	const char *typed_devices; /* for machine_devices.c; may be NULL */
+	const char *new_store;			       /* for store_replace.c */
+	const char *typed_devices, *installed_devices; /* for machine_devices.c; may be NULL */
 
 	bool is_excused, has_dead_store; /* from faults_survey; the former: it may be down */
 
@@ -265,6 +265,8 @@ const json_t *site_working_store(struct session *s, const json_t *status, const 
 bool site_has_working_copy(struct session *s, const json_t *status, const char *group);
 json_t *site_listed_stores(struct session *s, const struct machine *m); /* in its configuration */
 bool path_is_device(const char *path);
+void machine_take_config(struct session *s, struct machine *m,
+			 const char *text); /* sets m->config */
 /*
  * The name for m's configuration: the line of `listed` that is the same device, or else a link that follows the disk,
  * or else `path`.  "" if the machine has no such device.

@@ -647,7 +647,10 @@ static int check_same_stores(struct session *s, struct machine *m)
 							     : "run 'twinshore store replace'");
 	}
 	for (int at = 0; stores != NULL && (path = ctl_next(s->ctl, "--store", &at)) != NULL;) {
+		/* Without SSH, nothing tells which link install.sh has put in place of a device. */
 		if (json_object_get(paths, path) != NULL ||
+		    (s->output != NULL && path_is_device(path) &&
+		     strstr(listed, "/dev/disk/by-id/") != NULL) ||
 		    json_object_get(paths, device_recorded_name(s, m, path)) != NULL)
 			continue;
 		if ((name = device_stable_name(s, m, path, listed)) == NULL)

@@ -271,6 +271,8 @@ int server_plan_add_store(struct session *s, struct server_plan *plan, json_t *p
 {
 	const char *size = ctl_next(s->ctl, "--store-size", &(int){0});
 
+	if (strstr(plan->stores, TEXT(s, " %s\n", path)) != NULL)
+		return FAIL(&s->error, "usage", "the store %.200s is named twice", path);
 	if (path[0] != '/' || strpbrk(path, "\n\"\\%") != NULL || path[strlen(path) - 1] == ' ' ||
 	    json_array_append_new(paths, json_string(path)) < 0)
 		return FAIL(
@@ -621,7 +623,7 @@ static int read_copy(struct session *s, struct machine *model, const char *path)
 {
 	const json_t *lists;
 
-	model->config = yaml_tree(s, session_read(s, path));
+	machine_take_config(s, model, session_read(s, path));
 	model->ca = s->ca_cert;
 	model->etcd_prefix = "";
 	if (!same_text(member_text(model->config, "site"), model->name))

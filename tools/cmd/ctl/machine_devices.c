@@ -5,6 +5,7 @@
  * A kernel name such as /dev/sdb can lead to another disk after a reboot, so a configuration gets the disk's link in
  * /dev/disk/by-id.  The machine's record keeps the name that was typed, as the set "devices" of words TYPED=LINK.  That
  * name still identifies a disk that has died, and it is the default for another machine, where the link means nothing.
+ * The install.sh of a directory cannot write that record, and leaves those words in comments of the configuration.
  */
 #include "tools/cmd/ctl/machine.h"
 
@@ -54,11 +55,31 @@ bool path_is_device(const char *path)
 	return starts_with(path, "/dev/") && !starts_with(path, "/dev/shm/");
 }
 
+void machine_take_config(struct session *s, struct machine *m, const char *text)
+{
+	static const char mark[] = "\n# Typed as ";
+
+	m->config = yaml_tree(s, text);
+	m->installed_devices = "";
+	while ((text = strstr(text, mark)) != NULL) {
+		text += strlen(mark);
+		m->installed_devices =
+			words_plus(s, m->installed_devices,
+				   TEXT(s, "%.*s", (int)strcspn(text, " \r\n"), text));
+	}
+}
+
+static const char *known_devices(struct session *s, const struct machine *m)
+{
+	return TEXT(s, "%s %s", member_text(m->record, "devices"),
+		    m->installed_devices != NULL ? m->installed_devices : "");
+}
+
 /* The other half of the first word that has `name` as its link, or else as its typed name; or "". */
 static const char *recorded(struct session *s, const struct machine *m, const char *name,
 			    bool is_link)
 {
-	EACH_WORD(s, word, member_text(m->record, "devices"))
+	EACH_WORD(s, word, known_devices(s, m))
 	{
 		const char *typed = TEXT(s, "%.*s", (int)strcspn(word, "="), word),
 			   *link = word + strlen(typed) + (word[strlen(typed)] != '\0');
@@ -107,7 +128,7 @@ int machine_remember_stores(struct session *s, struct machine *m, const char *st
 	const char *devices = "";
 
 	EACH_WORD(s, word,
-		  TEXT(s, "%s %s", member_text(m->record, "devices"),
+		  TEXT(s, "%s %s", known_devices(s, m),
 		       m->typed_devices != NULL ? m->typed_devices : ""))
 	{
 		const char *link = strchr(word, '=');

@@ -10,7 +10,7 @@ PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin
 export LC_ALL=C
 etc=/etc/twinshore
 site_file_kinds='taken authority sites settings crl events protect'
-error_mark='@error ' hint_mark='@hint ' from_init=''
+error_mark='@error ' hint_mark='@hint ' from_init='' from_directory=''
 
 # fail CAUSE [HINT]
 fail() {
@@ -48,7 +48,7 @@ receive_files() {
 }
 
 use_own_directory() {
-	error_mark='cannot install: ' hint_mark='  '
+	error_mark='cannot install: ' hint_mark='  ' from_directory=yes
 	cd "$(dirname "$0")"
 }
 
@@ -400,6 +400,34 @@ name_device() {
 	[ ! -b "$path" ] || printf '%s\n' "${found:-$(stable_name "$path")}" | fact name
 }
 
+# link_stores CERTIFICATE
+# A directory is written without a look at the machine's disks, so their links are put into config.yaml here.  A comment
+# keeps each typed name for machine_devices.c, and for a repetition, by when that name can lead to another disk.
+link_stores() {
+	linked=''
+	while read -r bytes store; do
+		[ -n "$store" ] || continue
+		link=$store
+		if same_file "$1" "$etc/$name.pem" && [ -e "$(config_file)" ]; then
+			link=$(grep -F "# Typed as $store=" "$(config_file)" | cut -d = -f 2-)
+		elif [ -b "$store" ]; then
+			link=$(stable_name "$store")
+		fi
+		if [ "${link:-$store}" != "$store" ]; then
+			sed -i -E "/^#/!s%([[ '\",])$store([]'\", ]|\$)%\1$link\2%" config.yaml
+			! grep -qF "$link" config.yaml || {
+				grep -qxF "# Typed as $store=$link" config.yaml || printf '\n# Typed as %s\n' "$store=$link" >>config.yaml
+				store=$link
+			}
+		fi
+		linked="$linked$bytes $store
+"
+	done <<-END
+		$stores
+	END
+	stores=$linked
+}
+
 # refuse_unlisted_store PATH ALTERNATIVE
 refuse_unlisted_store() {
 	{ [ -b "$1" ] || [ -f "$1" ]; } && [ -z "$(listed_as "$1")" ] && has_magic "$1" || return 0
@@ -548,6 +576,7 @@ forget_cluster() {
 
 install_server() {
 	have "$service" || fail "$service is not installed" "Install the package twinshore first."
+	[ -z "$from_directory" ] || [ -n "$from_init" ] || link_stores cert.pem
 	check_server
 	if [ -z "$resuming" ] || ! same_file config.yaml "$(config_file)"; then
 		! systemctl is-active --quiet "$service" || must systemctl stop "$service"
@@ -638,7 +667,9 @@ use_init_directory() {
 # The administrator may have edited the configuration, and a reinstalled machine may still have its store.
 install_init_server() {
 	hosts='' ports='' mounts='' state='' state_dirs='' site_files='' credentials='' replacing=yes
-	take "$(basename "$(config_file)")" config.yaml "$(config_file)"
+	cp "$origin/$(basename "$(config_file)")" config.yaml
+	link_stores "$origin/$name.pem"
+	[ ! -e "$(config_file)" ] || same_file config.yaml "$(config_file)" || fail "$(config_file): a different file exists"
 	take ca.pem ca.pem $etc/ca.pem
 	take "$name.pem" cert.pem "$etc/$name.pem"
 	take "$name.key" key.pem "$etc/$name.key"

@@ -360,7 +360,7 @@ int machine_probe(struct session *s, struct machine *m)
 						: 0;
 	m->version = remote_fact(s, "version");
 	m->hostname = remote_fact(s, "hostname");
-	m->config = yaml_tree(s, remote_fact(s, "config"));
+	machine_take_config(s, m, remote_fact(s, "config"));
 	m->etcd_prefix = yaml_text(yaml_tree(s, remote_fact(s, "prefix")), NULL, "prefix");
 	m->ca = m->cert = "";
 	find_certificates(s, m, remote_fact(s, "file"));
