@@ -11,21 +11,21 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/base/assert.h"
-#include "engine/base/counters.h"
-#include "engine/base/err.h"
-#include "engine/base/hist.h"
 #include "engine/daemon/admin/budget_metrics.h"
 #include "engine/daemon/admin/problems.h"
 #include "engine/daemon/admin/protect.h"
 #include "engine/daemon/admin/server_state.h"
 #include "engine/daemon/admin/shards.h"
 #include "engine/daemon/admin/status.h"
+#include "engine/base/assert.h"
+#include "engine/base/counters.h"
+#include "engine/base/err.h"
+#include "engine/base/hist.h"
 #include "engine/nbd/nbd_server.h"
-#include "engine/quorum/authority/authority.h"
-#include "engine/quorum/member/member.h"
 #include "engine/shard/ops/command.h"
 #include "engine/shard/ops/service.h"
+#include "engine/quorum/authority/authority.h"
+#include "engine/quorum/member/member.h"
 #include "proto/protect.h"
 
 enum metric_id {
@@ -185,9 +185,8 @@ static void service_samples(struct text *t, struct conductor *c, const struct gr
 	for (uint32_t at = 0;
 	     g->role == GROUP_ROLE_PRIMARY && conductor_service_next(c, g->name, &at, &report);) {
 		if (id != METRIC_SERVICE_RUNNING)
-			text_add(t, "%s{group=\"%s\",service=\"%s\"} %u\n", metrics[id].name,
-				 g->name, s->name,
-				 id == METRIC_SERVICE_STANDBYS ? s->standbys : s->failures);
+			text_add(t, "%s{group=\"%s\",service=\"%s\"} %u\n", metrics[id].name, g->name,
+				 s->name, id == METRIC_SERVICE_STANDBYS ? s->standbys : s->failures);
 		for (size_t i = 0; id == METRIC_SERVICE_RUNNING && i < s->n_machines; i++)
 			text_add(t, "%s{group=\"%s\",service=\"%s\",machine=\"%s\"} %d\n",
 				 metrics[id].name, g->name, s->name, s->machines[i]->name,

@@ -10,16 +10,16 @@
 
 #include "engine/base/size.h"
 #include "proto/cluster_group.h"
+#include "tools/lib/cli/client.h"
 #include "tools/cmd/ctl/cluster_listing.h"
+#include "tools/lib/cli/cluster_mode.h"
 #include "tools/cmd/ctl/cmd_cluster.h"
 #include "tools/cmd/ctl/commands.h"
-#include "tools/cmd/ctl/status_query.h"
-#include "tools/lib/cli/client.h"
-#include "tools/lib/cli/cluster_mode.h"
 #include "tools/lib/cli/ctl.h"
 #include "tools/lib/cli/json.h"
 #include "tools/lib/cli/moment.h"
 #include "tools/lib/cli/show.h"
+#include "tools/cmd/ctl/status_query.h"
 
 /* Put the parts of one snapshot together; 0 or an exit code. */
 static int snapshot_take(struct client *c, struct snapshot *ret)
@@ -314,8 +314,9 @@ int cmd_events(struct ctl *ctl, int argc, char **argv)
 	bool follow = false;
 	const char *since = "0", *none;
 	uint64_t since_ns;
-	const struct opt opts[] = {
-		{"--follow", NULL, &follow}, {"--since", &since, NULL}, {NULL, NULL, NULL}};
+	const struct opt opts[] = {{"--follow", NULL, &follow},
+				   {"--since", &since, NULL},
+				   {NULL, NULL, NULL}};
 	Adm__EventsRequest events = ADM__EVENTS_REQUEST__INIT;
 	struct client c;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, &none);
