@@ -48,6 +48,9 @@ void problems_append(struct arena *a, const struct diagnosis *d, size_t *count,
 		m->advice = arena_text(a, f->advice);
 		m->evidence = arena_text(a, f->evidence);
 		m->site = arena_text(a, f->site);
+		m->remedies = arena_text(a, f->remedies.words);
+		m->remedy_site = arena_text(a, f->remedies.site);
+		m->remedy_bytes = f->remedies.missing_bytes;
 		longer[(*count)++] = m;
 	}
 }

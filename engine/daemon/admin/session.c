@@ -128,6 +128,8 @@ void session_refuse_loss(struct session *s, int rc, const char *hint, char *text
 	error.code = code;
 	error.message = text;
 	error.hint = advice;
+	if (hint == s->change.hint && s->change.remedies != NULL)
+		error.remedies = (char *)s->change.remedies;
 	error.exit_code = error_exit_code(rc);
 	access_redirect(s, rc, &error, uuid);
 	if (error.no_group && error.primary[0] != '\0' && strstr(text, s->access.group) != NULL)

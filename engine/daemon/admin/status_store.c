@@ -52,6 +52,7 @@ static Adm__Store *store_message(struct arena *a, const struct store_report *r, 
 	m->scrub_done = r->scrub.done_bytes;
 	m->scrub_total = r->scrub.total_bytes;
 	m->audit_percent = r->scrub.audit_percent;
+	m->audit_keeps_space = r->scrub.audit_keeps_space;
 	m->repairs = r->scrub.repairs;
 	m->repair_bytes = r->scrub.repair_bytes;
 	m->repair_obstacle = arena_format(a, "%s", r->scrub.repair_obstacle);

@@ -119,17 +119,41 @@ void cause_expand(const char *template, const struct cause_subject *subject,
 	append(ret, FINDING_TEXT_BYTES, "%s", template);
 }
 
-/* Whatever lacks space at this site, no further deletion helps while an audit keeps what was deleted. */
-static void expand_advice(const struct cause_info *info, const struct cause_subject *s,
-			  const struct cause_arguments *a, char ret[FINDING_TEXT_BYTES])
+static void set_remedies(struct remedies *r, unsigned set, const char *site, uint64_t size)
 {
-	if (s->audit_percent != 0 && info->reason_code == ADM__REASON__CODE__STORE_FULL &&
-	    a->site != NULL && strcmp(a->site, s->self) == 0)
-		cause_expand(AWAIT_AUDIT, s, &(struct cause_arguments){.n = s->audit_percent}, ret);
-	else
-		cause_expand(info->with_peer != NULL && s->peer_lacks_quorum ? info->with_peer
-									     : info->advice,
-			     s, a, ret);
+	static const char *const words[] = {"delete-data",   "grow-store", "resync-in-place",
+					    "replace-store", "switchover", "readmit"};
+
+	assert(set >> ARRAY_COUNT(words) == 0);
+	*r = (struct remedies){set, .missing_bytes = (set & REMEDY_GROW_STORE) != 0 ? size : 0};
+	for (size_t i = 0; i < ARRAY_COUNT(words); i++)
+		if ((set >> i & 1U) != 0)
+			append(r->words, sizeof(r->words), "%s%s", r->words[0] != '\0' ? " " : "",
+			       words[i]);
+	snprintf(r->site, sizeof(r->site), "%s", set != 0 && site != NULL ? site : "");
+}
+
+static void advise(struct finding *f, const struct cause_subject *s, const struct cause_arguments *a)
+{
+	const struct cause_info *info = cause_info(a->cause);
+	/* This cause names the site that serves meanwhile. */
+	const char *site = a->site != NULL && a->cause != CAUSE_STORE_UNAVAILABLE ? a->site : s->self;
+	uint64_t missing_bytes = a->cause != CAUSE_DATA_LOST_NO_SPACE ? a->size : 0; /* its size is the loss */
+	bool lacks_space = info->reason_code == ADM__REASON__CODE__STORE_FULL ||
+			   (info->remedies & REMEDY_GROW_STORE) != 0;
+
+	/* Whatever lacks space at this site, no further deletion helps while an audit keeps what was deleted. */
+	if (s->audit_percent != 0 && lacks_space && a->site != NULL &&
+	    strcmp(a->site, s->self) == 0) {
+		cause_expand(AWAIT_AUDIT, s, &(struct cause_arguments){.n = s->audit_percent},
+			     f->advice);
+		set_remedies(&f->remedies, REMEDY_GROW_STORE, site, missing_bytes);
+		return;
+	}
+	cause_expand(info->with_peer != NULL && s->peer_lacks_quorum ? info->with_peer
+								     : info->advice,
+		     s, a, f->advice);
+	set_remedies(&f->remedies, info->remedies, site, missing_bytes);
 }
 
 static void finding_init(struct finding *f, const struct cause_subject *subject,
@@ -145,8 +169,8 @@ static void finding_init(struct finding *f, const struct cause_subject *subject,
 	snprintf(f->evidence, sizeof(f->evidence), "%s",
 		 arguments->evidence != NULL ? arguments->evidence : "");
 	cause_expand(info->text, subject, arguments, f->text);
-	expand_advice(info, subject, arguments, f->advice);
-	f->remedy_bytes = (uint32_t)strlen(f->advice);
+	advise(f, subject, arguments);
+	f->advice_bytes = (uint32_t)strlen(f->advice);
 	f->last_resort[0] = '\0';
 	if (info->last_resort == NULL)
 		return;
@@ -159,7 +183,7 @@ static void finding_init(struct finding *f, const struct cause_subject *subject,
 void diagnosis_drop_references(struct diagnosis *d)
 {
 	for (struct finding *f = d->findings; f < d->findings + d->count; f++)
-		f->advice[f->remedy_bytes] = '\0';
+		f->advice[f->advice_bytes] = '\0';
 }
 
 void diagnosis_init(struct diagnosis *d)
@@ -199,7 +223,8 @@ static void inherit_advice(struct diagnosis *d)
 		for (struct finding *f = end - 1; f > root && has_flag(root, ROOT); f--)
 			if (!has_flag(f, INLINE) && strcmp(f->site, root->site) == 0) {
 				memcpy(f->advice, root->advice, sizeof(f->advice));
-				f->remedy_bytes = root->remedy_bytes;
+				f->advice_bytes = root->advice_bytes;
+				f->remedies = root->remedies;
 				f->last_resort[0] = '\0';
 			}
 }

@@ -33,6 +33,26 @@ enum cause_flag {
 	CAUSE_FLAG_CONTENT = 8, /* never the reason why a client is refused */
 };
 
+/* What advice offers to a program.  Each is an alternative to the others. */
+enum remedy {
+	REMEDY_DELETE_DATA = 1,
+	REMEDY_GROW_STORE = 2,
+	REMEDY_RESYNC_IN_PLACE = 4,
+	REMEDY_REPLACE_STORE = 8,
+	REMEDY_SWITCHOVER = 16,
+	REMEDY_READMIT = 32,
+};
+
+/* Only a refusal offers this one. */
+#define REMEDY_DISCONNECT_WORD "disconnect-clients"
+
+struct remedies {
+	unsigned set;			    /* of enum remedy */
+	char words[80];			    /* the same for the admin API */
+	char site[SITE_NAME_BYTES_MAX + 1]; /* where they apply; of a switchover, the new primary */
+	uint64_t missing_bytes;		    /* at least; 0: not known */
+};
+
 struct cause_info {
 	const char *name;
 	unsigned reason_code; /* Reason.Code of the admin API */
@@ -42,6 +62,7 @@ struct cause_info {
 	const char *last_resort;	  /* a template for advice that gives up data, or NULL */
 	const char *with_peer; /* replaces `advice` if the subject's `peer_lacks_quorum`; or NULL */
 	const char *alerts;    /* see cause_alerts */
+	unsigned remedies;     /* of `advice`: a set of enum remedy */
 };
 
 /* The values of the placeholders that all causes of a group share.  Any may be NULL. */
@@ -71,8 +92,9 @@ struct finding {
 	enum severity severity;
 	char site[SITE_NAME_BYTES_MAX + 1]; /* that it concerns, or "" */
 	char text[FINDING_TEXT_BYTES], advice[FINDING_TEXT_BYTES];
+	struct remedies remedies;	      /* of `advice` */
 	char last_resort[FINDING_TEXT_BYTES]; /* only for `explain`; usually "" */
-	uint32_t remedy_bytes; /* of `advice`, before it refers to `explain` for the last resort */
+	uint32_t advice_bytes; /* of `advice`, before it refers to `explain` for the last resort */
 	/* An error as it was reported.  It can quote paths, so it is only for authenticated callers. */
 	char evidence[FINDING_TEXT_BYTES];
 };

@@ -580,7 +580,10 @@ static void check_lost_data(const struct group_context *x)
 
 	if (o->repair_obstacle == NULL)
 		return;
-	if (o->repair_target != 0) {
+	if (o->repair_lacks_space) {
+		a.cause = CAUSE_DATA_LOST_NO_SPACE;
+		a.site = x->subject.self;
+	} else if (o->repair_target != 0) {
 		a.cause = CAUSE_DATA_LOST_AT_PRIMARY;
 		a.site = name_of(x, o->repair_target);
 		a.option = x->g->usage.destage_stall != NULL ? "so destaging has stalled" : "";

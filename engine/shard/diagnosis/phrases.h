@@ -20,6 +20,7 @@
 	" to see the data loss of a forced failover"
 #define PROMOTE_SITE "run 'twinshore failover {group} --to {site}{ option} --on {site}'"
 #define GROW "free some space, or enlarge the disk and run 'twinshore store grow --on {site}'"
+#define DELETE_OR_GROW (REMEDY_DELETE_DATA | REMEDY_GROW_STORE)
 #define AWAIT_AUDIT                                                                                        \
 	"wait: deleted data keeps its space until the store's audit ends, which is {n}% done; or enlarge " \
 	"the disk and run 'twinshore store grow --on {self}'"

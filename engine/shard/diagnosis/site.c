@@ -108,11 +108,15 @@ static void check_stores(const struct context *x, const Adm__StatusReply *status
 
 void diagnose_site(const Adm__StatusReply *status, struct wall_ns now, struct diagnosis *d)
 {
-	const struct context x = {{.self = status->site}, d};
+	const Adm__Store *store = status->store;
+	const struct context x = {
+		{.self = status->site,
+		 .audit_percent = store != NULL && store->audit_keeps_space ? store->audit_percent : 0},
+		d};
 	bool expired = status->certificate_end_ns <= now.v;
 
 	check_quorum(&x, status->quorum);
-	if (status->store != NULL)
+	if (store != NULL)
 		check_stores(&x, status);
 	if (status->certificate_end_ns == 0)
 		return;
@@ -172,5 +176,8 @@ Adm__Problem finding_message(const struct finding *f)
 	m.advice = (char *)f->advice;
 	m.evidence = (char *)f->evidence;
 	m.site = (char *)f->site;
+	m.remedies = (char *)f->remedies.words;
+	m.remedy_site = (char *)f->remedies.site;
+	m.remedy_bytes = f->remedies.missing_bytes;
 	return m;
 }

@@ -89,6 +89,7 @@ void damage_status(struct group *g, struct group_status *s)
 	s->outlook.map_corrupt = group_has_lost_data(g);
 	s->outlook.repair_obstacle = loss_obstacle_text(g);
 	s->outlook.repair_target = loss_switchover_target(g);
+	s->outlook.repair_lacks_space = loss_lacks_space(g);
 	if (damaged_snapshot(g, &snapshot))
 		snprintf(s->outlook.corrupt_snapshot, sizeof(s->outlook.corrupt_snapshot), "%s",
 			 snapshot.name);

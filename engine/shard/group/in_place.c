@@ -11,6 +11,7 @@
 #include "engine/base/err.h"
 #include "engine/base/size.h"
 #include "engine/shard/group/features.h"
+#include "proto/deleted.h"
 #include "proto/round.h"
 #include <stdio.h>
 
@@ -18,9 +19,10 @@
 #define HEARD_NS (3 * SEC_NS)
 #define PRECEDENCE_NS (15 * SEC_NS) /* since the primary of the discarded replica last answered */
 
-static bool is_temporary(const struct snapshot_info *info)
+/* A kept volume counts, because it yields to every copy that needs its space, and `snapshot list` does not show it. */
+static bool is_temporary(const struct replica *r, const struct snapshot_info *info)
 {
-	if (is_round_snapshot(&info->uuid))
+	if (is_round_snapshot(&info->uuid) || replica_label(r, &info->uuid, LABEL_DELETED) != NULL)
 		return true;
 	return info->deferred || ((info->flags & RECORD_SNAP_SCHEDULED) != 0 &&
 				  strncmp(info->name, "verify-", strlen("verify-")) == 0);
@@ -39,7 +41,7 @@ static const char *obstacle(const struct group *g, bool discard_snapshots,
 			return "has a hold";
 		if (ret->clones != 0)
 			return "is the origin of a clone; delete the clone first, and purge it if it is kept";
-		if (!discard_snapshots && !is_temporary(ret))
+		if (!discard_snapshots && !is_temporary(r, ret))
 			return "would be deleted here, and returns only if the primary has it; pass "
 			       "--discard-snapshots to accept that";
 	}

@@ -292,6 +292,11 @@ uint32_t loss_switchover_target(struct group *g)
 	return group_has_lost_data(g) && obstacle_of(g) == LOSS_STAYS_PRIMARY ? successor(g) : 0;
 }
 
+bool loss_lacks_space(struct group *g)
+{
+	return group_has_lost_data(g) && obstacle_of(g) == LOSS_NO_SPACE;
+}
+
 static bool snapshot_is_coming(const struct group *g)
 {
 	struct earlier_one wanted;

@@ -28,6 +28,8 @@ void loss_progress(struct group *g);
 const char *loss_obstacle_text(struct group *g);
 /* The site to which only a command would hand this damaged primary's role; 0: none. */
 uint32_t loss_switchover_target(struct group *g);
+/* This secondary cannot be repaired, because a second copy does not fit. */
+bool loss_lacks_space(struct group *g);
 /* Whether a volume or snapshot awaits a repair.  Writes `obstacle` only if that cannot proceed. */
 bool loss_needs_repair(struct group *g, char *obstacle, size_t bytes);
 /* Changes while such a repair makes progress. */

@@ -27,8 +27,10 @@
 #include "engine/base/err.h"
 #include "engine/base/log.h"
 #include "engine/base/saturate.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/base/size.h"
 #include "engine/shard/group/features.h"
+#include "engine/shard/state/advice_mutants.h"
 #include "engine/store/admission.h"
 #include "engine/store/snapshot.h"
 #include "proto/deleted.h"
@@ -451,7 +453,7 @@ uint64_t shortage_missing(const struct group *g, uint32_t site)
 
 bool shortage_is_of_old_replica(const struct group *g, uint32_t site)
 {
-	if (shortage_missing(g, site) == 0)
+	if (shortage_missing(g, site) == 0 || SEEDED_BUG(g->c->o.mutant, ADVICE_MUTANT_DELETE_MORE))
 		return false;
 	if (site != g->c->o.site)
 		return PEER_TABLE_FIND(g->features->space.rooms, site)->fits_in_place;

@@ -59,6 +59,7 @@ struct conductor_request {
 	uint64_t deadline_ms;
 	char text[REQUEST_TEXT_BYTES];
 	const char *hint;	 /* NULL: the usual one for the error */
+	const char *remedies;	 /* of `hint`, as in Problem; may be NULL */
 	uint64_t arguments[384]; /* and results; see REQUEST_ARGUMENTS */
 	/* fields below are private */
 	struct op op;
@@ -111,6 +112,7 @@ struct scrub_status {
 	uint64_t
 		last_success_s; /* wall clock, of the last pass over all groups; 0: none since the start */
 	uint32_t audit_percent;	   /* 0: no audit is running */
+	bool audit_keeps_space;	   /* of deleted data */
 	uint32_t repairs;	   /* groups in which a volume or snapshot has lost data */
 	uint64_t repair_bytes;	   /* received for them */
 	char repair_obstacle[320]; /* of one that cannot be repaired; "": none */

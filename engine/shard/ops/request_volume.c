@@ -6,12 +6,15 @@
 #include <stdlib.h>
 
 #include "engine/base/err.h"
+#include "engine/base/seeded_bug.h"
 #include "engine/base/size.h"
+#include "engine/shard/diagnosis/diagnosis.h"
 #include "engine/shard/ops/clients.h"
 #include "engine/shard/ops/deleted.h"
 #include "engine/shard/ops/handler.h"
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/restore_identity.h"
+#include "engine/shard/state/advice_mutants.h"
 #include "proto/holders.h"
 #include "proto/standby.h"
 
@@ -158,7 +161,8 @@ static int refuse_clients(struct conductor_request *r, struct group *g, const ch
 {
 	const struct volume *v = volume_named(g, name, (uint32_t)strlen(name));
 
-	if (v != nullptr && v->waiters.bytes != 0) {
+	if (v != nullptr && v->waiters.bytes != 0 &&
+	    !SEEDED_BUG(r->c->o.mutant, ADVICE_MUTANT_REFUSAL_SILENT)) {
 		snprintf(
 			volume_args(r)->hint, sizeof(volume_args(r)->hint),
 			"Its writes wait for space, so a client that has ended can stay connected. To "
@@ -166,6 +170,7 @@ static int refuse_clients(struct conductor_request *r, struct group *g, const ch
 			"'twinshore holder release %s/%s'. Then delete it.",
 			g->name, name, g->name, name);
 		r->hint = volume_args(r)->hint;
+		r->remedies = REMEDY_DISCONNECT_WORD;
 	}
 	return request_fail(r, -ERR_IN_USE,
 			    "cannot delete volume %s/%s: it has clients attached: %s", g->name,

@@ -95,6 +95,7 @@ void conductor_scrub_status(const struct conductor *c, struct scrub_status *ret)
 	}
 	store_audit_status(c->store, &audit);
 	ret->audit_percent = audit.is_running ? (uint32_t)max_u64(audit.percent, 1) : 0;
+	ret->audit_keeps_space = store_holds_space_back(c->store);
 	LIST_FOR_EACH(n, &c->groups) {
 		struct group *g = container_of(n, struct group, link);
 

@@ -100,6 +100,7 @@ void store_report_add(struct store_report *total, const struct store_report *r)
 	if (r->scrub.audit_percent != 0 && (total->scrub.audit_percent == 0 ||
 					    r->scrub.audit_percent < total->scrub.audit_percent))
 		total->scrub.audit_percent = r->scrub.audit_percent;
+	total->scrub.audit_keeps_space |= r->scrub.audit_keeps_space;
 	total->scrub.repairs += r->scrub.repairs;
 	total->scrub.repair_bytes += r->scrub.repair_bytes;
 	if (r->scrub.repair_obstacle[0] != '\0')

@@ -187,6 +187,7 @@ struct group_outlook {
 	bool branch_failed, beyond_hole, map_corrupt;
 	const char *repair_obstacle;	     /* of map_corrupt; NULL: none */
 	uint32_t repair_target;		     /* a switchover to this site would remove it */
+	bool repair_lacks_space;	     /* it is that a second copy does not fit here */
 	char plain_clients[FACT_TEXT_BYTES]; /* that would not follow that switchover */
 	char corrupt_snapshot[NAME_BYTES_MAX + 1];
 	uint64_t stale_bytes; /* committed writes that the store lacks */

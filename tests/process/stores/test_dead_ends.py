@@ -57,6 +57,7 @@ def test_an_interrupted_copy_that_has_filled_the_store_can_be_deleted(cluster):
 
     status, answer = c.run("east", *delete)
     if status != 0:
+        assert answer["remedies"] == ["disconnect-clients"]
         for command in commands(answer["error"]["hint"]):
             c.ctl("east", *command)
         c.ctl("east", *delete)
@@ -71,8 +72,8 @@ def test_no_refusal_offers_to_disconnect_a_client_that_does_not_wait(cluster):
     c = cluster(sites=("east",), stores=1)
     c.create_local()
     client = connect(c)
-    error = c.run("east", "volume", "delete", "pg/db")[1]["error"]
-    assert "clients attached" in error["message"] and "--force" not in str(error)
+    answer = c.run("east", "volume", "delete", "pg/db")[1]
+    assert "clients attached" in answer["error"]["message"] and "--force" not in str(answer) and "remedies" not in answer
     client.shutdown()
 
 
@@ -82,6 +83,8 @@ def test_a_secondary_that_is_full_of_a_deleted_volume_rejoins(cluster, way):
     c = cluster(size="160MiB", stores=1)
     c.create("86MiB")
     c.ctl("east", "volume", "create", "pg/old", "--size", "100MiB")
+    c.ctl("east", "volume", "create", "pg/kept", "--size", "1MiB")
+    c.ctl("east", "volume", "delete", "pg/kept")  # its snapshot must not stand in the way
     write(c, "pg/old", 100)
     write(c, "pg/db", 20)
     c.in_sync()
@@ -102,9 +105,8 @@ def test_a_secondary_that_is_full_of_a_deleted_volume_rejoins(cluster, way):
         os.truncate(c.path("west", "store"), (160 + round(more)) * MIB)
         c.ctl("west", *commands(problem["advice"])[0])
     else:
-        last_resort = c.ctl("east", *commands(problem["advice"])[-1])["advice"][-1]
-        assert "cannot take over" in last_resort
-        c.ctl("west", *commands(last_resort)[0])
+        assert "cannot take over" in problem["advice"] and problem["remedies"] == ["grow-store", "resync-in-place"]
+        c.ctl("west", *commands(problem["advice"])[-1])
     c.wait_state("east", "in-sync", 120)
     c.ctl("east", "switchover", "pg", "--to", "west")
     assert holds(connect(c, "west"), 86, first=100)
@@ -190,6 +192,7 @@ def test_a_deletion_during_the_first_audit_names_the_audit(cluster):
         advice = wait_for("status names the audit", 60, lambda: (
             re.search(r"audit.* \d+% done", text := find(c, "east", "writes-waiting")["advice"]) and text))
         assert advice.startswith("wait") and "delete " not in advice
+        assert re.search(r"audit.* \d+% done", find(c, "east", "store-low")["advice"])
         assert re.search(r"audit.* \d+% done", waiting(c)) and "delete " not in waiting(c)
         wait_for("the write completes", 300, lambda: is_answered(writer, cookie))
         wait_gone(c, "east", "writes-waiting")

@@ -183,6 +183,8 @@ static const struct group_case groups[] = {
 	{CAUSE_MAP_CORRUPT, GROUP_IN_SYNC, .o.map_corrupt = true},
 	{CAUSE_DATA_LOST_AT_PRIMARY, GROUP_IN_SYNC, .o.map_corrupt = true, .o.repair_obstacle = "x",
 	 .o.repair_target = WEST},
+	{CAUSE_DATA_LOST_NO_SPACE, GROUP_IN_SYNC, .o.map_corrupt = true, .o.repair_obstacle = "x",
+	 .o.repair_lacks_space = true},
 	{CAUSE_DATA_LOST, GROUP_IN_SYNC, .o.map_corrupt = true, .o.repair_obstacle = "restore it"},
 	{CAUSE_SNAPSHOT_CORRUPT, GROUP_IN_SYNC, .o.corrupt_snapshot = "s"},
 	{CAUSE_BRANCH_KEPT, GROUP_IN_SYNC, .o.branch = "b"},

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/shard/diagnosis/phrases.h"
 #include "tests/lib/test_main.h"
 #include "tests/unit/diagnosis/cases.h"
 
@@ -270,11 +271,66 @@ static void check_commands(const char *text, bool may_give_up_data)
 START_TEST(advice_names_its_site_and_keeps_data)
 {
 	for (enum cause cause = 0; cause < CAUSE_COUNT; cause++) {
+		const char *advice = cause_info(cause)->advice;
+		/* It erases only an outdated copy, and must come last, with its risk. */
+		const char *in_place = strstr(advice, RESYNC_IN_PLACE);
+		char rest[FINDING_TEXT_BYTES];
+
+		ck_assert(in_place == NULL || strcmp(in_place, RESYNC_IN_PLACE) == 0);
+		snprintf(rest, sizeof(rest), "%.*s", in_place != NULL ? (int)(in_place - advice) : -1,
+			 advice);
 		check_commands(cause_info(cause)->text, false);
-		check_commands(cause_info(cause)->advice, false);
+		check_commands(rest, false);
 		check_commands(cause_info(cause)->with_peer, false);
 		check_commands(cause_info(cause)->last_resort, true);
 	}
+}
+END_TEST
+
+START_TEST(the_remedies_are_those_of_the_advice)
+{
+	static const struct {
+		enum remedy remedy;
+		const char *words[2];
+	} phrases[] = {{REMEDY_DELETE_DATA, {"free some space, or enlarge", "delete snapshots or"}},
+		       {REMEDY_GROW_STORE, {"store grow --on"}},
+		       {REMEDY_RESYNC_IN_PLACE, {"resync --in-place"}},
+		       {REMEDY_REPLACE_STORE, {"store replace DIR"}},
+		       {REMEDY_SWITCHOVER, {"switchover {group} --to {site}"}},
+		       {REMEDY_READMIT, {"volume readmit"}}};
+
+	for (enum cause cause = 0; cause < CAUSE_COUNT; cause++)
+		for (size_t i = 0; i < ARRAY_COUNT(phrases); i++) {
+			const struct cause_info *info = cause_info(cause);
+			const char *const *words = phrases[i].words;
+			bool named = strstr(info->advice, words[0]) != NULL ||
+				     (words[1] != NULL && strstr(info->advice, words[1]) != NULL);
+
+			ck_assert_msg(named == ((info->remedies & phrases[i].remedy) != 0), "%s: %s",
+				      info->name, words[0]);
+		}
+}
+END_TEST
+
+START_TEST(low_space_names_the_audit_only_while_that_keeps_deleted_data)
+{
+	Adm__Store store = ADM__STORE__INIT;
+	Adm__Quorum quorum = {.state_code = ADM__QUORUM_STATE__CODE__ALONE};
+	const Adm__StatusReply status = {.site = (char *)"east", .quorum = &quorum, .store = &store};
+	const struct finding *f = result.findings;
+
+	store.state_code = ADM__STORE_STATE__CODE__OK;
+	store.room = (char *)"low";
+	store.size = 1;
+	store.audit_percent = 40;
+	store.audit_keeps_space = _i;
+	diagnosis_init(&result);
+	diagnose_site(&status, (struct wall_ns){1}, &result);
+	ck_assert_int_eq(f->cause, CAUSE_STORE_LOW);
+	ck_assert_int_eq(strstr(f->advice, "40% done") != NULL, _i);
+	ck_assert_int_eq(strstr(f->advice, "free some space") == NULL, _i);
+	ck_assert_str_eq(f->remedies.words, _i ? "grow-store" : "delete-data grow-store");
+	ck_assert_str_eq(f->remedies.site, "east");
 }
 END_TEST
 
@@ -290,6 +346,8 @@ Suite *make_suite(SRunner *r)
 	tcase_add_test(t, a_site_that_rejects_us_is_not_to_be_failed_over);
 	tcase_add_test(t, no_advice_promotes_this_site_while_another_has_a_better_copy);
 	tcase_add_test(t, advice_names_its_site_and_keeps_data);
+	tcase_add_test(t, the_remedies_are_those_of_the_advice);
+	tcase_add_loop_test(t, low_space_names_the_audit_only_while_that_keeps_deleted_data, 0, 2);
 	suite_add_tcase(s, t);
 	return s;
 }

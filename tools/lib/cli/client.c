@@ -51,7 +51,9 @@ static int client_loss(const struct client *c, const Adm__Error *e)
 static int client_fail(const struct client *c, const struct ts_error *e)
 {
 	const char *hint = e->hint;
+	struct ctl ctl = *c->ctl;
 
+	ctl.error_remedies = e->detail != NULL ? e->detail->remedies : NULL;
 	if (c->ctl->last_error != NULL)
 		*c->ctl->last_error = *e;
 	if (e->detail != NULL && e->detail->loss != NULL)
@@ -70,7 +72,7 @@ static int client_fail(const struct client *c, const struct ts_error *e)
 	else if (e->sys_errno != 0 && hint[0] == '\0')
 		hint = "Check that twinshored is running, or pass its socket with --admin. "
 		       "On a witness, use 'twinshore doctor'.";
-	return ctl_fail(c->ctl, e->exit_code, e->code, hint, "%s%s", e->message,
+	return ctl_fail(&ctl, e->exit_code, e->code, hint, "%s%s", e->message,
 			e->incomplete && e->detail != NULL ? " (not every site was reachable)" : "");
 }
 

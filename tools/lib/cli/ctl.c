@@ -90,7 +90,7 @@ int ctl_fail(const struct ctl *ctl, int exit_code, const char *code, const char 
 		return exit_code;
 	fflush(stdout);
 	if (ctl->json) {
-		json_fail(code, text, hint);
+		json_fail(code, text, hint, ctl->error_remedies);
 		return exit_code;
 	}
 	print_escaped("twinshore: ", text);

@@ -53,6 +53,7 @@ struct ctl {
 	bool quiet;		     /* do not print errors */
 	const char *error_subject;   /* if set, errors start with it */
 	const char *error_hint;	     /* if set, the hint of errors that have none */
+	const char *error_remedies; /* of the hint, for --json; may be NULL */
 	const char *elsewhere_hint;  /* if set, the hint of errors that name another primary */
 	struct ts_error *last_error; /* if set, it receives each error of a request */
 	const struct command *command;

@@ -69,7 +69,7 @@ void json_end(struct json *j)
 	remember(j);
 }
 
-void json_fail(const char *code, const char *message, const char *hint)
+void json_fail(const char *code, const char *message, const char *hint, const char *remedies)
 {
 	struct json j = on_stdout;
 	bool was_open = j.depth > 0;
@@ -80,6 +80,8 @@ void json_fail(const char *code, const char *message, const char *hint)
 	while (j.depth > 1)
 		fputc(j.closers[j.depth--], stdout);
 	json_error(&j, code, message, hint);
+	if (remedies != NULL && remedies[0] != '\0')
+		json_words(&j, "remedies", remedies);
 	json_end(&j);
 	interrupted = was_open;
 }
@@ -211,6 +213,16 @@ void json_fields(struct json *j, const ProtobufCMessage *m, const char *names)
 		else
 			UNREACHABLE("no field of another type is shown");
 	}
+}
+
+void json_words(struct json *j, const char *key, const char *words)
+{
+	char word[64];
+
+	json_array(j, key);
+	for (int used; sscanf(words, "%63s%n", word, &used) == 1; words += used)
+		json_text(j, NULL, word);
+	json_close_array(j);
 }
 
 void json_error(struct json *j, const char *code, const char *message, const char *hint)

@@ -39,9 +39,10 @@ void json_number_or_null(struct json *j, const char *key, bool known, uint64_t v
 void json_texts(struct json *j, const char *key, size_t count, char *const *texts);
 /* Write these fields of a protocol message, separated by spaces, under their own names. */
 void json_fields(struct json *j, const ProtobufCMessage *m, const char *names);
+void json_words(struct json *j, const char *key, const char *words); /* as an array */
 void json_error(struct json *j, const char *code, const char *message, const char *hint);
 /* Write an error to stdout.  If a document is open there, the error becomes its last member. */
-void json_fail(const char *code, const char *message, const char *hint);
+void json_fail(const char *code, const char *message, const char *hint, const char *remedies);
 /* Nanoseconds since 1970 as "2026-11-20T13:00:00.123Z"; 0: null. */
 void json_time(struct json *j, const char *key, uint64_t ns);
 

@@ -18,6 +18,9 @@ void problems_json(struct json *j, size_t count, Adm__Problem *const *list)
 			  code_word(&adm__problem__severity__descriptor, list[i]->severity, word));
 		json_text_or_null(j, "site", list[i]->site);
 		json_text_or_null(j, "evidence", list[i]->evidence);
+		json_words(j, "remedies", list[i]->remedies);
+		json_text_or_null(j, "remedy_site", list[i]->remedy_site);
+		json_fields(j, &list[i]->base, "remedy_bytes");
 		json_close_object(j);
 	}
 	json_close_array(j);
