@@ -4,6 +4,7 @@
 A story is a list of steps, each either "VERB MEMBER..." or "SITE: COMMAND". It begins with pg/db in sync at east.
 """
 import base64
+import os
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +16,8 @@ import pytest
 from advice import find, follow, wait_gone
 from cluster import serves, wait_for
 from machine_image import restore_image, take_image
+from positions import wait_destaged
+from reloading import reload
 
 ALONE = "kill west; degraded east; write east"
 REMOVED = "east: group set pg --remove west; released west"
@@ -84,6 +87,19 @@ STORIES = [
      " kill witness; recover west", {}),
 ]
 
+# cause, where it is reported, the story, words of the advice, the steps that they ask for, and the cluster's options
+REPAIRS = [
+    ("awaiting-peer", "east --cluster", "kill witness west", "restart west", "start west", {}),
+    ("store-replaced", "west", "freeze east west; kill east; erase west; start west", "restart east", "start east", {}),
+    ("store-failed", "west", "truncate west", "replace the disk, and restart", "erase west; start west", {}),
+    ("peer-store-down", "east", "kill west; unmount west; start west", "repair or mount its disk and reload",
+     "mount west; reload west", {}),
+    ("link-down", "east", "hold link", "restore the connection", "go link", {"link": {"delay_us": 0}}),
+    ("suspended", "east", "freeze west", "restart west", "kill west; start west",
+     {"timers": "default, peer_drop: 45s, lease: 50s, suspend_max: 60s"}),
+    ("etcd-unreachable", "east", "stop_etcd all", "restore the etcd cluster", "start_etcd all", ETCD),
+]
+
 
 class Story:
     def __init__(self, c):
@@ -146,7 +162,31 @@ class Story:
         self.c.format_stores(site)
 
     def unmount(self, site):
-        self.c.sh(["rm", self.c.store_paths(site)[-1]])
+        os.rename(path := self.c.store_paths(site)[-1], f"{path}.unmounted")
+
+    def mount(self, site):
+        os.rename(f"{(path := self.c.store_paths(site)[-1])}.unmounted", path)
+
+    def reload(self, site):
+        reload(self.c.bin("twinshored"), self.c.procs[site].pid)
+
+    def truncate(self, site):
+        wait_destaged(self.c, site)  # a write would extend the file again
+        os.truncate(self.c.store_of(site), 0)
+
+    def stop_etcd(self, _):
+        for index in range(3):
+            self.c.etcd.kill(index)
+
+    def start_etcd(self, _):
+        for index in range(3):
+            self.c.etcd.start(index)
+
+    def hold(self, _):
+        self.c.link.say("hold")
+
+    def go(self, _):
+        self.c.link.say("go")
 
     def forget(self, member):
         self.c.kill(member)
@@ -212,6 +252,20 @@ def test_the_advised_command_helps(cluster, cause, where, word, steps, options):
     name = command.split()[1] if word == "failover" else "pg"
     primary = wait_for("a site serves it", 60, lambda: next((s for s in c.sites if serves(c.group(s, name))), None))
     c.do_io(primary, "read -P 1 0 64k", "write 2M 4k", volume=f"{name}/db")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("cause, where, steps, words, repair, options", REPAIRS, ids=[row[0] for row in REPAIRS])
+def test_the_advised_repair_helps(cluster, cause, where, steps, words, repair, options):
+    c = cluster(**options)
+    c.create("8MiB")
+    story, (site, *scope) = Story(c), where.split()
+    c.do_io("east", "write -P 1 0 64k")
+    story.play(steps)
+    assert words in find(c, site, cause, *scope)["advice"]
+    story.play(repair)
+    wait_gone(c, site, cause, *scope)
+    c.do_io(c.in_sync(), "read -P 1 0 64k", "write 2M 4k")
 
 
 @pytest.mark.full
