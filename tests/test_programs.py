@@ -14,6 +14,7 @@ from marks import needs_root
 FAILOVER = "tests/process/failover/failover_test.py BUILD"
 OPERATIONS = "tests/process/operations_test.py BUILD"
 ADVICE = "tests/process/monitoring/advice_model_test.py BUILD"
+OBEDIENT = "tests/process/monitoring/obedient_test.py BUILD"
 PROTECTION = "tests/process/backup/protection_model_test.py BUILD"
 HISTORY = "tests/process/backup/history_model_test.py BUILD"
 RECOVERY = "tests/process/backup/recovery_model_test.py BUILD"
@@ -74,6 +75,7 @@ PROGRAMS = [
     *((f"service-model-{seed}", "operations root", f"{SERVICE} --seeds {seed}") for seed in range(2, 10)),
     *((f"operations-pool-{seed}", "operations", f"{OPERATIONS} --pool --steps 25 --seeds {seed}") for seed in (1, 2)),
     *((f"advice-{seed}", "operations", f"{ADVICE} --seeds {seed}") for seed in (2, 4, 9, 14)),
+    *((f"obedient-{seed}", "operations", f"{OBEDIENT} --seeds {seed}") for seed in range(1, 9)),
     ("kernel-large-file", "timing", f"{KERNEL} 6.1 --only mount"),
     ("many-200", "timing", "tests/process/failover/many_test.py BUILD --groups 200"),
     ("package", "package", "tests/install/install_test.py BUILD package"),

@@ -22,7 +22,7 @@ TARGETS = {"seeds": [f"sim_{name}" for name in SIMULATORS], "authority": ["sim_a
            "operations": [OPERATIONS, f"{OPERATIONS} --pool --steps 25", "tests/process/backup/recovery_model_test.py",
                           "tests/process/backup/history_model_test.py", "tests/process/monitoring/advice_model_test.py",
                           "tests/process/stores/kept_space_test.py", "tests/process/services/service_model_test.py",
-                          "tests/process/admin/inventory_test.py"]}
+                          "tests/process/admin/inventory_test.py", "tests/process/monitoring/obedient_test.py"]}
 HANG_S, FUZZ_S = 1200, 10
 SLOW = re.compile(r"FAILED: missed a bound on speed: (.*)")
 

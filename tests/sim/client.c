@@ -75,7 +75,8 @@ struct client {
 	uint64_t cookie;
 	uint32_t unflushed[UNFLUSHED_MAX],
 		unflushed_count; /* answered writes of a weak client, oldest first */
-	bool quiet, verifying;
+	bool quiet, verifying, interrupted;
+	uint64_t copy_next;
 	uint64_t verify_next, verify_done;
 	uint64_t serve_export_bytes;
 	struct world_node *readmits_at; /* once the client has stopped; NULL: nowhere */
@@ -135,6 +136,14 @@ static void slot_choose(struct client *c, struct slot *s)
 	const struct client_opts *o = &c->opts;
 
 	s->flags = 0;
+	if (o->copies) {
+		s->cmd = CMD_WRITE;
+		s->off = c->copy_next;
+		s->bytes = o->max_bytes;
+		c->copy_next += s->bytes;
+		assert(c->copy_next <= o->bytes);
+		return;
+	}
 	if (p < o->read_percent) {
 		s->cmd = CMD_READ;
 		client_place(c, s, o->max_bytes);
@@ -201,6 +210,13 @@ static void slot_end(struct client *c, struct slot *s)
 	c->in_flight--;
 }
 
+/* A copy returns to a write that has failed. */
+static void slot_repeat(struct client *c, const struct slot *s)
+{
+	if (s->cmd == CMD_WRITE && s->off < c->copy_next)
+		c->copy_next = s->off;
+}
+
 static struct slot *slot_free(struct client *c)
 {
 	for (uint32_t i = 0; i < c->opts.depth; i++) {
@@ -227,6 +243,11 @@ static void client_issue_verify(struct client *c)
 	}
 }
 
+static bool has_work(const struct client *c)
+{
+	return !c->quiet && (!c->opts.copies || c->copy_next < c->opts.bytes);
+}
+
 static void client_issue(struct client *c)
 {
 	struct slot *s;
@@ -235,7 +256,7 @@ static void client_issue(struct client *c)
 		client_issue_verify(c);
 		return;
 	}
-	while (!c->quiet && c->next_issue <= c->world->now && (s = slot_free(c)) != NULL) {
+	while (has_work(c) && c->next_issue <= c->world->now && (s = slot_free(c)) != NULL) {
 		s->verify = false;
 		slot_choose(c, s);
 		slot_begin(c, s);
@@ -271,6 +292,7 @@ static void client_lost(struct client *c)
 			oracle_read_drop(c->oracle, s->id);
 		else if (s->cmd != CMD_FLUSH)
 			oracle_write_dead(c->oracle, s->id, c->world->now);
+		slot_repeat(c, s);
 		slot_end(c, s);
 	}
 	for (uint32_t i = 0; i < c->unflushed_count; i++)
@@ -319,6 +341,7 @@ static void client_answered(struct client *c, struct slot *s, uint32_t error)
 			oracle_read_drop(c->oracle, s->id);
 		else if (s->cmd != CMD_FLUSH)
 			oracle_write_dead(c->oracle, s->id, now);
+		slot_repeat(c, s);
 		if (s->verify)
 			client_violate(c, "a read of the final check was answered with an error");
 		slot_end(c, s);
@@ -600,7 +623,9 @@ static void client_tick(struct client *c)
 
 	if (c->state == CLIENT_SHAKE && now - c->since > HANDSHAKE_TIMEOUT)
 		client_lose(c);
-	if (c->state != CLIENT_RUN)
+	if (c->state == CLIENT_RUN && c->interrupted && c->in_flight == 0)
+		client_lose(c);
+	if (c->state != CLIENT_RUN || c->interrupted)
 		return;
 	for (uint32_t i = 0; i < CLIENT_DEPTH_MAX; i++) {
 		if (!c->slots[i].used || now - c->slots[i].begun <= c->opts.timeout_ns)
@@ -642,7 +667,7 @@ static uint64_t client_next_tick(const struct client *c)
 {
 	uint64_t at = c->world->now + TICK_NS * 8;
 
-	if (c->state == CLIENT_RUN && !c->quiet && !c->verifying && c->in_flight < c->opts.depth &&
+	if (c->state == CLIENT_RUN && has_work(c) && !c->verifying && c->in_flight < c->opts.depth &&
 	    c->next_issue < at)
 		at = c->next_issue > c->world->now ? c->next_issue : c->world->now + 1000;
 	if (c->state == CLIENT_WAIT && c->retry_at < at)
@@ -654,7 +679,7 @@ static void main_step(struct op *op)
 {
 	struct client *c = container_of(op, struct client, main);
 
-	if (c->state == CLIENT_OFF)
+	if (c->state == CLIENT_OFF || (c->state == CLIENT_WAIT && c->interrupted))
 		return;
 	if (c->state == CLIENT_DIAL && (op->waits & WAIT_DIAL) == 0)
 		client_dialed(c);
@@ -747,6 +772,16 @@ void client_quiesce(struct client *c)
 	c->quiet = true;
 }
 
+void client_interrupt(struct client *c)
+{
+	c->quiet = c->interrupted = true;
+}
+
+bool client_has_copied(const struct client *c)
+{
+	return c->copy_next == c->opts.bytes && c->in_flight == 0;
+}
+
 bool client_is_idle(const struct client *c)
 {
 	return c->in_flight == 0;
@@ -768,6 +803,7 @@ void client_resume(struct client *c)
 {
 	c->quiet = false;
 	c->verifying = false;
+	c->copy_next = 0;
 }
 
 const char *client_violation(const struct client *c)

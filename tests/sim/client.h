@@ -34,6 +34,7 @@ struct client_opts {
 	uint64_t hot_bytes;	   /* three of four requests are in [0, hot_bytes); 0: none */
 	bool names_session;	   /* as attach does */
 	bool forces;		   /* its session displaces the writer, as with attach --force */
+	bool copies; /* it writes [0, bytes) once in requests of max_bytes, and again after client_resume */
 	bool stays_displaced;	   /* no operator readmits it */
 };
 
@@ -66,6 +67,9 @@ void client_restart_on(struct client *c, uint32_t host);
 void client_set_addresses(struct client *c, const char *const *addresses, uint32_t count);
 /* Stop issuing; requests in flight end. */
 void client_quiesce(struct client *c);
+/* It issues nothing more.  Its connection ends behind the requests in flight, as when a process is killed. */
+void client_interrupt(struct client *c);
+bool client_has_copied(const struct client *c); /* with `copies`: every write is acknowledged */
 bool client_is_idle(const struct client *c);
 /* Read everything back once, connected or not yet: true from client_verified when done. */
 void client_verify(struct client *c);

@@ -106,10 +106,11 @@ sim_cluster = executable('sim_cluster', 'sim_cluster.c', 'cluster_run.c', 'runne
                          dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-cluster', sim_cluster, args: ['--seeds', '1..1'], suite: 'sim', timeout: 600, priority: 10)
 test('sim-cluster-2', sim_cluster, args: ['--seeds', '2..5'], suite: ['sim', 'full'], timeout: 1200, priority: 10)
-sim_liveness = executable('sim_liveness', 'sim_liveness.c', 'cluster_run.c', 'lasting_fault.c', 'runner.c', link_with: simsite,
+sim_liveness = executable('sim_liveness', 'sim_liveness.c', 'obedient.c', 'cluster_run.c', 'lasting_fault.c', 'runner.c', link_with: simsite,
                           dependencies: [node_dep, testlib_dep], include_directories: root_inc)
 test('sim-liveness', sim_liveness, args: ['--seeds', '1..2'], suite: 'sim', timeout: 240)
 test('sim-liveness-2', sim_liveness, args: ['--seeds', '3..32', '--twice', '1'], suite: ['sim', 'full'], timeout: 900)
+test('sim-obedient', sim_liveness, args: ['--only', 'obedient', '--seeds', '33..72'], suite: ['sim', 'full'], timeout: 900)
 test('sim-sick', executable('sick_test', 'sick_test.c', 'cluster_run.c', 'lasting_fault.c', link_with: simsite,
                             dependencies: [node_dep, testlib_dep, dep_check], include_directories: root_inc),
      suite: 'sim', timeout: 240)

@@ -133,6 +133,8 @@ static int boot_site(struct pool_node *n)
 		.rules_mutant = n->pool->mutant};
 
 	o.store.mutant = n->pool->store_mutant;
+	o.store.unaudited = n->unaudited;
+	n->unaudited = false;
 	if (n->pool->spec.large_bytes != 0)
 		o.store.memory_bytes *= 4;
 	snprintf(o.name, sizeof(o.name), "%s", n->name);
@@ -331,7 +333,7 @@ int pool_submit(struct pool_node *n)
 	return p->request.done.rc;
 }
 
-static void format_store(struct pool_node *n)
+void pool_format_store(struct pool_node *n)
 {
 	struct store_format_opts o = {.journal_percent = n->pool->spec.large_bytes != 0 ? 10 : 25};
 	struct env *env = &n->engine->env;
@@ -388,7 +390,7 @@ static void add_node(struct pool *p, uint32_t index, const char *name, const cha
 			       p->spec.large_bytes != 0 ? p->spec.large_bytes : STORE_BYTES);
 	n->own_disk = sim_disk_new(n->node, "own", MEMBER_FILE_BYTES);
 	sim_disk_add_host_memory(n->disk, WATERMARK_BYTES);
-	format_store(n);
+	pool_format_store(n);
 }
 
 static struct roster_site describe(const struct pool_node *n)

@@ -51,6 +51,7 @@ struct pool_node {
 	struct shard_host host;
 	struct op op;
 	bool running, joins, distant;
+	bool unaudited;	  /* its next boot begins with a first audit, as after an upgrade */
 	uint64_t boot_at; /* while it is down; 0: not planned */
 };
 
@@ -86,6 +87,7 @@ PRINTF_LIKE(2, 3) void pool_say(struct pool *p, const char *format, ...); /* wit
 bool pool_run(struct pool *p, uint64_t ns);
 void pool_boot(struct pool_node *n); /* unless it is up */
 void pool_crash(struct pool_node *n, enum world_crash_how how, uint64_t down_ns); /* 0: for good */
+void pool_format_store(struct pool_node *n);		     /* the node is up, but does not run */
 struct conductor *pool_conductor(const struct pool_node *n); /* NULL: it does not serve */
 /* Begin p->request, whose arguments the caller fills in. */
 struct conductor_request *pool_request(struct pool *p, const struct request_kind *kind,

@@ -58,7 +58,7 @@ static int usage(const struct runner *r)
 {
 	fprintf(stderr,
 		"usage: %s [--seeds A..B] [--twice [N]] [--mutant NAME] [--exhaustive] [--limit SECONDS] "
-		"[--verbose] [--list-mutants]\n",
+		"[--only SCENE] [--verbose] [--list-mutants]\n",
 		r->name);
 	return 2;
 }
@@ -105,6 +105,10 @@ static int parse(struct runner *r, int argc, char **argv)
 				r->opts.twice = (uint32_t)strtoul(argv[++i], NULL, 10);
 		} else if (strcmp(a, "--limit") == 0 && v != NULL) {
 			r->opts.limit_ms = strtoull(argv[++i], NULL, 10) * 1000;
+		} else if (strcmp(a, "--only") == 0 && v != NULL && r->scene != NULL &&
+			   strcmp(v, r->scene) == 0) {
+			r->opts.only_scene = true;
+			i++;
 		} else if (strcmp(a, "--exhaustive") == 0) {
 			r->opts.exhaustive = true;
 		} else if (strcmp(a, "--verbose") == 0) {
@@ -194,7 +198,8 @@ static bool kinds_report(const struct runner *r, uint64_t seeds)
 {
 	bool ok = true;
 
-	for (uint32_t i = 0; i < r->kind_count; i++) {
+	for (uint32_t i = r->opts.only_scene ? r->kind_count - r->scene_kinds : 0; i < r->kind_count;
+	     i++) {
 		const struct runner_kind *k = &r->kinds[i];
 		bool bad = k->must && k->count == 0 && seeds >= r->kinds_from;
 

@@ -29,6 +29,7 @@ struct runner_opts {
 	uint32_t mutant;
 	bool seeks_bug; /* also in the control run, in which `mutant` is 0 */
 	uint32_t twice; /* the first n seeds run twice; UINT32_MAX: all */
+	bool only_scene; /* play runner.scene alone */
 	bool verbose, exhaustive;
 	uint64_t limit_ms; /* stop starting seeds after so much real time; 0: none */
 };
@@ -39,6 +40,8 @@ struct runner {
 	struct runner_kind *kinds;
 	uint32_t kind_count;
 	uint32_t kinds_from;
+	const char *scene; /* a part of each seed that --only selects, or NULL */
+	uint32_t scene_kinds; /* the last so many kinds belong to it */
 	/* Run one seed. */
 	void (*run)(const struct runner_opts *o, uint64_t seed, struct runner_result *ret);
 	struct runner_opts opts;

@@ -9,14 +9,18 @@
  *
  * The core has a majority of the voters, and room in each zone.  If a group turns out to have no copy there that may
  * take over, one more machine is healed.  cluster_run.c checks safety throughout.
+ *
+ * Each seed then plays the scene of obedient.c, whose faults do need commands.
  */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/base/saturate.h"
+#include "engine/shard/state/advice_mutants.h"
 #include "engine/store/admission.h"
 #include "tests/sim/cluster_run.h"
 #include "tests/sim/lasting_fault.h"
+#include "tests/sim/obedient.h"
 #include "tests/sim/runner.h"
 
 #define NEAR_SITES 8U
@@ -45,13 +49,15 @@ struct liveness {
 
 /* After these come the kinds of fault that remained. */
 enum { REBUILDS = FAULT_KINDS, MOVES, LONG_PAUSES, KINDS };
-static struct runner_kind kinds[KINDS] = {[FAULT_NONE] = {"machines added to the core"},
-					  [REBUILDS] = {"rebuilds", 0, true},
-					  [MOVES] = {"moves in progress", 0, true},
-					  [LONG_PAUSES] = {"stores that timed out", 0, true}};
+static struct runner_kind kinds[KINDS + OBEDIENT_KINDS] = {
+	[FAULT_NONE] = {"machines added to the core"},
+	[REBUILDS] = {"rebuilds", 0, true},
+	[MOVES] = {"moves in progress", 0, true},
+	[LONG_PAUSES] = {"stores that timed out", 0, true}};
 
-static const char *const mutants[] = {"none",	   "sick-stays",    "no-reopen",
-				      "keep-sick", "keep-flapping", NULL};
+static const char *const mutants[] = {"none",	       "sick-stays",	 "no-reopen",	"keep-sick",
+				      "keep-flapping", "refusal-silent", "delete-more", NULL};
+static const uint32_t first_advice_mutant = 5;
 
 static struct pool_node *distant_site(struct cluster_run *r)
 {
@@ -447,7 +453,8 @@ static void play(struct liveness *l)
 	kinds[REBUILDS].count += l->run->rebuilds;
 }
 
-static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
+static void run_without_commands(const struct runner_opts *opts, uint64_t seed,
+				 struct runner_result *ret)
 {
 	const struct pool_spec spec = {.kind = seed % 4 == 0 ? POOL_ETCD : POOL_RAFT,
 				       .site_count = NEAR_SITES + 1,
@@ -480,16 +487,33 @@ static void run(const struct runner_opts *opts, uint64_t seed, struct runner_res
 	run_close(r);
 }
 
+static void run(const struct runner_opts *opts, uint64_t seed, struct runner_result *ret)
+{
+	bool of_advice = opts->mutant >= first_advice_mutant;
+
+	if (!opts->only_scene && !of_advice)
+		run_without_commands(opts, seed, ret);
+	if (!ret->failed && (opts->mutant == 0 || of_advice))
+		obedient_run(seed,
+			     of_advice ? ADVICE_MUTANT_REFUSAL_SILENT + opts->mutant -
+						 first_advice_mutant
+				       : 0,
+			     kinds + KINDS, ret);
+}
+
 int main(int argc, char **argv)
 {
 	struct runner r = {.name = "sim_liveness",
 			   .mutants = mutants,
 			   .kinds = kinds,
-			   .kind_count = KINDS,
+			   .kind_count = KINDS + OBEDIENT_KINDS,
+			   .scene = "obedient",
+			   .scene_kinds = OBEDIENT_KINDS,
 			   .kinds_from = 30,
 			   .run = run};
 
 	for (uint32_t kind = FAULT_DEAD; kind < FAULT_KINDS; kind++)
 		kinds[kind] = (struct runner_kind){fault_name((enum fault_kind)kind), 0, true};
+	obedient_name_kinds(kinds + KINDS);
 	return runner_main(&r, argc, argv);
 }

@@ -133,12 +133,15 @@ static void set_remedies(struct remedies *r, unsigned set, const char *site, uin
 	snprintf(r->site, sizeof(r->site), "%s", set != 0 && site != NULL ? site : "");
 }
 
-static void advise(struct finding *f, const struct cause_subject *s, const struct cause_arguments *a)
+static void advise(struct finding *f, const struct cause_subject *s,
+		   const struct cause_arguments *a)
 {
 	const struct cause_info *info = cause_info(a->cause);
 	/* This cause names the site that serves meanwhile. */
-	const char *site = a->site != NULL && a->cause != CAUSE_STORE_UNAVAILABLE ? a->site : s->self;
-	uint64_t missing_bytes = a->cause != CAUSE_DATA_LOST_NO_SPACE ? a->size : 0; /* its size is the loss */
+	const char *site =
+		a->site != NULL && a->cause != CAUSE_STORE_UNAVAILABLE ? a->site : s->self;
+	uint64_t missing_bytes =
+		a->cause != CAUSE_DATA_LOST_NO_SPACE ? a->size : 0; /* its size is the loss */
 	bool lacks_space = info->reason_code == ADM__REASON__CODE__STORE_FULL ||
 			   (info->remedies & REMEDY_GROW_STORE) != 0;
 

@@ -109,10 +109,11 @@ static void check_stores(const struct context *x, const Adm__StatusReply *status
 void diagnose_site(const Adm__StatusReply *status, struct wall_ns now, struct diagnosis *d)
 {
 	const Adm__Store *store = status->store;
-	const struct context x = {
-		{.self = status->site,
-		 .audit_percent = store != NULL && store->audit_keeps_space ? store->audit_percent : 0},
-		d};
+	const struct context x = {{.self = status->site,
+				   .audit_percent = store != NULL && store->audit_keeps_space
+							    ? store->audit_percent
+							    : 0},
+				  d};
 	bool expired = status->certificate_end_ns <= now.v;
 
 	check_quorum(&x, status->quorum);

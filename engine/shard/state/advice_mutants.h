@@ -4,7 +4,8 @@
 #define TS_STATE_ADVICE_MUTANTS_H
 
 enum {
-	ADVICE_MUTANT_REFUSAL_SILENT = 7400, /* nothing says how to disconnect a client that waits */
+	ADVICE_MUTANT_REFUSAL_SILENT =
+		7400,		   /* nothing says how to disconnect a client that waits */
 	ADVICE_MUTANT_DELETE_MORE, /* a site that is full of its old replica advises deletions */
 };
 

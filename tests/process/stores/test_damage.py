@@ -177,9 +177,13 @@ def test_store_is_clean_after_a_lost_page_was_replaced():
         expect("a repair frees it", json.loads(c.sh(check))["reclaimable_bytes"] == 0)
 
 
+def lose_leaf(c, site, leaf):
+    corrupt(c, site, lambda page: page.startswith(LEAF) and struct.unpack_from("<Q", page, 48) == (leaf,))
+
+
 def destroy_leaf(c, site, leaf):
     c.stop(site)
-    corrupt(c, site, lambda page: page.startswith(LEAF) and struct.unpack_from("<Q", page, 48) == (leaf,))
+    lose_leaf(c, site, leaf)
     c.start(site)
 
 

@@ -277,8 +277,8 @@ START_TEST(advice_names_its_site_and_keeps_data)
 		char rest[FINDING_TEXT_BYTES];
 
 		ck_assert(in_place == NULL || strcmp(in_place, RESYNC_IN_PLACE) == 0);
-		snprintf(rest, sizeof(rest), "%.*s", in_place != NULL ? (int)(in_place - advice) : -1,
-			 advice);
+		snprintf(rest, sizeof(rest), "%.*s",
+			 in_place != NULL ? (int)(in_place - advice) : -1, advice);
 		check_commands(cause_info(cause)->text, false);
 		check_commands(rest, false);
 		check_commands(cause_info(cause)->with_peer, false);
@@ -306,8 +306,8 @@ START_TEST(the_remedies_are_those_of_the_advice)
 			bool named = strstr(info->advice, words[0]) != NULL ||
 				     (words[1] != NULL && strstr(info->advice, words[1]) != NULL);
 
-			ck_assert_msg(named == ((info->remedies & phrases[i].remedy) != 0), "%s: %s",
-				      info->name, words[0]);
+			ck_assert_msg(named == ((info->remedies & phrases[i].remedy) != 0),
+				      "%s: %s", info->name, words[0]);
 		}
 }
 END_TEST
@@ -316,7 +316,8 @@ START_TEST(low_space_names_the_audit_only_while_that_keeps_deleted_data)
 {
 	Adm__Store store = ADM__STORE__INIT;
 	Adm__Quorum quorum = {.state_code = ADM__QUORUM_STATE__CODE__ALONE};
-	const Adm__StatusReply status = {.site = (char *)"east", .quorum = &quorum, .store = &store};
+	const Adm__StatusReply status = {
+		.site = (char *)"east", .quorum = &quorum, .store = &store};
 	const struct finding *f = result.findings;
 
 	store.state_code = ADM__STORE_STATE__CODE__OK;
