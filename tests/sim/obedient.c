@@ -75,7 +75,7 @@ struct scene {
 };
 
 #define FOR_EACH_SCRATCH(w, s) \
-	for (struct writer *w = (s)->scratch; w < (s)->scratch + (s)->scratch_count; w++)
+	for (struct writer * (w) = (s)->scratch; (w) < (s)->scratch + (s)->scratch_count; (w)++)
 
 void obedient_name_kinds(struct runner_kind *kinds)
 {

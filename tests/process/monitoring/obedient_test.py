@@ -156,7 +156,7 @@ class Scene:
         if not self.command(site := self.primary(group), "volume", "create", volume, "--size", size):
             self.scratch.append(volume)
             self.copies[volume] = subprocess.Popen(
-                ["nbdcopy", "--", "[", "nbdkit", "random", size, "]", tcp(self.c, site, volume)],
+                ["nbdcopy", "--", "[", "nbdkit", "--exit-with-parent", "random", size, "]", tcp(self.c, site, volume)],
                 stderr=subprocess.DEVNULL, preexec_fn=die_with_parent)
 
     def interrupt(self, volume):
@@ -270,7 +270,7 @@ class Scene:
             status = self.c.wait_admin(site)
             yield from ((site, None, problem) for problem in status["problems"])
             for group in GROUPS:
-                yield from ((site, group, problem) for problem in self.c.run(site, "explain", group)[1].get("problems", []))
+                yield from ((site, group, p) for p in self.c.run(site, "explain", group)[1].get("problems", []))
 
     def is_allowed(self, remedy, site):
         if remedy == "grow-store":  # capacity.md says to leave an eighth free

@@ -44,7 +44,7 @@ def test_an_interrupted_copy_that_has_filled_the_store_can_be_deleted(cluster):
     create, delete = ("volume", "create", "import/disk", "--size", "1GiB"), ("volume", "delete", "import/disk")
     target = f"nbd://127.0.0.1:{c.nbd_port('east')}/import/disk"
     c.ctl("east", *create)
-    with subprocess.Popen(["nbdcopy", "--", "[", "nbdkit", "random", "1G", "]", target]) as copy:
+    with subprocess.Popen(["nbdcopy", *"-- [ nbdkit --exit-with-parent random 1G ]".split(), target]) as copy:
         try:
             wait_for("the copy waits, and is not read", 60, lambda: c.group("east", "import")["volumes"][0][
                 "waiting_for_space"] and "persist" in c.sh(["ss", "-tno", f"dport = :{c.nbd_port('east')}"]))
@@ -73,7 +73,8 @@ def test_no_refusal_offers_to_disconnect_a_client_that_does_not_wait(cluster):
     c.create_local()
     client = connect(c)
     answer = c.run("east", "volume", "delete", "pg/db")[1]
-    assert "clients attached" in answer["error"]["message"] and "--force" not in str(answer) and "remedies" not in answer
+    assert "clients attached" in answer["error"]["message"] and "--force" not in str(answer)
+    assert "remedies" not in answer
     client.shutdown()
 
 
