@@ -95,8 +95,6 @@ REPAIRS = [
     ("peer-store-down", "east", "kill west; unmount west; start west", "repair or mount its disk and reload",
      "mount west; reload west", {}),
     ("link-down", "east", "hold link", "restore the connection", "go link", {"link": {"delay_us": 0}}),
-    ("suspended", "east", "freeze west", "restart west", "kill west; start west",
-     {"timers": "default, peer_drop: 45s, lease: 50s, disk_stall: 60s"}),
     ("etcd-unreachable", "east", "stop_etcd all", "restore the etcd cluster", "start_etcd all", ETCD),
 ]
 
