@@ -19,9 +19,10 @@ import pytest
 from bed_images import ROOT  # noqa: F401 (it extends sys.path)
 from cluster import BUILD
 from csi_client import NAMESPACE, volume_request
-from csi_driver import Controller
+from csi_driver import Controller, write_config
 from deployment import SYSTEM
-from stand_in import ATTACHMENTS, DRIVER, VOLUMES
+from protection import SteppedClock
+from stand_in import ATTACHMENTS, DRIVER, VOLUMES, claim_path
 from test_waiting_claims import CLASSES, SURVEYS, Rebuilt, Storage, moved_away, until
 from test_waiting_claims import namespace, two_pools  # noqa: F401 (fixtures)
 
@@ -87,19 +88,38 @@ def group_of(volume):
     return volume.split("/")[0]
 
 
-def bind(s, volume, name="data"):
+def bind(s, volume, name="data", storage_class="two", meta=None):
     """As Kubernetes has it when only the disks were lost."""
     s.plane.request("POST", VOLUMES, {"metadata": {"name": volume.split("/")[1]}, "spec": {
-        "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "4Mi"}, "storageClassName": "two",
+        "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "4Mi"}, "storageClassName": storage_class,
         "persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": s.name, "name": name},
         "csi": {"driver": DRIVER, "volumeHandle": volume}}})
-    s.claim(name, volumeName=volume.split("/")[1])
+    s.claim(name, storage_class, meta=meta, volumeName=volume.split("/")[1])
     until("it is bound", lambda: s.volume(name))
+
+
+def await_release(s, volume):
+    """Until the provisioner has done what the reclaim policy says."""
+    def states():
+        return [(v["status"]["phase"], v["spec"]["persistentVolumeReclaimPolicy"]) for v in s.plane.items(VOLUMES)
+                if v["spec"]["csi"]["volumeHandle"] == volume]
+    until("it is released", lambda: states() in ([], [("Released", "Retain")]))
+
+
+def volumes_of(storage, group):
+    return {f"{group}/{v['name']}" for site in storage.pool.sites
+            for v in (storage.pool.group(site, group) or {}).get("volumes", [])}
 
 
 def follow(s, pattern, name="data"):
     """Runs the annotation that the claim's events offer."""
     s.plane.kubectl(*shlex.split(re.findall(rf"'kubectl (annotate [^']*:{pattern})'", s.events(name))[-1]))
+
+
+def paste_commands(s, group, name="data"):
+    site = next(site for site in s.new.pool.sites if s.new.pool.group(site, group)["role"] == "primary")
+    for command in re.findall("'twinshore ([^']*)'", s.events(name)):
+        s.new.pool.ctl(site, *command.split())
 
 
 @contextlib.contextmanager
@@ -129,11 +149,51 @@ def test_a_bound_claim_gets_its_volume_back_under_the_old_handle(s):
     with moved_away(f"{s.dir}/bucket/data/{group_of(data)}"):
         s.run_pass()
         assert "cannot give the claim its data" in s.events()
-        s.delete("logs")
+        s.plane.kubectl("delete", "-n", s.name, "pvc/logs")
+        await_release(s, logs)
         s.claim("logs")
         s.waits("cannot give the claim its data", name="logs")
     assert s.holds(1) and s.holds(2, "logs") and s.volume()["spec"]["csi"]["volumeHandle"] == data
     assert s.copies()[group_of(data)] == 2 and f"ns.{s.name}" not in s.plane.get(f"{SURVEYS}/survey")["data"]
+
+
+@pytest.mark.parametrize("has_pod", [False, True])
+def test_a_bound_claim_that_is_deleted_during_its_restore_leaves_its_volume_to_the_next(s, has_pod):
+    """The restore stops at the second group. A pod keeps a deleted claim until after the restore."""
+    (first, name, kind), (second, other, other_kind) = sorted(
+        (s.old_volume(name, kind), name, kind) for name, kind in (("data", "two"), ("logs", "one")))
+    s.old.back_up(first, 1)
+    s.old.back_up(second, 2)
+    bind(s, first, name, kind, {"finalizers": ["example.com/pod"] * has_pod})
+    bind(s, second, other, other_kind)
+    s.survey()
+    with contextlib.nullcontext() if has_pod else moved_away(f"{s.dir}/bucket/data/{group_of(second)}"):
+        if not has_pod:
+            s.run_pass()
+        s.plane.request("DELETE", claim_path(s.name, name))
+        if has_pod:
+            assert s.holds(2, other)
+            s.plane.patch(claim_path(s.name, name), metadata={"finalizers": None})
+        assert group_of(first) in s.copies()
+        await_release(s, first)
+    s.claim(name, kind)
+    assert s.holds(1, name) and s.holds(2, other)
+    assert [s.volume(n)["spec"]["persistentVolumeReclaimPolicy"] for n in (name, other)] == ["Delete"] * 2
+    s.delete(other)
+    s.claim(other, other_kind)
+    assert s.holds(0, other), "a deletion after the restore is an ordinary one"
+
+
+def test_none_ends_the_retention_of_a_lost_volume(s):
+    volume = s.old_volume()
+    s.old.back_up(volume, 1)
+    bind(s, volume)
+    s.survey()
+    with moved_away(f"{s.dir}/bucket/data/{group_of(volume)}"):
+        s.run_pass()
+    s.choose("none")
+    s.run_pass()
+    assert s.volume()["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
 
 
 def test_a_bound_claim_whose_volume_has_no_backup_is_told_so(s):
@@ -244,9 +304,7 @@ def test_a_deleted_claims_data_can_join_the_group_that_has_taken_its_name(s, ori
     assert s.holds(0, "other")
     s.claim()
     s.waits("twinshore backup restore")
-    site = next(site for site in s.new.pool.sites if s.new.pool.group(site, group_of(volume))["role"] == "primary")
-    for command in re.findall("'twinshore ([^']*)'", s.events()):
-        s.new.pool.ctl(site, *command.split())
+    paste_commands(s, group_of(volume))
     assert s.holds(1)
 
 

@@ -12,6 +12,8 @@
 #include "tools/cmd/app/recovery.h"
 #include "tools/lib/kube/waiting.h"
 
+#define VOLUMES "/api/v1/persistentvolumes"
+
 /* One pass. */
 struct waiting {
 	struct cluster *cluster;

@@ -4,15 +4,14 @@
  *
  * The driver refuses the claims that the survey lists.  The operator runs this pass for as long as the list has any.  The
  * first pending claim of a namespace restores its groups.  Each listed claim then gets a PersistentVolume that is reserved
- * for it and retained, and leaves the list for good once it is bound.  Every step can be repeated after a kill, and every
- * failure leaves the claim pending, with an event.
+ * for it, unless it still has one.  Either is retained until the claim is bound to its data and leaves the list for good.
+ * Every step can be repeated after a kill, and every failure leaves the claim pending, with an event.
  */
 #include "engine/base/size.h"
 #include "tools/cmd/app/class_replicas.h"
 #include "tools/cmd/app/waiting.h"
 #include "tools/lib/kube/volume_manifest.h"
 
-#define VOLUMES "/api/v1/persistentvolumes"
 #define ENCRYPTION_HEADER_BYTES (2U << 20) /* that the driver adds to a claim's size */
 
 static json_t *class_of(const struct waiting *w, const json_t *claim)
@@ -40,6 +39,39 @@ static const json_t *bound_volume(const struct waiting *w, const json_t *claim)
 			  text_at(claim, "spec.volumeName")))
 			return json_object_get(w->volumes, handle);
 	return nullptr;
+}
+
+/* Let the volume go with its claim again.  Returns 0 if the claim has been deleted, which a download leaves time for. */
+static int end_retention(const struct waiting_namespace *n, const json_t *claim)
+{
+	const char *policy = annotation(bound_volume(n->pass, claim), UNDELETED);
+	const json_t *now = kube_request(n->pass->cluster->kube, "GET",
+					 format("/api/v1/namespaces/%s/persistentvolumeclaims/%s",
+						n->name, text_at(claim, "metadata.name")),
+					 nullptr);
+	json_t *patch = PACK("{s{ss}}", "spec", "persistentVolumeReclaimPolicy", policy);
+
+	if (now == nullptr && !failed_with("not_found"))
+		return -1;
+	if (!equal(text_at(now, "metadata.uid"), text_at(claim, "metadata.uid")) ||
+	    is_terminating(now))
+		return 0;
+	annotate(patch, UNDELETED, NULL);
+	if (is_among(policy, "Delete Retain") &&
+	    kube_request(n->pass->cluster->kube, "PATCH",
+			 format(VOLUMES "/%s", text_at(claim, "spec.volumeName")), patch) == NULL)
+		return -1;
+	return 1;
+}
+
+/* A claim that is deleted before this leaves its place in the list, and its data, to the next one of its name. */
+static int settle(const struct waiting_namespace *n, const json_t *claim)
+{
+	int rc = end_retention(n, claim);
+
+	if (rc > 0)
+		json_object_del(at(n->record, "claims"), text_at(claim, "metadata.name"));
+	return rc;
 }
 
 /* As the driver would have made the group.  The protection of its namespace continues in the new one. */
@@ -151,9 +183,7 @@ static int reserve(const struct waiting_namespace *n, const json_t *claim, const
 	annotate(manifest, UNDELETED, or_else(text_at(class, "reclaimPolicy"), "Delete"));
 	json_object_set(at(manifest, "spec"), "volumeAttributesClassName",
 			at(claim, "spec.volumeAttributesClassName"));
-	if (is_bound)
-		json_object_del(at(n->record, "claims"), text_at(claim, "metadata.name"));
-	if (is_bound ? waiting_save(n) < 0
+	if (is_bound ? settle(n, claim) < 0 || waiting_save(n) < 0
 		     : kube_request(n->pass->cluster->kube, "POST", VOLUMES, manifest) == NULL)
 		return -1;
 	waiting_tell(n, PACK("[O]", claim), false, "DataRestored",
@@ -217,6 +247,8 @@ static int revive_claim(const struct waiting_namespace *n, const json_t *claim)
 
 	if (has_key(at(json_object_get(n->pass->groups, group), "volumes"), volume_name(volume)))
 		return reserve(n, claim, group, volume_name(volume));
+	if (end_retention(n, claim) < 0)
+		return -1;
 	return fail(
 		"no_data",
 		"its volume %s/%s was lost, and is not in the backup that was restored. "
@@ -275,23 +307,7 @@ static bool is_lost(const struct waiting_namespace *n, const json_t *claim)
 
 	return is_set(group) && is_of_pool(n->pass, claim) &&
 	       (!has_key(n->pass->names, group) ||
-		(has_key(backup_of(n, group), "site") &&
-		 !is_among(annotation(volume, UNDELETED), "Delete Retain")));
-}
-
-/* Only now may its volume go with it. */
-static int settle(const struct waiting_namespace *n, const json_t *claim)
-{
-	const char *policy = annotation(bound_volume(n->pass, claim), UNDELETED);
-	json_t *patch = PACK("{s{ss}}", "spec", "persistentVolumeReclaimPolicy", policy);
-
-	annotate(patch, UNDELETED, NULL);
-	if (is_among(policy, "Delete Retain") &&
-	    kube_request(n->pass->cluster->kube, "PATCH",
-			 format(VOLUMES "/%s", text_at(claim, "spec.volumeName")), patch) == NULL)
-		return -1;
-	json_object_del(at(n->record, "claims"), text_at(claim, "metadata.name"));
-	return 0;
+		has_key(at(backup_of(n, group), "lost"), text_at(volume, "metadata.uid")));
 }
 
 /* The claim does not wait, but its owner should know what else there is. */
@@ -345,18 +361,24 @@ static int tell_obstacle(const struct waiting_namespace *n, const json_t *claims
 	return 1;
 }
 
-/* The provisioner's late call would delete the volume that we restore under the same handle. */
-static int check_no_deletion(const struct waiting_namespace *n)
+/* What we have retained for a claim that is gone only stands between its volume and the next claim. */
+static int remove_released(const struct waiting_namespace *n)
 {
 	FOR_KEYS(handle, n->pass->volumes) {
-		const json_t *volume = json_object_get(n->pass->volumes, handle),
-			     *backup = backup_of(n, volume_group(volume, n->pass->cluster->driver));
+		json_t *volume = json_object_get(n->pass->volumes, handle);
 
-		if (backup != nullptr && !has_key(backup, "done") &&
-		    is_among(text_at(volume, "status.phase"), "Released Failed") &&
-		    equal(text_at(volume, "spec.persistentVolumeReclaimPolicy"), "Delete"))
-			return fail("busy", "PersistentVolume %s is still being deleted",
-				    text_at(volume, "metadata.name"));
+		if (!equal(text_at(volume, "spec.claimRef.namespace"), n->name) ||
+		    !equal(text_at(volume, "status.phase"), "Released") ||
+		    !equal(text_at(volume, "spec.persistentVolumeReclaimPolicy"), "Retain") ||
+		    !equal(annotation(volume, UNDELETED), "Delete") || is_terminating(volume))
+			continue;
+		if (json_object_update(
+			    volume,
+			    kube_request(n->pass->cluster->kube, "DELETE",
+					 format(VOLUMES "/%s", text_at(volume, "metadata.name")),
+					 PACK("{s{sO}}", "preconditions", "resourceVersion",
+					      at(volume, "metadata.resourceVersion")))) < 0)
+			return -1;
 	}
 	return 0;
 }
@@ -377,14 +399,15 @@ static int serve_pending(const struct waiting_namespace *n)
 				: format("the annotation " RESTORE_ANNOTATION
 					 " is ignored, because it does not begin with '%.8s:', from the UID of this Namespace",
 					 text_at(n->object, "metadata.uid")));
-	rc = check_not_reserved(n) < 0 || check_no_deletion(n) < 0 ? -1 : waiting_restore(n);
+	rc = check_not_reserved(n) < 0 ? -1 : waiting_restore(n);
 	if (rc < 0 || (rc > 0 && survey_read_pool(n->pass, namespaces) < 0))
 		return tell_obstacle(n, n->pending, failed_with("damaged"));
 	FOR_ITEMS(claim, n->pending) {
 		const char *name = text_at(claim, "metadata.name");
 		bool is_bound = is_set(text_at(claim, "spec.volumeName"));
 
-		if (claim_is_ephemeral(claim) || !has_key(at(n->record, "claims"), name) ||
+		if ((claim_is_ephemeral(claim) && !is_bound) ||
+		    !has_key(at(n->record, "claims"), name) ||
 		    (is_bound ? revive_claim(n, claim) : bind_claim(n, claim)) == 0)
 			continue;
 		if (is_bound || !failed_with("no_data") || !waiting_takes_available(n->object))
@@ -437,9 +460,12 @@ static int tend(struct waiting *w, const char *name, const json_t *claims)
 		is_damaged = json_object_size(waiting_damage(w->survey, name)) > 0;
 	n.record = record_of(w, name);
 	is_restored = json_is_true(at(n.record, "restored")) && !is_damaged;
-	if (follow_stale(&n) < 0)
+	if (follow_stale(&n) < 0 || remove_released(&n) < 0)
 		return -1;
 	if (equal(or_else(waiting_choice(n.object), ""), RESTORE_NONE)) {
+		FOR_ITEMS(claim, claims)
+			if (bound_volume(w, claim) != nullptr && end_retention(&n, claim) < 0)
+				return -1;
 		json_object_clear(at(n.record, "claims"));
 		json_object_del(n.record, "expired");
 		is_damaged = false;

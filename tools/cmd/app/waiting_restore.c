@@ -258,6 +258,36 @@ static int retire_deleted(const struct waiting_namespace *n, const json_t *backu
 	return 0;
 }
 
+/*
+ * The volumes return under their old handles, so the provisioner would delete one whose claim goes meanwhile.  We retain
+ * their PersistentVolumes, on condition that they are unchanged, and wait for those that it may be deleting already.
+ */
+static int retain_lost(const struct waiting_namespace *n, json_t *backup)
+{
+	FOR_KEYS(handle, n->pass->volumes) {
+		json_t *volume = json_object_get(n->pass->volumes, handle), *patch;
+		const char *name = text_at(volume, "metadata.name");
+
+		if (!equal(volume_group(volume, n->pass->cluster->driver),
+			   text_at(backup, "group")))
+			continue;
+		json_object_set(object_at(backup, "lost"), text_at(volume, "metadata.uid"),
+				json_true());
+		if (!equal(text_at(volume, "spec.persistentVolumeReclaimPolicy"), "Delete"))
+			continue;
+		if (is_among(text_at(volume, "status.phase"), "Released Failed"))
+			return fail("busy", "PersistentVolume %s is still being deleted", name);
+		patch = PACK("{s{sO} s{ss}}", "metadata", "resourceVersion",
+			     at(volume, "metadata.resourceVersion"), "spec",
+			     "persistentVolumeReclaimPolicy", "Retain");
+		annotate(patch, UNDELETED, "Delete");
+		if (json_object_update(volume, kube_request(n->pass->cluster->kube, "PATCH",
+							    format(VOLUMES "/%s", name), patch)) < 0)
+			return -1;
+	}
+	return 0;
+}
+
 static int restore_group(const struct waiting_namespace *n, json_t *backup)
 {
 	SCOPE;
@@ -266,7 +296,7 @@ static int restore_group(const struct waiting_namespace *n, json_t *backup)
 	const json_t *present;
 	struct app_group *g;
 
-	if (site == NULL)
+	if (site == NULL || retain_lost(n, backup) < 0)
 		return -1;
 	set_text(backup, "site", site->name);
 	if (waiting_save(n) < 0)

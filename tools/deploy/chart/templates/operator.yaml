@@ -73,7 +73,7 @@ metadata:
   name: {{ $name }}
 rules:
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch]}
-  - {apiGroups: [""], resources: [persistentvolumes], verbs: [list, create, patch]}
+  - {apiGroups: [""], resources: [persistentvolumes], verbs: [list, create, patch, delete]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list]}
   - {apiGroups: [""], resources: [namespaces], verbs: [get]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list]}
