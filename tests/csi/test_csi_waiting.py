@@ -104,6 +104,8 @@ def test_claims_wait_for_the_survey_and_for_what_it_lists():
         api.objects[SURVEY] = {"data": {"error": "the bucket is down"}}
         waits(csi, "the bucket is down")
         annotate(api, "0123abcd:none")
+        waits(csi, "the bucket is down")
+        api.objects[SURVEY]["data"]["stale"] = "{}"
         csi.create("early", **claim("early"))
         annotate(api, "")
         api.objects[SURVEY] = {"data": {"surveyed": "true", "open-until": str(int(time.time()) + 3600)}}

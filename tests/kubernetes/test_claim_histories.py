@@ -229,6 +229,31 @@ def test_an_annotation_from_before_the_loss_of_the_disks_is_ignored(s, obstacle,
     assert s.holds(0 if decides_anew else 1)
 
 
+@pytest.mark.parametrize("obstacle", ["configuration", "sites"])
+def test_a_first_pass_that_cannot_read_the_pool_lets_no_old_annotation_count(s, obstacle):
+    def request(name):
+        return volume_request(f"{s.name}-{name}", parameters={
+            **CLASSES["one"], NAMESPACE: s.name, "csi.storage.k8s.io/pvc/name": name})
+
+    volume = s.old_volume()
+    s.old.back_up(volume, 1)
+    bind(s, volume)
+    s.choose("none")
+    s.settings = {"config": f"{s.dir}/{s.name}.yaml"}
+    if obstacle == "sites":
+        write_config(s.settings["config"], [{"name": "main", "sites": [
+            {"name": "east", "admin": f"unix:{s.dir}/stopped", "nbd": f"unix:{s.dir}/stopped"}]}])
+    s.run_pass()
+    assert "error" in s.plane.get(f"{SURVEYS}/survey")["data"]
+    s.new.csi.refuses("UNAVAILABLE", "CreateVolume", "has not finished", **request("data"))
+    if obstacle == "sites":
+        s.plane.patch(s.path, metadata={"annotations": {"app.twinshore/restore": f"{s.uid}:none"}})
+        s.new.csi.DeleteVolume(volume_id=s.new.csi.retry("CreateVolume", **request("new")).volume.volume_id)
+    else:
+        s.settings = {}
+        assert s.holds(1)
+
+
 def test_an_annotation_from_after_the_founding_counts(s):
     volume = s.old_volume()
     older = s.old.back_up(volume, 1)

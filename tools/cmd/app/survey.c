@@ -401,8 +401,8 @@ int survey_note_stale(struct waiting *w)
 {
 	json_t *stale = PACK("{}"), *lost;
 
-	if (survey_read_pool(w, nullptr) < 0)
-		return -1;
+	/* A group that no site shows counts as lost, so that a new choice also works while the pool is not whole. */
+	(void)!survey_read_pool(w, PACK("{}"));
 	lost = lost_volumes(w);
 	FOR_ITEMS(volume, lost) {
 		SCOPE;

@@ -68,7 +68,7 @@ MUST_CHECK int survey_reserve(const struct cluster *c, const char *namespace, bo
 
 MUST_CHECK int survey_read_pool(struct waiting *w, const json_t *namespaces); /* NULL: all */
 /* A Namespace that has outlived the disks keeps its UID, and with it the decision of an earlier disaster.  This notes
- * those annotations, and needs no target. */
+ * those annotations, and needs neither a target nor a site. */
 MUST_CHECK int survey_note_stale(struct waiting *w);
 /* `groups` is NULL, or a set of those that were damaged. */
 MUST_CHECK int survey_run(struct waiting *w, json_t *groups);

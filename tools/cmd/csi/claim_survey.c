@@ -86,12 +86,11 @@ static bool is_exempt(struct kube *k, const struct new_claim *claim, const json_
 		: waiting_choice(namespace) == NULL
 			? " The present annotation is for another Namespace."
 			: "");
-	/* Until the operator's first pass, we cannot tell whether the annotation is older than the pool. */
+	/* Until the operator has noted the stale annotations, this one may be older than the pool. */
 	return claim_is_ephemeral(object) ||
 	       (equal(or_else(waiting_choice(namespace), ""), RESTORE_NONE) &&
 		(!for_all || has_key(at(survey, "data"), SURVEY_STALE) ||
-		 has_key(at(survey, "data"), SURVEY_DONE) ||
-		 has_key(at(survey, "data"), SURVEY_ERROR)));
+		 has_key(at(survey, "data"), SURVEY_DONE)));
 }
 
 static bool awaits_repair(struct kube *k, const struct new_claim *claim, const json_t *survey)
