@@ -254,6 +254,21 @@ def test_a_first_pass_that_cannot_read_the_pool_lets_no_old_annotation_count(s, 
         assert s.holds(1)
 
 
+def test_available_gives_no_empty_volume_beside_a_released_persistent_volume(s):
+    volume = s.old_volume()
+    s.old.back_up(volume, 1)
+    bind(s, volume)
+    s.plane.patch(f"{VOLUMES}/{volume.split('/')[1]}", spec={"persistentVolumeReclaimPolicy": "Retain"})
+    s.plane.kubectl("delete", "-n", s.name, "pvc/data")
+    await_release(s, volume)
+    s.survey()
+    s.choose("available")
+    s.claim()
+    s.waits("is released")
+    s.plane.kubectl(*re.search("'kubectl (delete pv [^']*)'", s.events())[1].split())
+    assert s.holds(1)
+
+
 def test_an_annotation_from_after_the_founding_counts(s):
     volume = s.old_volume()
     older = s.old.back_up(volume, 1)

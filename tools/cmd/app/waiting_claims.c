@@ -256,11 +256,25 @@ static int revive_claim(const struct waiting_namespace *n, const json_t *claim)
 		group, volume_name(volume));
 }
 
+/* Whoever has set it to be retained decides about it. */
+static int refuse_released(const json_t *volume)
+{
+	const char *name = text_at(volume, "metadata.name");
+
+	if (is_terminating(volume) ||
+	    !equal(text_at(volume, "spec.persistentVolumeReclaimPolicy"), "Retain"))
+		return fail("busy", "PersistentVolume %s is still being deleted", name);
+	return fail(
+		"conflict",
+		"the PersistentVolume of its volume %s is released. To use that data, run 'kubectl delete pv %s', which keeps the volume",
+		text_at(volume, "spec.csi.volumeHandle"), name);
+}
+
 static int bind_claim(const struct waiting_namespace *n, const json_t *claim)
 {
 	SCOPE;
 	const char *wanted = text_at(claim, "metadata.name"), *group = NULL, *volume = NULL;
-	const json_t *last = json_object_get(at(n->record, "deleted"), wanted);
+	const json_t *last = json_object_get(at(n->record, "deleted"), wanted), *released = nullptr;
 	json_t *handles = PACK("[]");
 
 	FOR_KEYS(name, n->pass->groups) {
@@ -279,8 +293,11 @@ static int bind_claim(const struct waiting_namespace *n, const json_t *claim)
 			if (equal(text_at(existing, "spec.claimRef.name"), wanted) &&
 			    is_among(text_at(existing, "status.phase"), "Pending Available Bound"))
 				return 0;
-			if (existing != NULL)
+			/* Another claim has it now. */
+			if (existing != NULL &&
+			    !is_among(text_at(existing, "status.phase"), "Released Failed"))
 				continue;
+			released = existing;
 			group = name;
 			volume = member;
 			append_text(handles, format("%s/%s", name, member));
@@ -292,7 +309,8 @@ static int bind_claim(const struct waiting_namespace *n, const json_t *claim)
 			"it has had several volumes: %s. Run 'twinshore label delete GROUP/VOLUME csi/claim' for all but the right one",
 			summarize(handles));
 	if (group != nullptr)
-		return reserve(n, claim, group, volume);
+		return released != nullptr ? refuse_released(released)
+					   : reserve(n, claim, group, volume);
 	return has_key(at(json_object_get(n->pass->groups, text_at(last, "group")), "volumes"),
 		       text_at(last, "volume"))
 		       ? bind_deleted(n, claim, last)
