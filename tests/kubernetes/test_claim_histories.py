@@ -384,6 +384,29 @@ def test_a_scaled_down_claim_holds_up_no_other_and_gets_nothing_unasked(s, origi
     assert s.holds(0 if has_expired else 2, "logs")
 
 
+@pytest.mark.parametrize("period, waits", [("30d", True), ("7d", False)])
+def test_a_claim_that_the_backups_lack_is_offered_for_the_period_of_the_policy(bed, period, waits):
+    plane, directory, _, new = bed
+    with contextlib.ExitStack() as stack:
+        clock = stack.enter_context(SteppedClock())
+        s = Rebuilt(plane, directory, Storage(stack, directory), new)
+        data, logs = s.old_volume(storage_class="one"), s.old_volume("logs", "one")
+        s.old.ctl("policy", "set", group_of(data), "own", "--monthly=1@03:17", "--keep=7", f"--keep-deleted={period}")
+        s.old.ctl("policy", "pause", group_of(data), "own")
+        last = s.old.back_up(logs, 1)
+        s.old.csi.DeleteVolume(volume_id=logs)
+        for days in 1, 10:
+            clock.set(days * 86400)
+            s.old.back_up(data, 2)
+        clock.set(0)
+    s.survey()
+    s.claim("logs", "one")
+    if waits:
+        s.waits("was deleted", last, name="logs")
+        follow(s, last, "logs")
+    assert s.holds(1 if waits else 0, "logs")
+
+
 def test_new_claims_work_after_none_has_been_removed(s, origin):
     data, logs = s.old_volume(), s.old_volume("logs")
     s.old.back_up(data, 1)

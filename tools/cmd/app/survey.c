@@ -13,6 +13,7 @@
 #include "tools/lib/backup/deletion.h"
 #include "tools/lib/backup/ownership.h"
 #include "tools/lib/backup/reader.h"
+#include "tools/lib/common/policy_period.h"
 
 #define NEW_POOL_S 86400 /* for so long, the first target is surveyed too */
 
@@ -135,7 +136,7 @@ static void describe_point(json_t *backup, const struct backup_contents *content
  * "deleted" in an earlier one: backups continue while claims are being deleted, which may be the start of the disaster.
  */
 static int note_deleted_claims(struct walk *w, const struct backup_contents *contents,
-			       struct ts_error *error)
+			       int64_t period_s, struct ts_error *error)
 {
 	const struct backup_point *p = &contents->point;
 	json_t *ended = object_at(w->backup, "ended"), *live = PACK("{}");
@@ -147,7 +148,7 @@ static int note_deleted_claims(struct walk *w, const struct backup_contents *con
 		if (!is_set(v->claim))
 			continue;
 		if (w->oldest_s == 0)
-			w->oldest_s = p->time_s - PROTECT_KEEP_DELETED_S_DEFAULT;
+			w->oldest_s = p->time_s - period_s;
 		if (w->later > 0 &&
 		    (has_key(at(w->backup, "claims"), v->claim) || has_key(ended, v->claim) ||
 		     has_key(at(w->backup, "deleted"), v->claim)))
@@ -179,6 +180,7 @@ static int visit_point(void *arg, const struct backup_contents *contents, json_t
 {
 	const struct backup_point *p = &contents->point;
 	struct walk *w = arg;
+	int64_t period_s = PROTECT_KEEP_DELETED_S_DEFAULT;
 
 	if (is_set(w->id) ? !equal(p->id, w->id) : p->standing != BACKUP_CURRENT)
 		return 0;
@@ -188,7 +190,9 @@ static int visit_point(void *arg, const struct backup_contents *contents, json_t
 		describe_point(w->backup, contents, labels);
 	if (is_set(w->id) || !has_key(labels, "csi/namespace"))
 		return 1;
-	if (note_deleted_claims(w, contents, error) < 0)
+	FOR_KEYS(key, labels)
+		period_s = MAX(period_s, policy_period_s(key, member_text(labels, key)));
+	if (note_deleted_claims(w, contents, period_s, error) < 0)
 		return -1;
 	w->later++;
 	return p->time_s < w->oldest_s;

@@ -9,7 +9,6 @@
  */
 #include "tools/cmd/csi/emptied.h"
 
-#include <jansson.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <time.h>
@@ -19,6 +18,7 @@
 #include "tools/cmd/csi/discovery.h"
 #include "tools/cmd/csi/groups.h"
 #include "tools/cmd/csi/system.h"
+#include "tools/lib/common/policy_period.h"
 
 #define SWEEP_S 600U
 
@@ -26,18 +26,9 @@ int64_t emptied_period_s(const Adm__Object *group)
 {
 	int64_t longest_s = 0;
 
-	for (size_t i = 0; i < group->n_labels; i++) {
-		const Adm__Label *label = group->labels[i];
-		json_t *policy, *period;
-
-		if (strncmp(label->key, PROTECT_POLICY, strlen(PROTECT_POLICY)) != 0)
-			continue;
-		policy = json_loads(label->value, 0, NULL);
-		period = json_object_get(policy, "keep_deleted_seconds");
-		longest_s = MAX(longest_s, period != NULL ? json_integer_value(period)
-							  : PROTECT_KEEP_DELETED_S_DEFAULT);
-		json_decref(policy);
-	}
+	for (size_t i = 0; i < group->n_labels; i++)
+		longest_s = MAX(longest_s,
+				policy_period_s(group->labels[i]->key, group->labels[i]->value));
 	return longest_s;
 }
 
