@@ -407,6 +407,26 @@ def test_a_claim_that_the_backups_lack_is_offered_for_the_period_of_the_policy(b
     assert s.holds(1 if waits else 0, "logs")
 
 
+@pytest.mark.parametrize("order", [("logs", "data"), ("data", "logs")])
+def test_the_deleted_claims_of_a_group_get_their_newest_data_in_any_order(s, origin, order):
+    data, logs = s.old_volume(), s.old_volume("logs")
+    s.old.back_up(data, 1)
+    s.old.back_up(logs, 2)
+    origin.delete(logs)
+    s.old.back_up(data, 3)
+    origin.delete(data)
+    s.survey()
+    for name in order:
+        s.claim(name)
+        s.waits("was deleted", name=name)
+    for name in order:
+        follow(s, ID, name)
+    assert s.holds(3)
+    s.waits("twinshore backup restore", name="logs")
+    paste_commands(s, group_of(data), "logs")
+    assert s.holds(2, "logs")
+
+
 def test_new_claims_work_after_none_has_been_removed(s, origin):
     data, logs = s.old_volume(), s.old_volume("logs")
     s.old.back_up(data, 1)

@@ -203,6 +203,30 @@ static int refuse_deleted(const struct waiting_namespace *n, const json_t *last)
 		time_of(number_at(last, "time")), waiting_command(n->object, text_at(last, "id")));
 }
 
+/* All deleted claims of a group offer its newest backup, because an earlier one has older data of the others too. */
+static int offer_group(const struct waiting_namespace *n, const json_t *last)
+{
+	const json_t *newest = last;
+
+	FOR_KEYS(claim, at(n->record, "deleted")) {
+		const json_t *other = json_object_get(at(n->record, "deleted"), claim);
+
+		/* Backups can share a second. */
+		if (equal(text_at(other, "group"), text_at(last, "group")) &&
+		    (number_at(other, "time") != number_at(newest, "time")
+			     ? number_at(other, "time") > number_at(newest, "time")
+			     : number_at(other, "order") < number_at(newest, "order")))
+			newest = other;
+	}
+	if (newest == last)
+		return refuse_deleted(n, last);
+	return fail(
+		"no_data",
+		"a claim of this name was deleted, before others of its group. For its data of %s, first restore the group with %s; "
+		"the next event gives the remaining step",
+		time_of(number_at(last, "time")), waiting_command(n->object, text_at(newest, "id")));
+}
+
 static int refuse_missing(const struct waiting_namespace *n, const char *claim)
 {
 	const json_t *last = json_object_get(at(n->record, "deleted"), claim);
@@ -212,7 +236,7 @@ static int refuse_missing(const struct waiting_namespace *n, const char *claim)
 		return fail("no_data",
 			    "the data that was recovered has no free volume of this claim");
 	if (!has_key(n->pass->names, text_at(last, "group")))
-		return refuse_deleted(n, last);
+		return offer_group(n, last);
 	return fail(
 		"no_data",
 		"it was deleted before the backup that was restored. For its data of %s, run 'twinshore backup restore %s@%s' "
