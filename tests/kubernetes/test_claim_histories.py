@@ -427,6 +427,39 @@ def test_the_deleted_claims_of_a_group_get_their_newest_data_in_any_order(s, ori
     assert s.holds(2, "logs")
 
 
+@pytest.mark.parametrize("keeps_kubernetes", [False, True])
+def test_a_restore_deletes_the_ephemeral_volumes_that_no_claim_has(s, keeps_kubernetes):
+    """The new pool makes the backup too, because only its driver asks Kubernetes about new claims."""
+    pod = s.plane.request("POST", f"{s.path}/pods", {"metadata": {"name": "job"}, "spec": {
+        "serviceAccountName": until("its account", lambda: s.plane.get(f"{s.path}/serviceaccounts/default"))[
+            "metadata"]["name"], "containers": [{"name": "a", "image": "a"}]}})
+    s.survey()
+    s.claim("job-scratch", meta={"ownerReferences": [
+        {"apiVersion": "v1", "kind": "Pod", "name": "job", "uid": pod["metadata"]["uid"], "controller": True}]})
+    s.claim()
+    s.claim("idle")
+    scratch, data, idle = (until("it is bound", lambda name=name: s.volume(name))["spec"]["csi"]["volumeHandle"]
+                           for name in ("job-scratch", "data", "idle"))
+    s.new.ctl("group", "set", group_of(data), "--keep-deleted=1h")
+    s.new.back_up(scratch, 1)
+    for name in [] if keeps_kubernetes else ["job-scratch", "data", "idle"]:
+        s.delete(name, retain=True)
+    s.new.ctl("group", "delete", group_of(data), "--force", "--purge")
+    until("it is gone", lambda: not any(group_of(data) in s.new.pool.groups(site) for site in s.new.pool.sites))
+    s.forget()
+    s.survey()
+    if keeps_kubernetes:
+        assert s.holds(1, "job-scratch")
+        assert s.volume("job-scratch")["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+    else:
+        s.claim()
+        assert s.holds(0)
+        until("only it is deleted", lambda: volumes_of(s.new, group_of(data)) == {data, idle})
+        assert "idle" in s.events() and "job-scratch" not in s.events()
+        s.new.ctl("volume", "undelete", scratch)
+        assert s.new.io(scratch, "read", 1)
+
+
 def test_new_claims_work_after_none_has_been_removed(s, origin):
     data, logs = s.old_volume(), s.old_volume("logs")
     s.old.back_up(data, 1)

@@ -425,6 +425,34 @@ static int remove_released(const struct waiting_namespace *n)
 	return 0;
 }
 
+/* They take space, and only their owner knows whether their claims will come. */
+static void tell_unclaimed(const struct waiting_namespace *n)
+{
+	json_t *unclaimed = PACK("[]");
+
+	FOR_ITEMS(backup, at(n->record, "backups")) {
+		const char *group = text_at(backup, "group");
+		json_t *volumes = at(json_object_get(n->pass->groups, group), "volumes");
+
+		FOR_KEYS(name, volumes) {
+			const json_t *labels = at(json_object_get(volumes, name), "labels");
+			const char *owner = or_else(member_text(labels, "csi/claim"),
+						    member_text(labels, "app/replaced-claim"));
+			bool is_claimed = has_key(n->pass->volumes, format("%s/%s", group, name));
+
+			FOR_ITEMS(claim, n->pending)
+				is_claimed |= equal(text_at(claim, "metadata.name"), owner);
+			if (is_set(owner) && !is_claimed)
+				append_text(unclaimed, format("%s/%s of %s", group, name, owner));
+		}
+	}
+	if (json_array_size(unclaimed) > 0)
+		waiting_tell(
+			n, n->pending, false, "VolumesUnclaimed",
+			format("the restore has also brought back volumes whose claims do not exist yet. They are kept until you delete them: %s",
+			       summarize(unclaimed)));
+}
+
 /* Returns 1 if a claim stays pending for a reason that its event gives. */
 static int serve_pending(const struct waiting_namespace *n)
 {
@@ -444,6 +472,8 @@ static int serve_pending(const struct waiting_namespace *n)
 	rc = check_not_reserved(n) < 0 ? -1 : waiting_restore(n);
 	if (rc < 0 || (rc > 0 && survey_read_pool(n->pass, namespaces) < 0))
 		return tell_obstacle(n, n->pending, failed_with("damaged"));
+	if (rc > 0)
+		tell_unclaimed(n);
 	FOR_ITEMS(claim, n->pending) {
 		const char *name = text_at(claim, "metadata.name");
 		bool is_bound = is_set(text_at(claim, "spec.volumeName"));

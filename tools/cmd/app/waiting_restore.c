@@ -235,6 +235,10 @@ static bool has_snapshot(struct storage_site *site, const json_t *backup)
 static int retire_deleted(const struct waiting_namespace *n, const json_t *backup,
 			  struct app_group *g)
 {
+	json_t *volumes = site_list(g->site, ADM__OBJECT_KIND__VOLUME, g->name, false);
+
+	if (volumes == nullptr)
+		return -1;
 	FOR_KEYS(claim, at(n->record, "deleted")) {
 		const json_t *last = json_object_get(at(n->record, "deleted"), claim);
 
@@ -244,15 +248,16 @@ static int retire_deleted(const struct waiting_namespace *n, const json_t *backu
 				 PACK("{ss ss}", "csi/claim", "", "app/replaced-claim", claim)) < 0)
 			return -1;
 	}
-	/* An ordinary deletion, which can be undone. */
-	FOR_KEYS(claim, at(backup, "expired")) {
-		char *volume = format(
-			"%s", text_at(json_object_get(at(backup, "expired"), claim), "volume"));
+	/* No new claim gets these.  It is an ordinary deletion, which can be undone. */
+	FOR_KEYS(name, volumes) {
+		bool is_over = has_key(at(json_object_get(volumes, name), "labels"), "csi/ephemeral");
 
-		if (!has_key(n->pass->volumes, format("%s/%s", g->name, volume)) &&
-		    ASK(g->site, VOLUME_DELETE, volume_delete, .group = g->name, .name = volume) ==
-			    nullptr &&
-		    !failed_with("not_found"))
+		FOR_KEYS(claim, at(backup, "expired"))
+			is_over |= equal(
+				text_at(json_object_get(at(backup, "expired"), claim), "volume"), name);
+		if (is_over && !has_key(n->pass->volumes, format("%s/%s", g->name, name)) &&
+		    ASK(g->site, VOLUME_DELETE, volume_delete, .group = g->name,
+			.name = (char *)name) == nullptr)
 			return -1;
 	}
 	return 0;

@@ -94,7 +94,7 @@ bool serves_kubernetes(const struct csi_config *config)
 }
 
 int claim_guard_check_waiting(struct call *call, const struct survey *survey,
-			      const struct storage_class *class, bool clones)
+			      const struct storage_class *class, bool clones, bool *ret_is_ephemeral)
 {
 	const char *hosted = call->config->hosted_pool, *pool = class->pool.text;
 	struct new_claim claim = {class->namespace, class->claim,
@@ -103,6 +103,7 @@ int claim_guard_check_waiting(struct call *call, const struct survey *survey,
 	char refusal[CLAIM_REFUSAL_BYTES];
 	int rc = 0;
 
+	*ret_is_ephemeral = false;
 	if (class->claim[0] == '\0' || !serves_kubernetes(call->config))
 		return 0;
 	/* A clone under the name of a volume that was left behind is a restore by hand. */
@@ -114,10 +115,11 @@ int claim_guard_check_waiting(struct call *call, const struct survey *survey,
 			rc = catalog_list(call, survey->groups[i], ADM__OBJECT_KIND__VOLUME,
 					  note_namesake, &claim);
 	}
-	if (rc != 0 || (!claim.is_hosted && claim.n_namesakes == 0) ||
-	    claim_may_start_empty(call->config, &claim, refusal))
-		return rc;
-	return call_fail(call, GRPC_UNAVAILABLE, "%s", refusal);
+	if (rc == 0 && (claim.is_hosted || claim.n_namesakes > 0) &&
+	    !claim_may_start_empty(call->config, &claim, refusal))
+		return call_fail(call, GRPC_UNAVAILABLE, "%s", refusal);
+	*ret_is_ephemeral = claim.is_hosted && claim.is_ephemeral;
+	return rc;
 }
 
 /* The deletion goes on after a failure, because it may be what frees a full store. */

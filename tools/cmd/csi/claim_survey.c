@@ -69,13 +69,10 @@ bool claim_limit_read(const struct csi_config *config, bool *ret, char refusal[C
 static bool is_exempt(struct kube *k, const struct new_claim *claim, const json_t *survey,
 		      const char *reason, bool for_all, char refusal[CLAIM_REFUSAL_BYTES])
 {
-	const char *path = format("/api/v1/namespaces/%s", url_escape(claim->namespace));
-	json_t *namespace = kube_request(k, "GET", path, NULL), *object = NULL;
+	json_t *namespace = kube_request(
+		k, "GET", format("/api/v1/namespaces/%s", url_escape(claim->namespace)), NULL);
 
-	if (namespace == NULL ||
-	    (!for_all &&
-	     get_optional(k, format("%s/persistentvolumeclaims/%s", path, url_escape(claim->name)),
-			  &object) < 0))
+	if (namespace == NULL)
 		return api_failed(refusal);
 	waiting_note_stale(namespace, survey);
 	snprintf(
@@ -87,7 +84,7 @@ static bool is_exempt(struct kube *k, const struct new_claim *claim, const json_
 			? " The present annotation is for another Namespace."
 			: "");
 	/* Until the operator has noted the stale annotations, this one may be older than the pool. */
-	return claim_is_ephemeral(object) ||
+	return (claim->is_ephemeral && !for_all) ||
 	       (equal(or_else(waiting_choice(namespace), ""), RESTORE_NONE) &&
 		(!for_all || has_key(at(survey, "data"), SURVEY_STALE) ||
 		 has_key(at(survey, "data"), SURVEY_DONE)));
@@ -116,20 +113,25 @@ static bool awaits_survey(const struct csi_config *config, const struct new_clai
 		(survey != NULL && claim->has_silent_site));
 }
 
-bool claim_may_start_empty(const struct csi_config *config, const struct new_claim *claim,
+bool claim_may_start_empty(const struct csi_config *config, struct new_claim *claim,
 			   char refusal[CLAIM_REFUSAL_BYTES])
 {
 	SCOPE;
 	struct kube *k = open_api();
-	json_t *unbound = k != NULL ? find_unbound(k, claim) : NULL, *survey = NULL, *page, *record;
+	json_t *unbound = k != NULL ? find_unbound(k, claim) : NULL, *survey = NULL, *page, *record, *object;
 	bool is_restored;
 
 	/* In this order, because the operator lists a claim before it creates the PersistentVolume. */
 	if (unbound == NULL || (claim->is_hosted && read_survey(config, k, &survey) < 0))
 		return api_failed(refusal);
 	page = waiting_page(k, survey, claim->namespace);
-	if (survey != nullptr && page == nullptr)
+	if ((survey != nullptr && page == nullptr) ||
+	    get_optional(k,
+			 format("/api/v1/namespaces/%s/persistentvolumeclaims/%s",
+				url_escape(claim->namespace), url_escape(claim->name)),
+			 &object) < 0)
 		return api_failed(refusal);
+	claim->is_ephemeral = claim_is_ephemeral(object);
 	record = waiting_record(page, claim->namespace);
 	is_restored = json_is_true(at(record, "restored"));
 	if (claim->is_hosted && awaits_survey(config, claim, survey))

@@ -13,10 +13,11 @@ struct new_claim {
 	bool has_silent_site; /* so `namesakes` may be incomplete */
 	char **namesakes; /* the handles of live volumes that were made for a claim of this name */
 	size_t n_namesakes;
+	bool is_ephemeral; /* claim_may_start_empty sets it */
 };
 
 /* These return false with a message if the answer is no, or unknown. */
-bool claim_may_start_empty(const struct csi_config *config, const struct new_claim *claim,
+bool claim_may_start_empty(const struct csi_config *config, struct new_claim *claim,
 			   char refusal[CLAIM_REFUSAL_BYTES]);
 /* `ret`: whether the hosted pool has the default overcommit limit. */
 bool claim_limit_read(const struct csi_config *config, bool *ret,

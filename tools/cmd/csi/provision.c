@@ -250,7 +250,7 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 {
 	Adm__VolumeCreate create = ADM__VOLUME_CREATE__INIT;
 	const struct storage_class *class = &order->class;
-	bool clones = order->source_id[0] != '\0';
+	bool clones = order->source_id[0] != '\0', is_ephemeral = false;
 	struct found source;
 	int rc;
 
@@ -273,13 +273,15 @@ static int create_new(struct call *call, const struct survey *survey, const stru
 	/* Before the source is looked up, because a rebuilt cluster may not have it. */
 	rc = claim_guard_check(call, survey, class->namespace, class->claim);
 	if (rc == 0)
-		rc = claim_guard_check_waiting(call, survey, class, clones);
+		rc = claim_guard_check_waiting(call, survey, class, clones, &is_ephemeral);
 	if (rc == 0)
 		rc = clones ? prepare_clone(call, order, &source, &create)
 			    : range_choose(call, order->range, order->bytes_min, DEFAULT_BYTES,
 					   &create.bytes);
 	if (rc != 0)
 		return rc;
+	if (is_ephemeral)
+		PUT(call, &create, labels, LABEL_EPHEMERAL, "true");
 	rc = create_in_group(call, survey, order, clones ? &source : NULL, &create, ret);
 	if (rc == 0 && label_of(ret->group, LABEL_CLOSED)[0] != '\0') {
 		if (remove_volume(call, ret, true) == 0 &&
