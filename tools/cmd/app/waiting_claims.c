@@ -224,7 +224,8 @@ static int offer_group(const struct waiting_namespace *n, const json_t *last)
 		"no_data",
 		"a claim of this name was deleted, before others of its group. For its data of %s, first restore the group with %s; "
 		"the next event gives the remaining step",
-		time_of(number_at(last, "time")), waiting_command(n->object, text_at(newest, "id")));
+		time_of(number_at(last, "time")),
+		waiting_command(n->object, text_at(newest, "id")));
 }
 
 static int refuse_missing(const struct waiting_namespace *n, const char *claim)

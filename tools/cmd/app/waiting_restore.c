@@ -250,11 +250,13 @@ static int retire_deleted(const struct waiting_namespace *n, const json_t *backu
 	}
 	/* No new claim gets these.  It is an ordinary deletion, which can be undone. */
 	FOR_KEYS(name, volumes) {
-		bool is_over = has_key(at(json_object_get(volumes, name), "labels"), "csi/ephemeral");
+		bool is_over =
+			has_key(at(json_object_get(volumes, name), "labels"), "csi/ephemeral");
 
 		FOR_KEYS(claim, at(backup, "expired"))
 			is_over |= equal(
-				text_at(json_object_get(at(backup, "expired"), claim), "volume"), name);
+				text_at(json_object_get(at(backup, "expired"), claim), "volume"),
+				name);
 		if (is_over && !has_key(n->pass->volumes, format("%s/%s", g->name, name)) &&
 		    ASK(g->site, VOLUME_DELETE, volume_delete, .group = g->name,
 			.name = (char *)name) == nullptr)
@@ -287,7 +289,8 @@ static int retain_lost(const struct waiting_namespace *n, json_t *backup)
 			     "persistentVolumeReclaimPolicy", "Retain");
 		annotate(patch, UNDELETED, "Delete");
 		if (json_object_update(volume, kube_request(n->pass->cluster->kube, "PATCH",
-							    format(VOLUMES "/%s", name), patch)) < 0)
+							    format(VOLUMES "/%s", name), patch)) <
+		    0)
 			return -1;
 	}
 	return 0;

@@ -19,7 +19,7 @@
 #define LABEL_REQUEST "csi/request" /* of a volume or snapshot: identifies what was asked for */
 #define LABEL_CLAIM "csi/claim"	    /* of a volume: the name of its PersistentVolumeClaim */
 #define LABEL_ENCRYPTION "csi/encryption" /* of a volume: "luks2" */
-#define LABEL_EPHEMERAL "csi/ephemeral" /* of a volume: its claim belongs to a pod */
+#define LABEL_EPHEMERAL "csi/ephemeral"	  /* of a volume: its claim belongs to a pod */
 #define LABEL_DIRECT "csi/direct"	  /* of a volume: it is attached with --direct */
 #define LABEL_NO_DIRECT "csi/no-direct"	  /* or with --no-direct */
 #define LABEL_NO_TRIM "csi/no-trim"	  /* of a volume: nodes leave out its daily trim */

@@ -94,7 +94,8 @@ bool serves_kubernetes(const struct csi_config *config)
 }
 
 int claim_guard_check_waiting(struct call *call, const struct survey *survey,
-			      const struct storage_class *class, bool clones, bool *ret_is_ephemeral)
+			      const struct storage_class *class, bool clones,
+			      bool *ret_is_ephemeral)
 {
 	const char *hosted = call->config->hosted_pool, *pool = class->pool.text;
 	struct new_claim claim = {class->namespace, class->claim,

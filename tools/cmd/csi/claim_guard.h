@@ -12,7 +12,8 @@ MUST_CHECK int claim_guard_check(struct call *call, const struct survey *survey,
 				 const char *namespace, const char *claim);
 /* GRPC_UNAVAILABLE if the claim may have data from before its cluster was rebuilt. */
 MUST_CHECK int claim_guard_check_waiting(struct call *call, const struct survey *survey,
-					 const struct storage_class *class, bool clones, bool *ret_is_ephemeral);
+					 const struct storage_class *class, bool clones,
+					 bool *ret_is_ephemeral);
 /* Before a volume is deleted, so that a rebuilt cluster does not give its backup to the next claim of that name. */
 void claim_guard_note_deletion(const struct call *call, const struct found *found);
 

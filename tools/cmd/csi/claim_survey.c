@@ -118,7 +118,8 @@ bool claim_may_start_empty(const struct csi_config *config, struct new_claim *cl
 {
 	SCOPE;
 	struct kube *k = open_api();
-	json_t *unbound = k != NULL ? find_unbound(k, claim) : NULL, *survey = NULL, *page, *record, *object;
+	json_t *unbound = k != NULL ? find_unbound(k, claim) : NULL, *survey = NULL, *page, *record,
+	       *object;
 	bool is_restored;
 
 	/* In this order, because the operator lists a claim before it creates the PersistentVolume. */
