@@ -12,6 +12,7 @@ import random
 import re
 import secrets
 import shlex
+import shutil
 import time
 
 import pytest
@@ -88,13 +89,13 @@ def group_of(volume):
     return volume.split("/")[0]
 
 
-def bind(s, volume, name="data", storage_class="two", meta=None):
+def bind(s, volume, name="data", storage_class="two"):
     """As Kubernetes has it when only the disks were lost."""
     s.plane.request("POST", VOLUMES, {"metadata": {"name": volume.split("/")[1]}, "spec": {
         "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "4Mi"}, "storageClassName": storage_class,
         "persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": s.name, "name": name},
         "csi": {"driver": DRIVER, "volumeHandle": volume}}})
-    s.claim(name, storage_class, meta=meta, volumeName=volume.split("/")[1])
+    s.claim(name, storage_class, volumeName=volume.split("/")[1])
     until("it is bound", lambda: s.volume(name))
 
 
@@ -160,24 +161,28 @@ def test_a_bound_claim_gets_its_volume_back_under_the_old_handle(s):
 @pytest.mark.parametrize("has_pod", [False, True])
 def test_a_bound_claim_that_is_deleted_during_its_restore_leaves_its_volume_to_the_next(s, has_pod):
     """The restore stops at the second group. A pod keeps a deleted claim until after the restore."""
-    (first, name, kind), (second, other, other_kind) = sorted(
-        (s.old_volume(name, kind), name, kind) for name, kind in (("data", "two"), ("logs", "one")))
-    s.old.back_up(first, 1)
-    s.old.back_up(second, 2)
-    bind(s, first, name, kind, {"finalizers": ["example.com/pod"] * has_pod})
-    bind(s, second, other, other_kind)
+    claims = [(s.old_volume(name, kind), name, kind, byte)
+              for name, kind, byte in (("data", "two", 1), ("logs", "one", 2))]
+    for volume, name, kind, byte in claims:
+        s.old.back_up(volume, byte)
+        bind(s, volume, name, kind)
     s.survey()
+    order = [b["group"] for b in json.loads(s.plane.get(f"{SURVEYS}/survey")["data"][f"ns.{s.name}"])["backups"]]
+    (first, name, kind, byte), (second, other, other_kind, other_byte) = sorted(
+        claims, key=lambda claim: order.index(group_of(claim[0])))
+    if has_pod:
+        s.plane.patch(claim_path(s.name, name), metadata={"finalizers": ["example.com/pod"]})
     with contextlib.nullcontext() if has_pod else moved_away(f"{s.dir}/bucket/data/{group_of(second)}"):
         if not has_pod:
             s.run_pass()
         s.plane.request("DELETE", claim_path(s.name, name))
         if has_pod:
-            assert s.holds(2, other)
+            assert s.holds(other_byte, other)
             s.plane.patch(claim_path(s.name, name), metadata={"finalizers": None})
         assert group_of(first) in s.copies()
         await_release(s, first)
     s.claim(name, kind)
-    assert s.holds(1, name) and s.holds(2, other)
+    assert s.holds(byte, name) and s.holds(other_byte, other)
     assert [s.volume(n)["spec"]["persistentVolumeReclaimPolicy"] for n in (name, other)] == ["Delete"] * 2
     s.delete(other)
     s.claim(other, other_kind)
@@ -385,7 +390,7 @@ def test_a_scaled_down_claim_holds_up_no_other_and_gets_nothing_unasked(s, origi
 
 
 @pytest.mark.parametrize("period, waits", [("30d", True), ("7d", False)])
-def test_a_claim_that_the_backups_lack_is_offered_for_the_period_of_the_policy(bed, period, waits):
+def test_a_claim_that_the_backups_lack_is_offered_for_the_period_of_the_policy(request, bed, period, waits):
     plane, directory, _, new = bed
     with contextlib.ExitStack() as stack:
         clock = stack.enter_context(SteppedClock())
@@ -394,6 +399,8 @@ def test_a_claim_that_the_backups_lack_is_offered_for_the_period_of_the_policy(b
         s.old.ctl("policy", "set", group_of(data), "own", "--monthly=1@03:17", "--keep=7", f"--keep-deleted={period}")
         s.old.ctl("policy", "pause", group_of(data), "own")
         last = s.old.back_up(logs, 1)
+        # A backup from the future would end the periods of other tests.
+        request.addfinalizer(lambda: shutil.rmtree(f"{directory}/bucket/points/{group_of(data)}"))
         s.old.csi.DeleteVolume(volume_id=logs)
         for days in 1, 10:
             clock.set(days * 86400)
@@ -437,7 +444,7 @@ def test_a_restore_deletes_the_ephemeral_volumes_that_no_claim_has(s, keeps_kube
     s.claim("job-scratch", meta={"ownerReferences": [
         {"apiVersion": "v1", "kind": "Pod", "name": "job", "uid": pod["metadata"]["uid"], "controller": True}]})
     s.claim()
-    s.claim("idle")
+    s.claim("idle", dataSource={"kind": "PersistentVolumeClaim", "name": "job-scratch"})
     scratch, data, idle = (until("it is bound", lambda name=name: s.volume(name))["spec"]["csi"]["volumeHandle"]
                            for name in ("job-scratch", "data", "idle"))
     s.new.ctl("group", "set", group_of(data), "--keep-deleted=1h")

@@ -24,6 +24,7 @@ from csi_driver import Controller, Pool
 from deployment import SYSTEM, claim
 from machine_image import restore_image, take_image
 from stand_in import DRIVER, STORAGE, VOLUMES, StandIn, claim_path
+from starvation import stretch
 from testbed import ControlPlane, wait
 
 pytestmark = [pytest.mark.applications, pytest.mark.xdist_group("waiting"), pytest.mark.timeout(1800)]
@@ -34,7 +35,7 @@ CLASSES = {"two": {"replication": "sync"}, "one": {"replication": "none"},
 
 
 def until(what, condition):
-    return wait(what, condition, 90)
+    return wait(what, condition, stretch(90))
 
 
 class Storage:
@@ -100,7 +101,7 @@ class Rebuilt:
                                 env={**os.environ, "KUBECONFIG": self.plane.kubeconfig})
 
     def run_pass(self):
-        assert self.start_pass().wait(300) in (0, 1)
+        assert self.start_pass().wait(stretch(300)) in (0, 1)
 
     def survey(self):
         self.run_pass()
