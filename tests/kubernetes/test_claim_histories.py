@@ -6,6 +6,7 @@ The lost cluster has a second driver, which leaves notes of its deletions as the
 import contextlib
 import glob
 import hashlib
+import hmac
 import json
 import os
 import random
@@ -14,6 +15,8 @@ import secrets
 import shlex
 import shutil
 import time
+import uuid
+from pathlib import Path
 
 import pytest
 
@@ -666,6 +669,52 @@ def test_a_pool_without_a_group_surveys_again_when_a_target_is_corrected(bed):
         assert f"ns.{s.name}" in survey_at("bucket")
         s.new.ctl("group", "create", "first")
         assert f"ns.{s.name}" in survey_at("mistyped"), "an established pool keeps its survey"
+
+
+def copy_backups(s, volume, names):
+    """Gives each namespace a group with the same backup, as proto/backup.md describes it. A pool would take an hour.
+
+    The names must be as long as that of `s`. The copies have no packs, which a survey does not read.
+    """
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # only the full set of test packages has it
+
+    bucket, group = Path(s.dir, "bucket"), group_of(volume)
+    key = hashlib.scrypt(Path(s.dir, "key").read_bytes(), salt=(bucket / "config").read_bytes()[8:40], n=32768, r=8,
+                         p=1, maxmem=1 << 26)[:32]
+
+    def cipher(head):
+        return AESGCM(hmac.digest(key, head[4:36], "sha256"))
+
+    objects = {str(path.relative_to(bucket)): path.read_bytes() for path in bucket.glob(f"[pl]*s/{group}/*")}
+    texts = {path: cipher(data).decrypt(bytes(12), data[68:] + data[52:68], data[:52] + path.encode()).decode()
+             for path, data in objects.items()}
+    group_id = s.old.ctl("backup", "list", group)["backups"][0]["group_id"].replace("-", "")
+    for name in names:
+        for path, text in texts.items():
+            head, path = objects[path][:4] + os.urandom(32) + bytes(16), bucket / path.replace(s.name, name)
+            text = text.replace(s.name.encode().hex(), name.encode().hex()).replace(group_id, uuid.uuid4().hex)
+            sealed = cipher(head).encrypt(bytes(12), text.encode(), head + bytes(path.relative_to(bucket)))
+            path.parent.mkdir(exist_ok=True)
+            path.write_bytes(head + sealed[-16:] + sealed[:-16])
+
+
+def test_a_survey_reads_the_backups_of_5000_namespaces(s):
+    names, volume = [f"many-{i:06}" for i in range(5000)], s.old_volume()
+    s.old.back_up(volume, 1)
+    try:
+        copy_backups(s, volume, names)
+        s.survey()
+    finally:
+        for directory in glob.glob(f"{s.dir}/bucket/*/many-*"):
+            shutil.rmtree(directory)
+    first = s.plane.get(f"{SURVEYS}/survey")["data"]
+    pages = [first, *(s.plane.get(f"{SURVEYS}/survey-{first['pages']}-{i}")["data"]
+                      for i in range(1, int(first["pages"])))]
+    records = {key: text for page in pages for key, text in page.items()}
+    assert all(json.loads(records[f"ns.{name}"])["claims"] == {"data": True} for name in names)
+    s.claim()
+    s.claim("new")
+    assert s.holds(1) and s.holds(0, "new")
 
 
 def test_a_survey_of_5000_namespaces_is_spread_over_pages(s):
