@@ -65,12 +65,21 @@
 #define STORE_INCOMPAT_HOLDERS (1ull << 24) /* a volume has had several holders */
 #define STORE_INCOMPAT_XXH3 (1ull << 25)    /* blocks can have XXH3 checksums */
 #define STORE_INCOMPAT_REPLACE (1ull << 26) /* journals can have RECORD_VOLUME_REPLACE */
+#define STORE_INCOMPAT_LIMITS (1ull << 27)  /* destaging has passed the checkpoint, which clears it */
 #define STORE_INCOMPAT_KNOWN                                                                  \
 	(STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS |    \
 	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS |                 \
 	 STORE_INCOMPAT_BLOCKS | STORE_INCOMPAT_WIDE_COUNTS | STORE_INCOMPAT_OVERFLOW_PAGES | \
 	 STORE_INCOMPAT_SNAPSHOT_SLOTS | STORE_INCOMPAT_NAMES | STORE_INCOMPAT_HOLDERS |      \
-	 STORE_INCOMPAT_XXH3 | STORE_INCOMPAT_REPLACE)
+	 STORE_INCOMPAT_XXH3 | STORE_INCOMPAT_REPLACE | STORE_INCOMPAT_LIMITS)
+
+#define SUPER_LIMITS_MAX 240u
+
+/* A replica is committed and durable up to `lsn`, and may have been destaged that far. */
+struct disk_limit {
+	uint64_t group; /* its index in the checkpoint's group table */
+	uint64_t lsn;	/* 0: the entry is free, and so are all later ones */
+};
 
 struct disk_super {
 	uint64_t magic;
@@ -89,7 +98,8 @@ struct disk_super {
 	uint64_t root_crc;
 	uint64_t root_seq;
 	uint64_t grown_bytes; /* STORE_INCOMPAT_GROWN: of the disk now; else 0 */
-	uint8_t zero[SUPER_BYTES - 136];
+	uint8_t zero[120];
+	struct disk_limit limits[SUPER_LIMITS_MAX]; /* STORE_INCOMPAT_LIMITS; else zero */
 };
 _Static_assert(sizeof(struct disk_super) == SUPER_BYTES, "superblock");
 _Static_assert(offsetof(struct disk_super, store) == 48, "superblock");

@@ -13,6 +13,7 @@
 	X(volume_mib, volume_mib, 1024, "size of the volume")                                \
 	X(store_mib, store_mib, 0, "size of the store; 0: 1.5 volumes and 128 GiB")          \
 	X(memory_mib, memory_mib, 512, "the daemon's memory setting")                        \
+	X(growth_mib, growth_mib, 0, "by which the map cache may grow, as without that setting") \
 	X(groups, groups, 1, "groups, of which only the last has a volume")                  \
 	X(latency_us, disk.latency_us, 1000, "latency of the disk")                          \
 	X(iops, disk.iops, 0, "operations a second of the disk; 0: unlimited")               \
@@ -50,7 +51,7 @@
 
 struct model {
 	struct model_disk disk;
-	uint64_t volume_mib, store_mib, memory_mib, groups, depth, blocks, rate, log, seed;
+	uint64_t volume_mib, store_mib, memory_mib, growth_mib, groups, depth, blocks, rate, log, seed;
 
 	struct store *store;
 	struct replica *replica;

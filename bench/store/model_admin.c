@@ -60,6 +60,7 @@ static void control(struct model *m, enum record_type type, const uint8_t *body,
 static void open_store(struct model *m)
 {
 	const struct store_opts opts = {.memory_bytes = (m->memory_mib << 20) / 2,
+					.map_growth_bytes = m->growth_mib << 20,
 					.journal_bytes_max = JOURNAL_BYTES_MAX};
 
 	store_open(&m->disk.env, &m->disk.disk, &opts, &m->store, arm(m, &m->done));

@@ -56,6 +56,7 @@ struct store_opts {
 	bool short_steps;      /* for tests: yield in passes over even the smallest tables */
 	enum store_spill spill;
 	uint32_t discard_delay_ms; /* discard what has been free this long, unless on a file; 0: never */
+	bool previous_format; /* the previous release can open it after a crash, until store_upgrade */
 	bool keep_staging; /* unfinished copies survive an opening for writing */
 	bool unaudited;	   /* the counts are known to be wrong: begin with a first audit */
 	bool read_only;	       /* inspect and check: writes nothing, recovers in memory */
@@ -104,6 +105,8 @@ enum store_mutant {
 	STORE_MUTANT_SPILL_UNPINNED,   /* scratch space is allocated while it is being written */
 	STORE_MUTANT_SPILL_TRUSTED,    /* a spilled block is destaged without any check */
 	STORE_MUTANT_SPILL_LOAN_ENDED, /* a checksum is enough, although its segment was allocated */
+	STORE_MUTANT_LIMIT_UNWRITTEN,  /* destaging passes the checkpoint without a durable limit */
+	STORE_MUTANT_LIMIT_NOT_KNOWN,  /* damage below the limit is taken for a torn tail */
 	STORE_MUTANT_REPAIR_FREED,     /* a page is repaired from the cached image of a freed one */
 	STORE_MUTANT_NO_STAMP_FLOOR,   /* the stamps that a resync leaves are trusted */
 	STORE_MUTANT_UNREADABLE_ZEROES, /* a copy gets zeroes for an unreadable block */
@@ -144,6 +147,8 @@ bool store_is_failed(const struct store *s);
  * destaged early.  Who refuses writes decides with admission.h. */
 enum store_room { STORE_ROOM_OK, STORE_ROOM_LOW, STORE_ROOM_LITTLE };
 enum store_room store_room(const struct store *s);
+/* All sites are upgraded: see store_opts.previous_format. */
+void store_upgrade(struct store *s);
 /* Destaging, a checkpoint or an import has completed a disk request within the last `ns`. */
 bool store_is_working(const struct store *s, uint64_t ns);
 /* While this is set, the store slows its own I/O if that delays the journals. */

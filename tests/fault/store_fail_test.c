@@ -120,6 +120,9 @@ START_TEST(failed_reads_answer_io_errors_and_never_wrong_data)
 
 	ck_assert_int_eq(rb_start(b), 0);
 	work(b);
+	/* A superblock that cannot be read back does fail the store, so only our reads may run. */
+	replica_fold_cap(b->r, (struct lsn){0});
+	fake_run_for(b->f, SEC_NS);
 	for (uint32_t n = 1; n < 20; n++) {
 		struct replica_read rd = {
 			.volume = n % 2, .block = n * 60, .count = 100, .data = data};

@@ -377,6 +377,7 @@ void daemon_site_opts(struct daemon *d, const struct config *c, struct site_opts
 					      c->timers.peer_wait_reboot_ms};
 	o->store.memory_bytes = store_memory_bytes(c->memory_bytes);
 	o->store.map_growth_bytes = memory_limit_growth_bytes(c, memory_limit_read());
+	o->store.previous_format = true;
 	o->scrub_bytes_s = c->scrub_bytes_s;
 #ifdef TS_SEEDED_BUGS
 	o->keep_crc32c = getenv("TWINSHORE_TEST_CRC32C") != NULL;

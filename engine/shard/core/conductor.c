@@ -187,6 +187,15 @@ void conductor_close(struct conductor **cp)
 	conductor_abandon(cp);
 }
 
+/* During a rolling upgrade, a site that has crashed must still be able to return to the previous release. */
+static void upgrade_store(struct conductor *c)
+{
+	for (const struct peer_site *s = c->peers; s < c->peers + c->peer_count; s++)
+		if (!level_at_least(s->level, LEVEL_LIMITS))
+			return;
+	store_upgrade(c->store);
+}
+
 static void conductor_step(struct op *op)
 {
 	struct conductor *c = container_of(op, struct conductor, op);
@@ -208,6 +217,7 @@ static void conductor_step(struct op *op)
 		conductor_links(c);
 		demand_poll(c);
 	}
+	upgrade_store(c);
 	conductor_reap(c);
 	changes_progress(c);
 	routes_progress(c);

@@ -41,6 +41,7 @@
 #include "engine/store/state/beside.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/map/map_edit.h"
+#include "engine/store/checkpoint/limits.h"
 #include "engine/store/checkpoint/root_cache.h"
 #include "engine/store/checkpoint/root_codec.h"
 #include "engine/store/snapshot/snapshot_state.h"
@@ -701,6 +702,7 @@ static void write_super(struct checkpoint *cp)
 	next.root_address = cp->root_address;
 	next.root_crc = cp->root_crc;
 	next.root_seq = cp->progress->seq + 1;
+	limits_clear(&next);
 	next.compat &= ~STORE_COMPAT_LOST_PAGE;
 	next.compat |= cp->s->lost_page ? STORE_COMPAT_LOST_PAGE : 0;
 	next.incompat |= STORE_INCOMPAT_SHARING;

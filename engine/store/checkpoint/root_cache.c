@@ -14,6 +14,7 @@
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
+#include "engine/store/checkpoint/limits.h"
 #include "engine/store/checkpoint/root_codec.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/snapshot/past_state.h"
@@ -241,6 +242,7 @@ void root_cache_durable(struct root_cache *c, struct store *s)
 		if (e == NULL)
 			continue; /* it went away since */
 		e->commit_durable = lsn_max(e->commit_durable, captured->root.commit);
+		(void)limits_attach(s, e, &captured->root, c->captured[i]);
 		replica_checkpointed(e->r, &captured->root);
 		if (e->index == c->captured[i] && replica_may_be_dormant(e->r) &&
 		    is_current(c, e) > 0)

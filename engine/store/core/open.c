@@ -18,6 +18,7 @@
 #include "engine/base/log.h"
 #include "engine/port/random.h"
 #include "engine/store/checkpoint/checkpoint.h"
+#include "engine/store/checkpoint/limits.h"
 #include "engine/store/checkpoint/root_codec.h"
 #include "engine/store/checkpoint/tables.h"
 #include "engine/store/common/breath.h"
@@ -389,6 +390,7 @@ static int replicas_step(struct store_opening *o)
 		if (rc < 0)
 			break;
 		store_add_replica(o->s, r);
+		replica_set_limit(r, limits_attach(o->s, replica_entry(r), root, i));
 		rc = snapshots_attach(&o->snaps, i, r);
 		if (rc == 0)
 			rc = label_pages_attach(&o->labels, i, r);

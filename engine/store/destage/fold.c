@@ -15,8 +15,8 @@
  *                  that no base block comes after it (QUORUM J8).
  *              F7  Only what is below a commit LSN that a crash does not take back (commit_durable) is
  *                  folded: else recovery would show, for a while, the block before an uncommitted record
- *                  whose place the record had already taken.  Only a checkpoint makes one so: a commit
- *                  that recovery read in records is taken back by a cut of these records.
+ *                  whose place the record had already taken.  Only a checkpoint or a destage limit
+ *                  (limits.c) makes one so: a commit that recovery read in records is taken back by a cut of these records.
  *              F8  References of a tree nobody uses are dropped only when a durable checkpoint says that it
  *                  is such a tree (ghost.after).  Before, a crash would bring its reader back, while what
  *                  was shared with it looked like another tree's own and was written in place.
@@ -24,7 +24,7 @@
  *              F10 Nothing from a replica's fold cap on is folded (import.c I5): no checkpoint helps then.
  *              F11 No step takes long: what grows with the window is done in parts, with a turn of the loop between.
  * States.      IDLE -> WINDOW -> GATHER -> MOVE (loads, locks and journal reads) -> WRITE -> GATHER ...
- *              -> FORGET -> IDLE;  IDLE -> DISCARD -> IDLE;  IDLE -> REWRITE -> IDLE (repair.c, twins.c);  IDLE -> PAST -> IDLE (past.c, merge.c);  IDLE -> STEAL, CHECKPOINT ->
+ *              -> FORGET -> IDLE;  IDLE -> DISCARD -> IDLE;  IDLE -> REWRITE -> IDLE (repair.c, twins.c);  IDLE -> PAST -> IDLE (past.c, merge.c);  IDLE -> LIMITS, STEAL, CHECKPOINT ->
  *              back.
  * Ownership.   The replica of a window is held; leaves of a batch are pinned.
  * Failure.     A read error, a lost map page or a full store ends the window; the replica is retried later and
@@ -43,6 +43,7 @@
 #include "engine/port/clock.h"
 #include "engine/store/common/breath.h"
 #include "engine/store/checkpoint/checkpoint.h"
+#include "engine/store/checkpoint/limits.h"
 #include "engine/store/destage/fold_batch.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/map/map_edit.h"
@@ -55,11 +56,14 @@
 #include "engine/store/scrub/twins.h"
 #include "engine/store/replica/journal_pool.h"
 #include "engine/store/replica/replica_fold.h"
+#include "engine/store/state/pace.h"
 #include "engine/store/state/spill.h"
 
 #define WINDOW_ITEMS_MAX 131072u
 #define WINDOW_ITEMS_MIN 4096u
 #define WINDOWS_PER_CHECKPOINT 8u
+#define BLOCKS_PER_DIRTY_PAGE 16u
+#define CHECKPOINT_INTERVAL_NS (120 * SEC_NS)
 #define SMALL_WINDOW_ITEMS 16u
 #define SMALL_WINDOWS_MAX 32u
 #define ACTIVE_PER_SMALL_WINDOW 8u
@@ -90,6 +94,7 @@ enum fold_phase {
 	FOLD_DISCARDED, /* until what was read ahead has arrived */
 	FOLD_REWRITE,
 	FOLD_PAST,
+	FOLD_LIMITS,
 	FOLD_AUDIT,	 /* then back to `after` */
 	FOLD_STEAL,	 /* the same */
 	FOLD_CHECKPOINT, /* the same */
@@ -120,6 +125,8 @@ struct fold {
 	struct timer breath;
 	uint32_t windows; /* since the last checkpoint */
 	uint32_t small_windows; /* those of them that had hardly any content */
+	uint64_t items;		/* of those windows */
+	struct mono_ns first_window; /* when the first of them ended */
 	struct uuid last; /* whose turn it was */
 
 	struct waits checkpoint_now;
@@ -296,6 +303,13 @@ static void fold_step(struct op *op)
 				return; /* wait: past.c, merge.c */
 			past_ended(f);
 			break;
+		case FOLD_LIMITS:
+			if ((op->waits & BIT_CHECKPOINT) != 0)
+				return; /* wait: the superblocks */
+			if (f->checkpoint_done.rc == 0)
+				limits_written(f->s);
+			phase_set(f, FOLD_IDLE);
+			break;
 		case FOLD_AUDIT:
 		case FOLD_STEAL:
 		case FOLD_CHECKPOINT:
@@ -334,7 +348,7 @@ static void start_checkpoint(struct fold *f)
 	f->queue->checkpoint_waits = now;
 	f->after = f->phase;
 	phase_set(f, FOLD_CHECKPOINT);
-	f->windows = f->small_windows = 0;
+	f->items = f->windows = f->small_windows = 0;
 	f->queue->freed = false;
 	completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
 	checkpoint_run(f->s->checkpoint, &f->checkpoint_done);
@@ -443,25 +457,64 @@ static bool checkpoint_can_wait(const struct fold *f)
 	       f->small_windows < f->s->activity.active_count / ACTIVE_PER_SMALL_WINDOW;
 }
 
+/*
+ * Under load, map pages stay dirty until each has collected enough changes to be worth writing.  A start
+ * after a crash indexes those changes again, so they have to fit the index, and their age is bounded.
+ */
+static bool pages_can_wait(const struct fold *f)
+{
+	const struct store *s = f->s;
+
+	return !s->opts.previous_format && s->sweeps.active == 0 &&
+	       f->items < (uint64_t)BLOCKS_PER_DIRTY_PAGE * cache_dirty_slots(s->cache) &&
+	       f->items < s->index_max / 2 && !store_journals_want_checkpoint(s) &&
+	       clock_now(s->env->clock).v < f->first_window.v + CHECKPOINT_INTERVAL_NS &&
+	       store_room(s) == STORE_ROOM_OK && !ledger_is_urgent(s);
+}
+
+/* F7: the replica wants a window, but first its commit LSN has to be durable. */
+static bool awaits_commit(const struct fold *f, const struct replica_entry *e)
+{
+	return entry_may_run(f, e) && e->folded.v >= entry_upto(e).v &&
+	       e->folded.v < replica_fold_cap_lsn(e->r).v;
+}
+
 /* Is it time, although nobody asked?  Something was folded and its journal is wanted, or all is quiet. */
 static bool checkpoint_due(const struct fold *f, bool more)
 {
+	bool defers;
+
 	if (f->queue->freed || space_wants_checkpoint(f->s->space))
 		return true;
 	if (more && checkpoint_can_wait(f))
 		return false;
-	if (f->windows >= WINDOWS_PER_CHECKPOINT)
+	defers = pages_can_wait(f);
+	if (f->windows >= WINDOWS_PER_CHECKPOINT && !defers)
 		return true;
 	FOR_EACH_ACTIVE(e, f->s) {
-		if (entry_may_run(f, e) && e->folded.v >= entry_upto(e).v &&
-		    e->folded.v < replica_fold_cap_lsn(e->r).v)
-			return true; /* F7: first the commit */
+		if (awaits_commit(f, e) && !limits_can_cover(f->s, e))
+			return true;
 		if (!e->leaving && replica_anchor_reached(e->r, e->folded))
 			return true;
 		if (e->leaving || e->folded.v <= replica_fold_lsn(e->r).v)
 			continue;
-		if (!more || replica_fold_wanted(e->r))
+		if (defers && e->wait_count == 0 ? replica_checkpoint_wanted(e->r)
+						 : !more || replica_fold_wanted(e->r))
 			return true;
+	}
+	return false;
+}
+
+/* True: it has begun to write them. */
+static bool start_limits(struct fold *f)
+{
+	FOR_EACH_ACTIVE(e, f->s) {
+		if (!awaits_commit(f, e) || !limits_can_cover(f->s, e))
+			continue;
+		phase_set(f, FOLD_LIMITS);
+		completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
+		limits_write(f->s, &f->checkpoint_done);
+		return true;
 	}
 	return false;
 }
@@ -547,6 +600,8 @@ static int work_step(struct fold *f)
 		start_checkpoint(f);
 		return 0;
 	}
+	if (!(e != NULL && checkpoint_can_wait(f)) && start_limits(f))
+		return 0;
 	if (too_dirty(f)) { /* by imports */
 		start_steal(f);
 		return 0;
@@ -594,7 +649,8 @@ static void timer_set(struct fold *f)
 	if (any && merge.v < clock_now(f->s->env->clock).v + POLL_MS * MS_NS)
 		timer_arm_at(f, merge);
 	FOR_EACH_ACTIVE(e, f->s)
-		any = any || entry_has_work(e);
+		any = any || entry_has_work(e) ||
+		      (!e->leaving && e->folded.v > replica_fold_lsn(e->r).v);
 	if (any)
 		timer_arm(f);
 }
@@ -688,6 +744,7 @@ static int batch_step(struct fold *f)
 	}
 	f->s->destage_watch.progress++;
 	f->s->ledger.advanced = clock_now(f->s->env->clock);
+	pace_update(f->r, fold_batch_done(f->batch));
 	if (!fold_batch_more(f->batch)) {
 		phase_set(f, FOLD_FORGET);
 		return 0;
@@ -755,6 +812,9 @@ static void window_end(struct fold *f, int rc)
 		f->s->destage_watch.progress++;
 		e->retry.v = 0;
 		e->retry_rc = 0;
+		if (f->windows == 0)
+			f->first_window = clock_now(f->s->env->clock);
+		f->items += f->window.count;
 		f->windows += f->window.sliced && f->window.count > 0 ? WINDOWS_PER_CHECKPOINT : 1;
 		f->small_windows += f->window.count <= SMALL_WINDOW_ITEMS;
 		counter_add(f->s->env->counters, CTR_FOLDS, 1);
@@ -773,6 +833,8 @@ static void window_end(struct fold *f, int rc)
 		if (rc == -ERR_FULL)
 			journal_pool_reclaim(f->s); /* what discards gave comes back, too */
 	}
+	if (e != NULL)
+		pace_update(f->r, 0);
 	sweep_window_end(&f->s->sweeps);
 	f->entry = NULL;
 	f->taking = false;

@@ -77,8 +77,9 @@ struct journal_recovery_result {
 	uint64_t read_bytes;
 };
 /* Find the surviving records: fn is told each in order.  durable_known: of the root; records below
- * `fold` are not needed.  done: 0, -ERR_IO, -ERR_CORRUPT, -ERR_NOMEM or what fn answered. */
-void journal_recover(struct journal *j, struct lsn fold, struct lsn durable_known,
+ * `fold` are not needed, and those below `limit` are durable and were never cut.
+ * done: 0, -ERR_IO, -ERR_CORRUPT, -ERR_NOMEM or what fn answered. */
+void journal_recover(struct journal *j, struct lsn fold, struct lsn durable_known, struct lsn limit,
 		     journal_recover_fn *fn, void *ctx, struct journal_recovery_result *ret_result,
 		     struct completion *done);
 

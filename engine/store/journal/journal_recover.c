@@ -779,7 +779,7 @@ static void recover_step(struct op *op)
 	/* wait: a read */
 }
 
-void journal_recover(struct journal *j, struct lsn fold, struct lsn durable_known,
+void journal_recover(struct journal *j, struct lsn fold, struct lsn durable_known, struct lsn limit,
 		     journal_recover_fn *fn, void *ctx, struct journal_recovery_result *ret_result,
 		     struct completion *done)
 {
@@ -801,6 +801,8 @@ void journal_recover(struct journal *j, struct lsn fold, struct lsn durable_know
 	v->result = ret_result;
 	v->done = done;
 	v->fold = v->known = fold.v;
+	if (!SEEDED_BUG(j->o.mutant, STORE_MUTANT_LIMIT_NOT_KNOWN))
+		v->known = lsn_max(fold, limit).v;
 	v->root_known = durable_known.v;
 	v->footer_guess = TRAILER_READ_BYTES;
 	v->root_tail_seq = j->recover_tail_seq;

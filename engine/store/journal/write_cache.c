@@ -100,6 +100,11 @@ void write_cache_set_target(struct write_cache *cache, uint64_t bytes)
 	cache->target = (uint32_t)min_u64(1 + bytes / BLOCK_BYTES, cache->limit);
 }
 
+uint32_t write_cache_target_blocks(const struct write_cache *cache)
+{
+	return cache->target;
+}
+
 uint32_t write_cache_window_blocks(const struct write_cache *cache)
 {
 	return (uint32_t)min_u64(1 + cache->target_bytes / BLOCK_BYTES, cache->capacity) / 4 * 3;

@@ -33,6 +33,7 @@ void write_cache_lend(struct write_cache *cache, uint64_t bytes);
 uint64_t write_cache_lendable_bytes(const struct write_cache *cache);
 /* The blocks that the cache would collect before destaging starts, if it had lent nothing. */
 uint32_t write_cache_window_blocks(const struct write_cache *cache);
+uint32_t write_cache_target_blocks(const struct write_cache *cache); /* at full pressure */
 /* Report pressure as if the cache were no larger than this. */
 void write_cache_set_target(struct write_cache *cache, uint64_t bytes);
 void write_cache_join(struct write_cache *cache, struct write_cache_user *user);

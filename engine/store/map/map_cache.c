@@ -89,6 +89,7 @@ int map_cache_open(const struct map_cache_opts *opts, struct map_cache **ret_cac
 		c->arena = aligned_alloc(PAGE_BYTES, count * PAGE_BYTES);
 	}
 	c->page_count_max = (uint32_t)count;
+	c->growth_count = c->page_count_max - c->usable_count;
 	c->hash_size = 1;
 	while (c->hash_size < c->page_count_max)
 		c->hash_size *= 2;
@@ -154,7 +155,8 @@ uint32_t cache_dirty_slots(const struct map_cache *c)
 
 uint32_t cache_dirty_limit(const struct map_cache *c)
 {
-	return (uint32_t)min_u64(c->usable_count / 2, space_dirty_pages_max(c->opts.space));
+	return (uint32_t)min_u64((c->usable_count + c->growth_count) / 2,
+				 space_dirty_pages_max(c->opts.space));
 }
 
 static struct cpage *slot_evict(struct map_cache *c)

@@ -77,6 +77,7 @@ struct map_cache {
 	uint8_t *arena;
 	uint32_t page_count, dirty_count, address_count;
 	uint32_t usable_count; /* the slots of memory_bytes that map_cache_shrink has not retired */
+	uint32_t growth_count; /* the slots of growth_bytes */
 	uint32_t page_count_max;
 	bool has_evicted;
 	bool has_shrunk;

@@ -83,15 +83,16 @@ void ledger_charge(struct replica *r, struct lsn lsn, const struct charge *c,
 		   const struct slice_charge *slices)
 {
 	struct replica_ledger *l = &r->ledger;
+	uint64_t next = checkpoint_capture_seq(&r->s->progress) + r->s->progress.limits;
 
 	if (c->blocks == 0 && c->pages == 0 && c->growth == 0)
 		return;
-	/* Destaging advances to the commit LSN of a checkpoint, so entries follow checkpoints. */
-	if (l->count == 0 || l->checkpoint != checkpoint_capture_seq(&r->s->progress)) {
+	/* Destaging advances to the commit LSN of a checkpoint or limit, so entries follow those. */
+	if (l->count == 0 || l->checkpoint != next) {
 		if (l->count == LEDGER_ENTRIES)
 			entries_merge(l);
 		l->entries[l->count++] = (struct ledger_entry){0};
-		l->checkpoint = checkpoint_capture_seq(&r->s->progress);
+		l->checkpoint = next;
 	}
 	entry_add(&l->entries[l->count - 1], lsn, c, slices);
 	totals_add(r, c);

@@ -232,7 +232,7 @@ void replica_status(const struct replica *r, struct replica_status *ret)
 		.last_forced_epoch = r->last_forced_epoch,
 		.is_staging = r->staging,
 		.has_hole = journal_has_hole(r->journal),
-		/* Destaging never passes the commit LSN of a checkpoint (fold.c F7). */
+		/* Destaging never passes the commit LSN of a checkpoint or limit (fold.c F7). */
 		.beyond_hole = journal_has_hole(r->journal) &&
 			       r->snaps.applied.v > journal_tail(r->journal).v,
 		.journal_bytes = journal_used_bytes(r->journal),

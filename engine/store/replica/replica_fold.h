@@ -15,6 +15,7 @@
 /* Make the in-memory replica of a checkpointed root (maps opened by map_open); nothing is read yet. */
 MUST_CHECK int replica_from_root(struct store *s, const struct replica_root *root,
 				 struct replica **ret);
+void replica_set_limit(struct replica *r, struct lsn limit); /* checkpoint/limits.h; before recovery */
 /* Scan its journal, rebuild index, epochs, tail; commit := max(fold, newest commit LSN told in its
  * own records).  Starts a fresh segment at the tail before the first append.
  * done: 0 (has_hole may be set), -ERR_IO, -ERR_CORRUPT. */

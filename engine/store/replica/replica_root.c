@@ -6,7 +6,7 @@
  *              told that it is durable.
  * Invariants.  G1  A root keeps the journal from min(fold, pin, history, snapshots in the making) on; nothing before that is given back
  *                  until a checkpoint that does not name it is durable.
- *              G2  After recovery commit is the newest commit LSN told by the root or by the
+ *              G2  After recovery commit is the newest commit LSN told by the root, its destage limit or the
  *                  replica's own records, never beyond its tail (QUORUM J2); records beyond wait.  It is lower
  *                  if a record refers to a snapshot that is not here.
  */
@@ -98,6 +98,12 @@ int replica_from_root(struct store *s, const struct replica_root *root, struct r
 	return 0;
 }
 
+void replica_set_limit(struct replica *r, struct lsn limit)
+{
+	r->recover_limit = limit;
+	r->newest_destaged = r->recover_commit = lsn_max(r->recover_commit, limit);
+}
+
 /* Apply what is known to be committed. */
 static int recover_commit(struct replica *r)
 {
@@ -133,8 +139,8 @@ void replica_recover(struct replica *r, struct completion *done)
 	r->recover_done = done;
 	op_init(&r->recover_op, r->env->ready, recover_step);
 	completion_arm(&r->recovered, &r->recover_op, 1);
-	journal_recover(r->journal, r->fold, r->durable_known, recover_record, r, &r->recovery,
-			&r->recovered);
+	journal_recover(r->journal, r->fold, r->durable_known, r->recover_limit, recover_record, r,
+			&r->recovery, &r->recovered);
 }
 
 static void recover_step(struct op *op)
@@ -193,8 +199,12 @@ int replica_recovered(struct replica *r)
 {
 	int rc = recover_commit(r);
 
-	if (rc == 0 && journal_has_hole(r->journal))
+	if (rc == 0 && journal_has_hole(r->journal)) {
+		/* Records beyond the damage may have overwritten blocks, and checkpoints must keep that fact. */
+		if (r->recover_limit.v > journal_tail(r->journal).v)
+			r->snaps.applied = lsn_max(r->snaps.applied, r->recover_limit);
 		snapshots_beyond_hole_drop(r);
+	}
 	if (rc == 0)
 		replica_snaps_recovered(r);
 	ledger_recovered(r);

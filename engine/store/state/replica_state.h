@@ -16,6 +16,7 @@
 #include "engine/store/state/index_budget.h"
 #include "engine/store/state/label_state.h"
 #include "engine/store/state/ledger.h"
+#include "engine/store/state/pace.h"
 #include "engine/store/state/read_pool.h"
 #include "engine/store/state/snapshot_store.h"
 #include "engine/store/state/stamps.h"
@@ -208,6 +209,7 @@ struct replica {
 	struct replica_history_state history;
 	struct replica_ledger ledger;
 	struct replica_sweep sweep;
+	struct replica_pace pace;
 	struct replica_watermark watermark;
 
 	struct op release_op; /* a checkpoint that lets go of journal nobody needs */
@@ -222,7 +224,7 @@ struct replica {
 	struct completion recovered;
 	struct journal_recovery_result recovery;
 	struct completion *recover_done;
-	struct lsn recover_commit;
+	struct lsn recover_commit, recover_limit;
 
 	/* reads */
 	struct read_share jobs;

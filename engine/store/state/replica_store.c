@@ -160,7 +160,7 @@ static uint64_t cache_fill(const struct replica *r)
 uint32_t replica_delay_us(const struct replica *r)
 {
 	uint64_t fill = max_u64(max_u64(journal_fill(r), sweep_backlog_fill(r)),
-				max_u64(crowding_fill(r), cache_fill(r)));
+				max_u64(crowding_fill(r), max_u64(cache_fill(r), r->pace.fill)));
 
 	if (fill <= 500)
 		return 0;
@@ -168,23 +168,34 @@ uint32_t replica_delay_us(const struct replica *r)
 	return (uint32_t)(fill * fill * fill * DELAY_US_MAX / (500ull * 500 * 500));
 }
 
-bool replica_fold_wanted(const struct replica *r)
+bool replica_checkpoint_wanted(const struct replica *r)
 {
-	if (r->fold.v >= replica_commit_lsn(r).v || r->failed || r->deleted)
-		return false;
 	if (!list_empty(&r->snaps.marks))
 		return true; /* a snapshot holds index entries back, a restore holds readers back */
-	if (r->was_full || sweep_backlog_fill(r) > 500 || journal_fill(r) > 500 ||
-	    crowding_fill(r) > 500)
+	if (r->was_full || journal_fill(r) > 500 || crowding_fill(r) > 500)
 		return true;
-	if (r->sweep.active ? sweep_is_due(r)
-			    : r->spill.count > 0 || write_cache_wants_destage(&r->cached))
+	if (r->sweep.active && (sweep_is_due(r) || sweep_backlog_fill(r) > 500))
 		return true;
 	if (!r->sweep.active && !space_journals_are_few(r->s->space) &&
 	    journal_full_segments(r->journal) > 0 &&
 	    space_journal_used_bytes(r->s->space) > space_journal_share_bytes(r->s->space) / 2)
 		return true;
 	return idle_destage_is_due(r);
+}
+
+bool replica_fold_wanted(const struct replica *r)
+{
+	if (r->fold.v >= replica_commit_lsn(r).v || r->failed || r->deleted)
+		return false;
+	if (!r->sweep.active && (r->spill.count > 0 || write_cache_wants_destage(&r->cached) ||
+				 sweep_backlog_fill(r) > 500))
+		return true;
+	return r->pace.fill != 0 || replica_checkpoint_wanted(r);
+}
+
+bool store_journals_want_checkpoint(const struct store *s)
+{
+	return share_fill(s) >= 400;
 }
 
 void replica_hold(struct replica *r)

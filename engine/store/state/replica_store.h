@@ -34,4 +34,9 @@ const char *replica_name(const struct replica *r);
 const struct uuid *replica_uuid(const struct replica *r);
 void replica_wake(struct replica *r);
 
+/* It wants more than room in memory: its journal, a request or a pause in its writes asks for a checkpoint. */
+bool replica_checkpoint_wanted(const struct replica *r);
+/* A checkpoint that starts now frees journal before writers are delayed. */
+bool store_journals_want_checkpoint(const struct store *s);
+
 #endif

@@ -48,6 +48,7 @@ void merge_suggest(struct fold_queue *f, bool unshared);
 struct checkpoint_progress {
 	struct op *op;
 	uint64_t seq;  /* durable */
+	uint64_t limits; /* how often destage limits were taken */
 	bool captured; /* the content of the next one is fixed */
 };
 

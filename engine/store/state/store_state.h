@@ -48,6 +48,14 @@ struct fold_wait {
 	struct lsn upto;
 };
 
+/* checkpoint/limits.c */
+struct limit_entry {
+	bool is_listed;	  /* the durable checkpoint has the replica, and not as a staging one */
+	uint32_t group;	  /* at this index */
+	uint64_t last_forced_epoch; /* and with this */
+	struct lsn asked; /* on its way to the superblock; 0: none */
+};
+
 /* What the store keeps of each replica. */
 struct replica_entry {
 	struct list_link link;	 /* store.entries, by uuid, staging after visible */
@@ -56,8 +64,9 @@ struct replica_entry {
 	struct uuid group; /* of r, here so that lookups need not touch it */
 	uint32_t index;	   /* in store.by_index, and in the group table of the next checkpoint */
 	bool leaving;	   /* deleted, its trees not yet given: only checkpoints see it */
-	struct lsn
-		commit_durable; /* of the newest durable checkpoint: no crash and no cut takes commit back below it */
+	/* Of the checkpoint or its destage limit: no crash and no cut takes commit back below it. */
+	struct lsn commit_durable;
+	struct limit_entry limit;
 	struct lsn folded;    /* in home and map, in memory at least: >= the durable fold */
 	struct mono_ns retry; /* fold failed (space, bad record): not before */
 	int retry_rc;

@@ -2,10 +2,11 @@
 /*
  * Sweeps: destaging writes that are scattered over a large map.
  *
- * An ordinary window holds what fits the write cache.  If its blocks lie in nearly as many leaves,
- * each block costs a read and up to four writes of map pages.  The replica then starts a sweep:
- * writes stay in the journal, which is already a durable log of the pending map changes, until each
- * leaf has collected several of them.
+ * An ordinary window holds what fits the write cache.  If its blocks lie in nearly as many leaves, and
+ * the map cache cannot keep those dirty, each block costs a read and up to four writes of map pages.
+ * The replica then starts a sweep, as it does when a burst has left the write cache behind: writes
+ * stay in the journal, which is already a durable log of the pending map changes, until each leaf has
+ * collected several of them.
  *
  * The leaves are divided into INDEX_SLICES slices.  A window takes all pending writes of the slice
  * that has waited longest, and a checkpoint follows it.  The windows are spread evenly over the
@@ -21,6 +22,7 @@
 #include "engine/base/saturate.h"
 #include "engine/base/seeded_bug.h"
 #include "engine/port/clock.h"
+#include "engine/store/map/map_edit.h"
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 
@@ -164,6 +166,25 @@ static bool has_locality(const struct replica *r)
 	       leaves * SEQUENTIAL_BLOCKS_PER_LEAF < blocks;
 }
 
+bool sweep_maps_fit(const struct store *s)
+{
+	uint64_t leaves = 0;
+
+	if (s->opts.previous_format)
+		return false; /* each window then needs a checkpoint */
+	FOR_EACH_ACTIVE(e, s) {
+		const struct replica *r = e->r;
+
+		if (e->leaving || !write_cache_is_scattered(&r->cached))
+			continue;
+		for (const struct rvolume *v = r->volumes; v < r->volumes + r->volume_count; v++)
+			if (v->map != nullptr)
+				leaves += min_u64(v->v.bytes / LEAF_BYTES,
+						  map_used_bytes(v->map) / BLOCK_BYTES);
+	}
+	return leaves < cache_dirty_limit(s->cache);
+}
+
 static bool should_sweep(const struct replica *r, const struct index_window *w)
 {
 	if (r->entry->leaving)
@@ -171,6 +192,10 @@ static bool should_sweep(const struct replica *r, const struct index_window *w)
 	if (r->s->opts.sweep_always)
 		return true;
 	if (index_count(r->index) == 0)
+		return false;
+	/* A burst needs slices too, because only the end of a window frees its index entries. */
+	if (index_count(r->index) < write_cache_target_blocks(r->s->write_cache) &&
+	    sweep_maps_fit(r->s))
 		return false;
 	if (r->sweep.active)
 		return !has_locality(r);

@@ -32,6 +32,8 @@ uint32_t sweep_slice_shift(const struct store *s);
 /* Windows and their batches destage blocks in the order of this number. */
 uint64_t sweep_order(const struct replica *r, uint32_t volume, uint64_t block);
 
+/* Can the leaves that writers may touch all stay dirty, so that they need no sweep? */
+bool sweep_maps_fit(const struct store *s);
 /* Is a window due by the schedule?  Only for an active sweep. */
 bool sweep_is_due(const struct replica *r);
 /* How close the replica's backlog is to its limits, in thousandths.  Writers are delayed above 500. */

@@ -339,7 +339,7 @@ int bench_recover(struct bench *b)
 	memset(b->space->named, 0, sizeof(b->space->named));
 	b->found_count = b->found_chunks = 0;
 	ck_assert_int_eq(journal_from_root(&b->opts, &b->root, &b->j), 0);
-	journal_recover(b->j, b->root_fold, b->root_known, found, b, &b->result,
+	journal_recover(b->j, b->root_fold, b->root_known, (struct lsn){0}, found, b, &b->result,
 			fake_arm(b->f, &wait));
 	b->recover_rc = fake_wait(b->f, &wait);
 	return b->recover_rc;

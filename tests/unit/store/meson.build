@@ -25,7 +25,8 @@ foreach name : ['map', 'share']
 endforeach
 foreach name : ['beside', 'catalog', 'check', 'check_repair', 'checkpoint', 'delta', 'fold', 'grow', 'history', 'index', 'past', 'record',
                 'budget', 'group_memory', 'repair', 'replica', 'runs', 'scrub', 'snapshot', 'space', 'stage_own', 'store', 'superblock',
-                'snapshot_table', 'twins', 'watermark', 'sweep', 'fill', 'pinned', 'scale', 'write_cache', 'spill', 'aging', 'trim']
+                'snapshot_table', 'twins', 'watermark', 'sweep', 'fill', 'pinned', 'scale', 'write_cache', 'spill', 'aging', 'trim',
+                'limits']
   test('store-' + name.replace('_', '-'),
        executable('store_' + name + '_test', name + '_test.c', dependencies: [store_bench_dep]),
        suite: name == 'store' ? ['unit', 'long'] : 'unit', timeout: 240)

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Pacing of a random writer that stays ahead of destaging.
+ *
+ * The journal takes many writes in one request, so an unpaced writer leaves the write cache behind for
+ * good.  Each of its blocks is then spilled or read back, which costs the very operations that limit
+ * destaging.  A burst is not delayed.  After ten seconds we delay the writer until it adds three blocks
+ * for every four that are destaged, and once its backlog fits the cache, we keep it there.
+ *
+ * The delay changes only after a batch, and by a bounded step.  A checkpoint, during which no batch
+ * runs, therefore lets the cache overflow instead of stalling the writer.
+ */
+#include "engine/store/state/pace.h"
+
+#include "engine/base/saturate.h"
+#include "engine/port/clock.h"
+#include "engine/store/state/replica_state.h"
+#include "engine/store/state/store_state.h"
+
+static int64_t clamp_i64(int64_t value, int64_t low, int64_t high)
+{
+	return value < low ? low : value > high ? high : value;
+}
+
+/* The delays of several such groups would differ, and so would their rates. */
+static bool has_rival(const struct replica *r)
+{
+	uint64_t blocks = 0;
+
+	FOR_EACH_ACTIVE(e, r->s)
+		if (!e->leaving && e->r != r && write_cache_is_scattered(&e->r->cached))
+			blocks += index_count(e->r->index);
+	return blocks > write_cache_target_blocks(r->s->write_cache) / 2;
+}
+
+void pace_update(struct replica *r, uint32_t done)
+{
+	constexpr uint64_t burst_ns = 10 * SEC_NS;
+	constexpr int64_t idle = 500;
+	constexpr int64_t full = 1000;
+	struct replica_pace *p = &r->pace;
+	const struct mono_ns now = clock_now(r->env->clock);
+	const int64_t cache = write_cache_target_blocks(r->s->write_cache);
+	const int64_t backlog = (int64_t)sub_or_zero(index_count(r->index), done);
+	const int64_t destaged = (int64_t)sub_or_zero(done, p->done);
+	int64_t error = backlog - p->backlog, fill;
+
+	p->backlog = (uint32_t)backlog;
+	p->done = done;
+	if (backlog == 0 || (backlog < cache / 8 && p->fill <= idle) || has_rival(r) ||
+	    !sweep_maps_fit(r->s)) {
+		p->behind_since.v = p->fill = 0;
+		return;
+	}
+	if (p->behind_since.v == 0 && !write_cache_is_scattered(&r->cached))
+		return; /* blocks in order are read back with large requests */
+	if (p->behind_since.v == 0)
+		p->behind_since = now;
+	if (now.v < p->behind_since.v + burst_ns)
+		return;
+	error += clamp_i64((backlog - cache / 2) * destaged / cache, -destaged / 4, destaged / 4);
+	fill = clamp_i64(p->fill, idle, full) +
+	       clamp_i64(error, -destaged, destaged) * (full - idle) / cache;
+	p->fill = (uint32_t)clamp_i64(fill, idle, full);
+}
