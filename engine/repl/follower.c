@@ -74,6 +74,7 @@ int repl_follow(struct repl *r, const struct repl_follow_spec *spec, struct stor
 	f->repl = r;
 	f->env = r->env;
 	f->wake = spec->wake;
+	f->progress = spec->progress != nullptr ? spec->progress : spec->wake;
 	f->store = store;
 	f->epoch = spec->epoch;
 	f->purpose = spec->purpose;

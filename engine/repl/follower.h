@@ -76,7 +76,7 @@ struct repl_follower {
 	struct env *env;
 	struct repl_member member;
 	struct op op;
-	struct op *wake;
+	struct op *wake, *progress;
 	struct completion *close_done; /* set: closing */
 	bool closing;
 	enum follower_phase phase;

@@ -308,5 +308,5 @@ void intake_ack(struct repl_follower *f)
 	f->acked_durable = m.durable;
 	f->acked_received = m.received;
 	f->acked_staging = m.staging;
-	op_wake(f->wake);
+	op_wake(f->state == REPL_STREAMING ? f->progress : f->wake);
 }

@@ -289,6 +289,7 @@ struct repl_follow_spec {
 	struct uuid like;
 	bool like_is_base; /* ask for the delta from `like` instead of a comparison */
 	struct op *wake;
+	struct op *progress; /* woken instead if a stream has only advanced; NULL: `wake` */
 };
 
 /* Precondition (volume): floor {epoch, cfg} is durable, nothing of an older session is in flight.
@@ -379,6 +380,7 @@ struct repl_source_spec {
 	struct replica *replica;
 	struct store *store;
 	struct op *wake;
+	struct op *progress; /* woken instead if a stream has only advanced; NULL: `wake` */
 	bool at_commit;	 /* STREAM: records go out only when committed (J11: an async site) */
 	bool joins_pair; /* with at_commit: it becomes synchronous once it has caught up */
 	bool sends_lost_pages; /* a resync sends their ranges as unreadable, instead of failing */

@@ -99,7 +99,7 @@ void source_schedule_open(struct repl_source *s)
 
 	q->records.budget = budget;
 	q->required = s->purpose == REPL_FETCH; /* a failover waits for it */
-	sched_flow_init(&q->writes, budget, SCHED_CLIENT, s->wake);
+	sched_flow_init(&q->writes, budget, SCHED_CLIENT, s->progress);
 	sched_flow_init(&q->replay, budget, SCHED_REPLAY, &s->op);
 	q->writes.replay = &q->replay;
 	sched_flow_init(&q->copy, budget, SCHED_COPY, &s->op);

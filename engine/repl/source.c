@@ -89,6 +89,7 @@ int repl_source_open(struct repl *r, const struct repl_source_spec *spec,
 	s->repl = r;
 	s->env = r->env;
 	s->wake = spec->wake;
+	s->progress = spec->progress != nullptr ? spec->progress : spec->wake;
 	s->epoch = spec->epoch;
 	s->purpose = a->attach.purpose;
 	if (s->purpose == REPL_FETCH)
@@ -623,6 +624,9 @@ static int source_ack(struct repl_source *s, const struct conn_frame *f)
 		s->member.peer->full_at = clock_now(s->env->clock);
 	else /* a full follower needs the commit on the link (tail.c T5) */
 		s->last_ack = clock_now(s->env->clock);
+	if (s->state != REPL_STREAMING || (f->h.lsn.v & FRAME_ACK_JOURNAL_FULL) != 0 ||
+	    s->delay_us != (f->h.lsn.v & FRAME_ACK_DELAY_US_MASK))
+		op_wake(s->wake);
 	s->delay_us = (uint32_t)(f->h.lsn.v & FRAME_ACK_DELAY_US_MASK);
 	s->received = m.received;
 	peer_schedule_timestamp(s->member.peer, f->h.lsn.v);
@@ -636,7 +640,7 @@ static int source_ack(struct repl_source *s, const struct conn_frame *f)
 			ship_switched(s);
 	}
 	op_wake(&s->op);
-	op_wake(s->wake);
+	op_wake(s->progress);
 	return 0;
 }
 

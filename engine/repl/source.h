@@ -44,7 +44,7 @@ struct repl_source {
 	struct list_link by_group; /* in repl.group_sources */
 	struct repl_member member;
 	struct op op;
-	struct op *wake;
+	struct op *wake, *progress;
 	enum source_phase phase;
 	enum repl_state state;
 	int rc;

@@ -29,12 +29,16 @@
 #include "engine/shard/volume/silence.h"
 #include "proto/deleted.h"
 
+constexpr uint64_t POLL_NS = 50 * MS_NS;
+
 #define W_TIMER 1u
 #define W_FLOOR 2u
 #define W_CLOSE 4u
 #define W_REPLICA 16u
 
 static void group_step(struct op *op);
+static void group_io_step(struct op *op);
+static void group_arm_at(struct group *g, uint64_t next);
 static void group_apply(struct group *g, const struct rules_facts *f);
 static void group_open_progress(struct group *g);
 static void group_shut(struct group *g);
@@ -71,6 +75,7 @@ struct group *group_open(struct conductor *c, const struct uuid *uuid)
 	}
 	g->upcalls = &upcalls;
 	op_init(&g->op, c->env->ready, group_step);
+	op_init(&g->io.op, c->env->ready, group_io_step);
 	g->c = c;
 	g->uuid = *uuid;
 	group_io_open(g);
@@ -103,6 +108,7 @@ bool group_is_idle(const struct group *g)
 void group_free(struct group *g)
 {
 	op_unqueue(&g->op);
+	op_unqueue(&g->io.op);
 	if (list_linked(&g->ping.link))
 		list_remove(&g->ping.link);
 	if (list_linked(&g->known.dropped_link))
@@ -232,6 +238,8 @@ static void group_step(struct op *op)
 	if (g->open_phase == OPEN_DONE)
 		flow_progress(g);
 	group_facts(g, &f);
+	g->wait.rules_at = f.now;
+	counter_add(g->c->env->counters, CTR_RULES_PASSES, 1);
 	rules_step(&g->rules, &f, &g->eff);
 	tenure_step(g);
 	peer_wait_step(g);
@@ -266,6 +274,50 @@ static void group_step(struct op *op)
 	heard_note_synced(g);
 	ping_list_add(g);
 	group_arm(g);
+}
+
+/* Nothing but clients waits for the journal or a peer to advance. */
+static bool group_is_steady(const struct group *g)
+{
+	const struct rules_effects *e = &g->eff;
+	const struct group_io *io = &g->io;
+
+	if (e->propose || e->quiesce || handover_is_running(g) || g->c->stopping)
+		return false;
+	if (e->role == RULES_SECONDARY)
+		return group_streams(g) && vg_in_isr(&g->view, g->c->o.site) && g->open_epoch == 0;
+	if (e->role != RULES_PRIMARY || g->open_phase != OPEN_DONE || !e->admit || !e->may_read ||
+	    e->lacks_copies || g->suspension.suspended_since.v != 0)
+		return false;
+	for (const struct sync_peer *p = g->peers; p < g->peers + VG_PEERS_MAX; p++)
+		if (p->site != 0 && group_source(g, p->site) != nullptr &&
+		    !(vg_in_isr(&g->view, p->site) && site_set_has(&e->ack_sites, p->site)))
+			return false; /* it joins when it has reached an LSN */
+	return g->catalog.volumes_at.v == UINT64_MAX && g->catalog.rollback == nullptr &&
+	       io->stuck == nullptr && io->waiting_count == 0 && !io->fence.closing &&
+	       !io->writers.due && list_empty(&io->writers.changes) && list_empty(&io->parked);
+}
+
+/*
+ * A write wakes its group five times, and in a steady group the rules would answer the same each time.
+ * So their last answer stands until their own deadline, or until any other event has woken them.  What
+ * merely samples the writes, such as the search for a slow peer, runs once per polling interval.
+ */
+static void group_io_step(struct op *op)
+{
+	struct group *g = container_of(op, struct group, io.op);
+	const uint64_t now = clock_now(g->c->env->clock).v, due = g->wait.rules_at.v + POLL_NS;
+	const bool expired = now >= min_u64(due, g->eff.next.v) || list_linked(&g->op.link);
+
+	if (expired || !group_is_steady(g)) {
+		op_wake(&g->op);
+		return;
+	}
+	group_io_progress(g);
+	if (group_is_steady(g))
+		group_arm_at(g, due);
+	else
+		op_wake(&g->op);
 }
 
 /* The store said no, perhaps at once: asked again after a while, not in the next step. */
@@ -424,7 +476,7 @@ static void group_open_progress(struct group *g)
 		replica_create(c->store, &g->uuid, g->name, &g->wait.replica_done);
 		return; /* wait: replica */
 	}
-	replica_watch(r, &g->op);
+	replica_watch(r, &g->io.op);
 	replica_status(r, &st);
 	if (g->open_phase != OPEN_RECORD) {
 		if (g->eff.held)
@@ -494,7 +546,7 @@ static void group_shut(struct group *g)
 	g->send.paused = (struct site_set){0};
 	if (r != NULL) {
 		replica_stable(r, (struct lsn){UINT64_MAX});
-		replica_watch(r, &g->op); /* appends in flight end: R5 */
+		replica_watch(r, &g->io.op); /* appends in flight end: R5 */
 	}
 }
 
@@ -566,7 +618,7 @@ bool group_follows_quietly(const struct group *g)
 
 static void group_arm(struct group *g)
 {
-	uint64_t now = clock_now(g->c->env->clock).v, next = g->eff.next.v, soon = now + 50 * MS_NS;
+	uint64_t now = clock_now(g->c->env->clock).v, next = g->eff.next.v, soon = now + POLL_NS;
 
 	/* Anything that is polled is looked at again within 50 ms.  A follower that streams tells its news. */
 	if (g->open_phase == OPEN_COMMIT || g->open_phase == OPEN_RECORD || g->eff.ask_tail ||
@@ -581,6 +633,13 @@ static void group_arm(struct group *g)
 		next = snapshot_sync_next_ns(g);
 	if (next <= now)
 		next = now + MS_NS;
+	group_arm_at(g, next);
+}
+
+static void group_arm_at(struct group *g, uint64_t next)
+{
+	uint64_t now = clock_now(g->c->env->clock).v;
+
 	if (timer_armed(&g->wait.timer)) {
 		if (g->wait.timer.deadline.v <= next && g->wait.timer.deadline.v > now)
 			return;

@@ -150,7 +150,11 @@ static void group_follow_from(struct group *g, uint32_t site, enum repl_purpose 
 {
 	struct conductor *c = g->c;
 	struct repl_follow_spec spec = {
-		.site = group_link(g, site), .group = g->uuid, .purpose = purpose, .wake = &g->op};
+		.site = group_link(g, site),
+		.group = g->uuid,
+		.purpose = purpose,
+		.wake = &g->op,
+		.progress = &g->io.op};
 	uint64_t now = clock_now(c->env->clock).v;
 
 	if (g->follow.follower != NULL || g->wait.close_busy || g->wait.replica_busy ||
@@ -277,7 +281,7 @@ void group_attach(struct group *g, const struct repl_attach *a)
 	struct replica *r = replica_find(c->store, &g->uuid);
 	const char *why;
 	struct repl_source_spec spec = {
-		.attach = *a, .replica = r, .store = c->store, .wake = &g->op};
+		.attach = *a, .replica = r, .store = c->store, .wake = &g->op, .progress = &g->io.op};
 
 	if (!group_may_source(g, a, &why) || r == NULL || c->stopping) {
 		repl_attach_refuse(c->repl, a, why);

@@ -67,6 +67,7 @@ struct group_waits {
 	struct store_floor floor_asked;
 	struct completion floor_done, replica_done, close_done;
 	struct mono_ns retry_at; /* after a refusal of the store */
+	struct mono_ns rules_at; /* when the rules last ran */
 	struct timer timer;
 	bool floor_busy, replica_busy, close_busy;
 };
@@ -272,6 +273,7 @@ struct group_io {
 	struct list unstable; /* J12: flushes and FUA writes, in order of io_state.stable */
 	struct list
 		parked; /* reads that wait for a lease or its confirmation, struct volume_io.link */
+	struct op op; /* for writes that only advance; the group's own operation runs the rules */
 	struct mono_ns pace_until;
 	struct timer pace;
 	struct completion space_done;

@@ -54,7 +54,7 @@ void group_io_progress(struct group *g)
 
 	if (g->open_epoch == 0 || r == NULL)
 		return;
-	replica_watch(r, &g->op);
+	replica_watch(r, &g->io.op);
 	replica_status(r, &st);
 	write_turn_durable(g, st.durable);
 	group_commit_progress(g, &st);
@@ -339,7 +339,7 @@ static void group_wake_at(struct group *g, struct mono_ns when)
 		clock_timer_disarm(g->c->env->clock, &g->io.pace);
 	if (timer_armed(&g->io.pace) || completion_armed(&g->io.pace.done))
 		return;
-	completion_arm(&g->io.pace.done, &g->op, W_PACE);
+	completion_arm(&g->io.pace.done, &g->io.op, W_PACE);
 	g->io.pace.deadline = when;
 	clock_timer_arm(g->c->env->clock, &g->io.pace);
 }

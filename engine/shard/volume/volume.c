@@ -578,7 +578,7 @@ static bool io_edge(struct volume_io *io)
 	if (i == 2) {
 		s->phase = IO_QUEUED;
 		batch_queue(g, io);
-		op_wake(&g->op);
+		op_wake(&g->io.op);
 		return false; /* wait: commit */
 	}
 	if (!io_edge_is_partial(io, i)) {

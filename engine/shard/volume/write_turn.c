@@ -20,7 +20,7 @@ static struct mono_ns now_of(const struct group *g)
 
 void write_turn_open(struct group *g)
 {
-	sched_flow_init(&g->io.schedule.flow, &g->c->sched.writes, SCHED_CLIENT, &g->op);
+	sched_flow_init(&g->io.schedule.flow, &g->c->sched.writes, SCHED_CLIENT, &g->io.op);
 	g->io.schedule.journal.budget = &g->c->sched.writes;
 }
 
