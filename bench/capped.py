@@ -6,6 +6,9 @@ Each server process may read and write 3,000 times and 125 MiB a second, which n
 In `capped-disk`, the volume is large for the memory, as 16 GiB is for the default. Every write is flushed, so that
 the QEMU pair is as durable as Twinshore, whose time also includes the destaging of what it has accepted.
 
+`capped-sustained` has the same volume beside the floor, and measures after the first two minutes: random writes, and a
+database's log beside its pages.
+
 In `capped-snapshot`, a writer runs alone, beside a database's log in another group, and after a snapshot. The
 phases follow each other without a pause, so each inherits the backlog of the one before.
 
@@ -21,11 +24,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from contenders import Failed, QemuPair, Sync, wait_for
+from contenders import Failed, Floor, QemuPair, Sync, wait_for
 
 IOPS, BYTES_PER_SECOND = 3000, 125 << 20
 IDLE_GROUPS, BACKUPS, AGED_VOLUME_BYTES = 16, 20, 256 << 20
-VOLUME_BYTES, SECONDS = 2 << 30, 60
+VOLUME_BYTES, SECONDS, WARM_SECONDS = 2 << 30, 60, 120
 PHASE_VOLUME_BYTES, LOG_BYTES, PHASE_SECONDS = 1 << 30, 64 << 20, 15
 
 
@@ -98,6 +101,53 @@ def overwrite(folder: str, builds: dict[str, str], turns: int, scale: int, fio: 
         print(f"capped-disk: {name}: {statistics.median(rates[name]):.0f} flushed writes a second, "
               f"{ratio:.2f} times the {statistics.median(rates[QemuPair.name]):.0f} of {QemuPair.name}", flush=True)
     return rates
+
+
+def written_bytes(contender: Any) -> int:
+    return sum(int(line.split()[1]) for pid in contender.pids()
+               for line in Path(f"/proc/{pid}/io").read_text().splitlines() if line.startswith("write_bytes:"))
+
+
+def steady(contender: Any, fio: Callable[..., Any], scale: int, database: bool) -> dict[str, float]:
+    """Requests per second, and the KiB that one site writes for each."""
+    def job(seconds: float, *args: str) -> float:
+        return float(fio(contender, contender.bytes, ["--time_based", f"--runtime={int(seconds * 1000)}ms",
+                                                      *args])["write"]["iops"])
+
+    def load(seconds: float) -> float:
+        if not database:
+            return job(seconds, "--rw=randwrite", "--bs=4k", "--iodepth=32")
+        return job(seconds, "--rw=randwrite", "--bs=8k", "--iodepth=8",
+                   "--name=log", *contender.fio(), "--rw=write", "--bs=4k", "--iodepth=1", f"--size={LOG_BYTES}",
+                   "--time_based", f"--runtime={int(seconds * 1000)}ms")
+
+    with capped(contender):
+        load(WARM_SECONDS / scale if isinstance(contender, Sync) else 1)
+        before, seconds = written_bytes(contender), SECONDS / 2 / scale
+        rate = load(seconds)
+        return {"iops": rate, "written_kib": (written_bytes(contender) - before) / 2 / 1024 / (rate * seconds)}
+
+
+def sustained(folder: str, builds: dict[str, str], turns: int, scale: int, fio: Callable[..., Any]) -> dict[str, Any]:
+    """The floor serves one client, but it needs one operation for any write, so its rate counts for both loads."""
+    def run_load(kind: type, build: str, database: bool) -> dict[str, float]:
+        c = kind(os.path.join(folder, f"{kind.__name__}-{database}"), VOLUME_BYTES // scale, build)
+        try:
+            c.start()
+            fio(c, c.bytes, ["--rw=write", "--bs=1m", "--iodepth=8"])
+            c.settle()
+            return steady(c, fio, scale, database)
+        finally:
+            c.stop()
+
+    floor = run_load(Floor, next(iter(builds.values())), False)["iops"]
+    results = {}
+    for (name, build), (load, database) in itertools.product(builds.items(), {"random": False, "database": True}.items()):
+        r = results[f"{name} {load}"] = run_load(type(name, (SmallSync,), {"name": name}), build, database)
+        r["share"] = r["iops"] / floor
+        print(f"capped-sustained: {name}, {load}: {r['iops']:.0f} writes a second, {r['share']:.2f} of the floor, "
+              f"{r['written_kib']:.1f} KiB written for each", flush=True)
+    return results
 
 
 def disk_reads(folder: str) -> int:
@@ -176,7 +226,8 @@ def aged(folder: str, builds: dict[str, str], turns: int, scale: int, fio: Calla
     return results
 
 
-CASES = {"capped-disk": overwrite, "capped-snapshot": snapshot, "capped-aged": aged}
+CASES = {"capped-disk": overwrite, "capped-sustained": sustained, "capped-snapshot": snapshot,
+         "capped-aged": aged}
 
 
 def run(case: str, folder: str, builds: dict[str, str], turns: int, scale: int,
