@@ -41,7 +41,8 @@ static void explain_peer(struct lines *l, const struct admin_server *s,
 	size_format_short(p->resync_bytes_left, left);
 	if (p->lag_unknown && p->lag_bytes == 0)
 		snprintf(lag, sizeof(lag), "an unknown amount");
-	line_add(l, arena_format(l->arena, "%s is %s, %s%s %s%s%s%s",
+	line_add(l, arena_format(l->arena, "%s%s is %s, %s%s %s%s%s%s",
+				 strcmp(p->state, "down") == 0 ? "replication with " : "",
 				 conductor_site_name(s->o.conductor, p->site), p->state,
 				 p->lag_unknown && p->lag_bytes != 0 ? "at least " : "", lag,
 				 is_primary ? "ahead" : "behind",

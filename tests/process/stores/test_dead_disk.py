@@ -107,6 +107,8 @@ def test_no_answer_passes_over_a_group_on_a_missing_store(stranded):
     assert "left out group solo" in w.run(*w.at("east"), "--no-cluster", "volume", "list").stderr
     assert re.search(r"\nsolo +unknown,", c.sh([c.bin("twinshore"), "--admin", c.path("east", "admin"), "df"]))
     assert "omitted_groups" not in w.ok("group", "list")
+    for scope in [], [*w.at("east"), "--no-cluster"]:
+        assert "at east keeps, which is out of service" in w.run(*scope, "deleted", "list").stderr
     w.refuses("solo", "config")
     c.refuses("east", "solo", "config")
 
@@ -114,5 +116,5 @@ def test_no_answer_passes_over_a_group_on_a_missing_store(stranded):
     c.restart("east")
     for name in "solo", "here":
         c.wait_serving("east", name)
-    assert "left out" not in w.run("volume", "list").stderr
+    assert "left out" not in w.run("volume", "list").stderr + w.run("deleted", "list").stderr
     assert "solo" in str(w.ok("config"))

@@ -114,6 +114,10 @@ def test_groups_spread_and_commands_reach_them():
         relative = os.path.relpath(c.path("east", "b"))
         c.ctl("east", "store", "grow", "--store", relative, "--size", "+16MiB")
         expect("a relative path is resolved", [s["size"] >> 20 for s in c.status("east")["stores"]] == [64, 96])
+        os.truncate(c.path("east", "b"), 112 << 20)
+        c.ctl("east", "store", "grow")
+        expect("the advised command finds the enlarged disk",
+               [s["size"] >> 20 for s in c.status("east")["stores"]] == [64, 112])
         c.refuses("east", "no store nowhere", "group", "create", "x", "--store", "nowhere")
         c.add_group("relative", "--store", os.path.relpath(c.path("east", "a")))
         expect("also for a new group", c.placement("east")["relative"] == "a")

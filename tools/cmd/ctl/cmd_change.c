@@ -651,6 +651,20 @@ int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)
 			     "volume", name);
 }
 
+/* Advice cannot name a path, and the stores whose disks are unchanged stay as they are. */
+static int grow_all_stores(struct ctl *ctl, const Adm__StatusReply *status)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < status->n_stores; i++)
+		if (status->stores[i]->size != 0)
+			rc = job_run(ctl,
+				     REQUEST_OF(STORE_GROW, store_grow,
+						.store = status->stores[i]->path),
+				     &(Adm__Response *){nullptr});
+	return rc != 0 ? rc : ctl_done(ctl, "store", "grow");
+}
+
 int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 {
 	const char *size = NULL, *store = NULL;
@@ -659,8 +673,12 @@ int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
 	Adm__StoreGrow m = ADM__STORE_GROW__INIT;
 	char path[PATH_MAX];
 	Adm__Response *response;
+	struct snapshot s;
 	int rc = ctl_parse(ctl, argc, argv, opts, 0, 0, NULL);
 
+	if (rc == 0 && size == NULL && store == NULL && (rc = status_query(ctl, "", &s)) == 0 &&
+	    s.head->n_stores > 1)
+		return grow_all_stores(ctl, s.head);
 	if (rc == 0)
 		rc = store_resolve(ctl, store, path);
 	m.store = path;

@@ -271,6 +271,33 @@ static void print_text(const struct objects *all, const char *group)
 			"entries without a time left do not expire, because a failover may have lost their undelete; undelete or purge them");
 }
 
+static void note_missing_stores(const Adm__StatusReply *status)
+{
+	for (size_t i = 0; i < status->n_stores; i++)
+		if (status->stores[i]->size == 0 || strcmp(status->stores[i]->state, "failed") == 0)
+			ctl_note("left out what only %s at %s keeps, which is out of service",
+				 status->stores[i]->path, status->site);
+}
+
+/* No listing has a deleted group whose only store is missing. */
+static int note_omissions(const struct ctl *ctl)
+{
+	struct ts_cluster *cluster;
+	const struct ts_site *site;
+	struct snapshot s;
+	int rc = ctl->cluster ? cluster_ask(ctl, REQUEST_OF(STATUS, status, .group = ""), &cluster)
+			      : status_query(ctl, "", &s);
+
+	if (rc == 0 && !ctl->cluster)
+		note_missing_stores(s.head);
+	for (size_t i = 0; rc == 0 && ctl->cluster && (site = ts_cluster_site(cluster, i)) != NULL;
+	     i++)
+		if (site->response_count != 0 &&
+		    site->responses[0]->body_case == ADM__RESPONSE__BODY_STATUS)
+			note_missing_stores(site->responses[0]->status);
+	return rc;
+}
+
 int cmd_deleted_list(struct ctl *ctl, int argc, char **argv)
 {
 	const char *group = "";
@@ -281,7 +308,9 @@ int cmd_deleted_list(struct ctl *ctl, int argc, char **argv)
 	if (rc != 0 || (group[0] != '\0' && (rc = ctl_name(ctl, "group", group)) != 0))
 		return rc;
 	cluster_mode_widen(ctl);
-	rc = load(ctl, &all);
+	rc = note_omissions(ctl);
+	if (rc == 0)
+		rc = load(ctl, &all);
 	if (rc == 0 && ctl->json) {
 		json_document(&j, stdout);
 		print_json(&j, &all, group);

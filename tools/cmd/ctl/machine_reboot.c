@@ -475,12 +475,16 @@ static int reboot_all(struct session *s, const char *only, const char *patch)
 /* It needs no login and no healthy cluster, because the round may have failed for lack of them. */
 static int cancel_round(struct session *s)
 {
+	bool has_round = false;
+
 	if (session_open(s) < 0 || cluster_open(s, "") < 0)
 		return -1;
 	EACH_MACHINE(s, m)
 	{
-		if ((!is_begun(m) && member_text(m->record, "old_boot")[0] == '\0') ||
-		    !session_step(s, m, "forget its part in the unfinished round"))
+		if (!is_begun(m) && member_text(m->record, "old_boot")[0] == '\0')
+			continue;
+		has_round = true;
+		if (!session_step(s, m, "forget its part in the unfinished round"))
 			continue;
 		if (is_begun(m) && machine_restore_site(s, m) < 0)
 			session_warn(s, "%s may stay in maintenance for up to 2 hours: %s", m->name,
@@ -495,6 +499,8 @@ static int cancel_round(struct session *s)
 					   "patch", "", "patched_s", "")) < 0)
 			return -1;
 	}
+	if (!has_round)
+		ctl_note("no round of reboots is unfinished");
 	return 0;
 }
 

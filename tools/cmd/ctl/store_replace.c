@@ -592,8 +592,10 @@ static int replace_store(struct session *s, struct replacement *r, const char *n
 	drops = r->old != NULL && has_text(r->listed, r->old);
 	works = drops && site_working_store(s, r->status, r->old) != NULL;
 	if (works && same_text(r->old, r->fresh))
-		return FAIL_HINT(&s->error, "invalid", "Name the new disk by another path.",
-				 "cannot replace %s by itself: it is in service", r->old);
+		return FAIL_HINT(
+			&s->error, "invalid",
+			"If this repeats a replacement, that has finished. Otherwise name the new disk by another path.",
+			"cannot replace %s by itself: it is in service", r->old);
 	adds = !has_text(r->listed, r->fresh) || (drops && same_text(r->old, r->fresh));
 	if (r->old != NULL && !drops && adds)
 		return FAIL_HINT(
