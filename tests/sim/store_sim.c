@@ -61,8 +61,6 @@ static const char *const mutant_names[] = {"none",
 					   "spill-unpinned",
 					   "spill-trusted",
 					   "spill-loan-ended",
-					   "limit-unwritten",
-					   "limit-not-known",
 					   NULL};
 
 static struct runner_kind kinds[SS_KINDS] = {
