@@ -2,11 +2,13 @@
 /*
  * The text form of a service's labels.
  *
- *   .service/NAME          GROUP-UUID GENERATION SINCE AFTER-MS FAILURES STOPPED OWNER INSTANCE TARGET VOLUMES MACHINES [DUE]
+ *   .service/NAME          GROUP-UUID GENERATION SINCE AFTER-MS FAILURES STOPPED OWNER INSTANCE TARGET VOLUMES MACHINES
+ *                          [DUE [RECEIVER TIMEOUT]]
  *   .service-failure/NAME  TIME MACHINE TEXT
  *
  * Lists are separated by commas, and "-" stands for an empty value.  NAME is left out of VOLUMES.  A
- * later version may append fields to the first label.  DUE is present during a maintenance.
+ * later version may append fields to the first label.  DUE is present during a maintenance.  During a live move it
+ * is 0, and the last two follow.
  */
 #include "proto/service_label.h"
 
@@ -79,7 +81,10 @@ static bool parse_record(const char *name, const char *value, const struct uuid 
 	ret->after_ms = (uint32_t)strtoul(fields[FIELD_AFTER], NULL, 10);
 	ret->failures = (uint32_t)strtoul(fields[FIELD_FAILURES], NULL, 10);
 	ret->stopped = strcmp(fields[FIELD_STOPPED], "0") != 0;
-	ret->maintenance_due_s = rest != NULL ? strtoull(rest, NULL, 10) : 0;
+	ret->maintenance_due_s = rest != NULL ? strtoull(strsep(&rest, " "), NULL, 10) : 0;
+	if (rest != NULL && !parse_name(strsep(&rest, " "), ret->receiver, sizeof(ret->receiver)))
+		return false;
+	ret->timeout_s = rest != NULL ? (uint32_t)strtoul(rest, NULL, 10) : 0;
 	return uuid_parse(fields[FIELD_GROUP], &ret->group) == 0 &&
 	       uuid_equal(&ret->group, group) && name_is_valid(name) &&
 	       parse_name(name, ret->volumes.items[0], sizeof(ret->volumes.items[0])) &&
@@ -182,9 +187,12 @@ void service_record_put(struct cursor *c, const struct service_record *record)
 		 or_nothing(record->instance), or_nothing(record->target),
 		 format_list(&record->volumes, 1, volumes),
 		 format_list(&record->machines, 0, machines));
-	if (record->maintenance_due_s != 0)
+	if (record->maintenance_due_s != 0 || record->receiver[0] != '\0')
 		snprintf(value + strlen(value), sizeof(value) - strlen(value), " %" PRIu64,
 			 record->maintenance_due_s);
+	if (record->receiver[0] != '\0')
+		snprintf(value + strlen(value), sizeof(value) - strlen(value), " %s %" PRIu32,
+			 record->receiver, record->timeout_s);
 	put(c, LABEL_SERVICE, name, value);
 }
 

@@ -17,6 +17,7 @@
 #define SERVICE_OPTIONS_BYTES_MAX 63U
 #define SERVICE_AFTER_MS_MIN 5000U
 #define SERVICE_AFTER_MS_MAX 3600000U
+#define SERVICE_MOVE_TIMEOUT_S_DEFAULT 1800U
 
 struct service_names {
 	uint32_t count;
@@ -25,7 +26,7 @@ struct service_names {
 
 struct service_record {
 	struct uuid group;   /* in another group, such as an imported one, the record is void */
-	uint64_t generation; /* increases whenever a machine takes the service */
+	uint64_t generation; /* increases whenever a machine takes the service, or is invited to */
 	uint64_t since_s;    /* when the owner last changed */
 	uint32_t after_ms;   /* the owner's lease */
 	uint32_t failures;   /* in a row */
@@ -33,6 +34,9 @@ struct service_record {
 	bool stopped;
 	char owner[NAME_BYTES_MAX + 1], instance[SERVICE_INSTANCE_BYTES + 1]; /* "": nobody */
 	char target[NAME_BYTES_MAX + 1];				      /* of a move, or "" */
+	char receiver[SERVICE_INSTANCE_BYTES +
+		      1];	      /* the target's instance; "": the move is not live */
+	uint32_t timeout_s;	      /* of a live move; 0: it is recalled */
 	struct service_names volumes; /* the first names it */
 	struct service_names machines;
 };

@@ -6,6 +6,9 @@
  * record changes the service's owner together with the holds of all its volumes, so of two candidates exactly
  * one succeeds.  The sender may have no admin role, and therefore nothing here revokes a hold or disconnects a
  * client that is not the service's own.
+ *
+ * A live move adds holds for its target.  Only the owner commits or cancels it, because only the owner knows whether
+ * its guest has left for good; see tools/lib/service/migration.c.  A takeover or a release also ends it.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,12 +18,18 @@
 #include "engine/base/size.h"
 #include "engine/shard/ops/fence_record.h"
 #include "engine/shard/ops/handler.h"
+#include "engine/shard/ops/private.h"
 #include "engine/shard/ops/request_object.h"
 #include "engine/shard/ops/service.h"
 #include "engine/shard/volume/silence.h"
 #include "proto/label_catalog.h"
+#include "proto/level.h"
 
 #define ACTION(name) ADM__SERVICE_REQUEST__ACTION__##name
+#define PHASE(name) ADM__SERVICE_REQUEST__PHASE__##name
+
+/* How long a live move waits for runners that are still busy with the previous one. */
+constexpr uint64_t SETTLE_NS = 10 * SEC_NS;
 
 /* A change under construction.  A handler that wants it written describes it with announce(). */
 struct change {
@@ -30,6 +39,7 @@ struct change {
 	struct service_record service;
 	struct record_draft draft;
 	struct volume *fenced[SERVICE_VOLUMES_MAX];
+	struct holder revoked[SERVICE_VOLUMES_MAX]; /* without a token: all holders are fenced */
 };
 
 static const struct label_set *labels_of(const struct group *g)
@@ -40,9 +50,19 @@ static const struct label_set *labels_of(const struct group *g)
 PRINTF_LIKE(3, 4)
 static int refuse(struct change *c, int rc, const char *fmt, ...)
 {
-	static const char *const verbs[] = {
-		"find",	  "report on", "take", "release", "add",
-		"remove", "move",      "stop", "start",	  "change the maintenance of"};
+	static const char *const verbs[] = {"find",
+					    "report on",
+					    "take",
+					    "release",
+					    "add",
+					    "remove",
+					    "move",
+					    "stop",
+					    "start",
+					    "change the maintenance of",
+					    "hand over",
+					    "keep",
+					    "cancel the move of"};
 	char cause[REQUEST_TEXT_BYTES];
 	va_list ap;
 
@@ -64,12 +84,34 @@ static int announce(struct change *c, const char *fmt, ...)
 	return 0;
 }
 
-static bool has_service_hold(const struct volume *v, uint32_t *ret_slot, struct holder *ret)
+static bool has_only_service_holds(const struct volume *v)
 {
-	for (*ret_slot = 0; holders_next(labels_of(v->g), &v->uuid, ret_slot, ret);)
-		if (strcmp(ret->mode, SERVICE_HOLDER_MODE) == 0)
-			return true;
-	return false;
+	struct holder holder;
+
+	for (uint32_t slot = 0; holders_next(labels_of(v->g), &v->uuid, &slot, &holder);)
+		if (strcmp(holder.mode, SERVICE_HOLDER_MODE) != 0)
+			return false;
+	return holders_count(labels_of(v->g), &v->uuid) != 0;
+}
+
+static bool is_migrating(const struct service_record *s)
+{
+	return s->receiver[0] != '\0';
+}
+
+static void end_move(struct service_record *s)
+{
+	s->target[0] = s->receiver[0] = '\0';
+	s->timeout_s = 0;
+}
+
+static void note_failure(struct change *c, const char *text)
+{
+	struct service_failure failure = {clock_wall(c->g->c->env->clock).v / SEC_NS};
+
+	memcpy(failure.machine, c->service.owner, sizeof(failure.machine));
+	snprintf(failure.text, sizeof(failure.text), "%s", text);
+	service_failure_put(&c->draft.cursor, c->r->name, &failure);
 }
 
 /* Gives the service and its volumes to the runner, or with NULL to nobody. */
@@ -77,20 +119,22 @@ static int set_owner(struct change *c, const struct service_runner *runner)
 {
 	struct service_record *s = &c->service;
 	struct holder holder;
-	uint32_t slot;
 
+	if (is_migrating(s)) {
+		if (c->args->failure[0] == '\0')
+			note_failure(c, "it lost the guest during a live move");
+		end_move(s);
+	}
 	snprintf(s->owner, sizeof(s->owner), "%s", runner != NULL ? runner->machine : "");
 	snprintf(s->instance, sizeof(s->instance), "%s", runner != NULL ? runner->instance : "");
 	s->since_s = clock_wall(c->g->c->env->clock).v / SEC_NS;
 	for (uint32_t i = 0; i < s->volumes.count; i++) {
 		struct volume *v = service_volume(c->g, s, i);
 
-		if (v == NULL || (runner == NULL && !has_service_hold(v, &slot, &holder)))
-			continue;
 		/* A holder that an administrator has added stays.  Ours then ends with the next takeover. */
-		if (runner == NULL && holders_count(labels_of(c->g), &v->uuid) > 1)
+		if (v == NULL || (runner == NULL && !has_only_service_holds(v)))
 			continue;
-		service_holder(s, &holder);
+		service_holder(s, SERVICE_OWNER, &holder);
 		if (runner != NULL)
 			holder_issue_token(v, &holder);
 		fence_record_holder(&c->draft, v, runner != NULL ? &holder : NULL);
@@ -129,7 +173,6 @@ static int take(struct change *c)
 static int release(struct change *c)
 {
 	struct service_record *s = &c->service;
-	struct service_failure failure = {clock_wall(c->g->c->env->clock).v / SEC_NS};
 
 	if (!service_is_owner(s, &c->args->runner) || s->generation != c->args->generation)
 		return 0;
@@ -137,9 +180,7 @@ static int release(struct change *c)
 	if (c->args->restart && s->target[0] == '\0')
 		memcpy(s->target, s->owner, sizeof(s->target));
 	if (c->args->failure[0] != '\0') {
-		memcpy(failure.machine, s->owner, sizeof(failure.machine));
-		memcpy(failure.text, c->args->failure, sizeof(failure.text));
-		service_failure_put(&c->draft.cursor, c->r->name, &failure);
+		note_failure(c, c->args->failure);
 		s->failures += s->failures < UINT32_MAX;
 		announce(c, "has failed on %s; 'twinshore service list' says why", s->owner);
 	}
@@ -152,11 +193,12 @@ static int report(struct change *c)
 	struct service_record *s = &c->service;
 	const struct service_runner *target = service_live_runner(c->g, s, s->target);
 
+	if (is_migrating(s))
+		return 0; /* the owner watches the target */
 	if (s->target[0] != '\0' && service_runners_are_known(c->g) && target == NULL) {
 		announce(c, "does not move to %s, which is silent", s->target);
 		s->target[0] = '\0';
-	} else if (target != NULL && target->unfit &&
-		   target->phase == ADM__SERVICE_REQUEST__PHASE__BACKOFF) {
+	} else if (target != NULL && target->unfit && target->phase == PHASE(BACKOFF)) {
 		announce(c, "does not move to %s, which has a fault", s->target);
 		s->target[0] = '\0';
 	} else if (c->args->stable && s->failures != 0 && service_is_owner(s, &c->args->runner)) {
@@ -242,6 +284,8 @@ static int remove_machine(struct change *c)
 			"Run 'twinshore service remove' on that machine, or move or stop the service first.";
 		return refuse(c, -ERR_IN_USE, "it runs on %s", machine);
 	}
+	if (is_migrating(s) && strcmp(s->target, machine) == 0)
+		return refuse(c, -ERR_IN_USE, "it is moving live to %s", machine);
 	s->machines.count--;
 	memmove(s->machines.items[at], s->machines.items[at + 1],
 		(s->machines.count - (uint32_t)at) * sizeof(s->machines.items[0]));
@@ -251,12 +295,146 @@ static int remove_machine(struct change *c)
 	return owns ? set_owner(c, NULL) : 0;
 }
 
+/* --- live moves --- */
+
+/* A site that is down may be old too.  It would take the move for a cold one, which is safe. */
+static const char *old_site(const struct group *g)
+{
+	for (uint32_t i = 0; i < g->view.site_count; i++) {
+		const struct peer_site *peer = conductor_peer(g->c, g->view.site[i].id);
+
+		if (g->view.site[i].id != g->c->o.site && peer != nullptr && peer->seen &&
+		    !level_at_least(peer->level, 3))
+			return conductor_site_name(g->c, g->view.site[i].id);
+	}
+	return nullptr;
+}
+
+static int check_live(struct change *c, const struct service_runner *owner,
+		      const struct service_runner *target)
+{
+	bool waits = clock_now(c->g->c->env->clock).v < request_state(c->r)->began.v + SETTLE_NS;
+	struct holder holds[SERVICE_VOLUMES_MAX];
+	char obstacle[FACT_TEXT_BYTES];
+
+	c->r->hint = "With --cold, the guest shuts down and boots again.";
+	if (!owner->live || !target->live)
+		return refuse(
+			c, -ERR_REFUSED,
+			"%s has it without --live, or its runner is from " LEVEL_OLDEST_RELEASE,
+			owner->live ? target->machine : owner->machine);
+	if (old_site(c->g) != nullptr)
+		return refuse(c, -ERR_REFUSED, "site %s runs " LEVEL_OLDEST_RELEASE,
+			      old_site(c->g));
+	if (service_obstacle(c->g, &c->service, obstacle))
+		return refuse(c, -ERR_IN_USE, "%s", obstacle);
+	for (uint32_t i = 0; i < c->service.volumes.count; i++)
+		if (service_volume(c->g, &c->service, i)->options.exclusive == EXCLUSIVE_ON)
+			return refuse(c, -ERR_REFUSED,
+				      "volume %s has --exclusive on, which admits only one machine",
+				      c->service.volumes.items[i]);
+	if (owner->phase != PHASE(RUNNING) || c->service.target[0] != '\0' ||
+	    !service_holds(c->g, &c->service, SERVICE_OWNER, holds))
+		return refuse(c, waits && !owner->unfit ? -ERR_AGAIN : -ERR_REFUSED,
+			      "the guest is not running on %s", owner->machine);
+	if (target->phase != PHASE(STANDBY) && target->phase != PHASE(BACKOFF))
+		return refuse(c, waits ? -ERR_AGAIN : -ERR_REFUSED, "%s is still stopping it",
+			      target->machine);
+	return 0;
+}
+
+static int invite(struct change *c, const struct service_runner *target)
+{
+	struct service_record *s = &c->service;
+	struct holder holder;
+
+	s->generation++;
+	s->timeout_s =
+		c->args->timeout_s != 0 ? c->args->timeout_s : SERVICE_MOVE_TIMEOUT_S_DEFAULT;
+	memcpy(s->target, target->machine, sizeof(s->target));
+	memcpy(s->receiver, target->instance, sizeof(s->receiver));
+	service_holder(s, SERVICE_RECEIVER, &holder);
+	for (uint32_t i = 0; i < s->volumes.count; i++) {
+		struct volume *v = service_volume(c->g, s, i);
+
+		assert(v != nullptr); /* the owner holds it */
+		holder_issue_token(v, &holder);
+		holders_put_add(&c->draft.cursor, labels_of(c->g), &v->uuid, &holder);
+	}
+	return announce(c, "is to move live to %s", s->target);
+}
+
+/* The other party keeps its tokens and its connections. */
+static void end_holds(struct change *c, enum service_party party)
+{
+	const struct label_set *labels = labels_of(c->g);
+	struct holder own;
+
+	service_holder(&c->service, party, &own);
+	for (uint32_t i = 0; i < c->service.volumes.count; i++) {
+		struct volume *v = service_volume(c->g, &c->service, i);
+		int slot = v != nullptr
+				   ? holders_find_node(labels, &v->uuid, own.node, &c->revoked[i])
+				   : -1;
+
+		if (slot < 0)
+			continue;
+		if (holders_count(labels, &v->uuid) > 1)
+			holders_put_remove(&c->draft.cursor, labels, &v->uuid, (uint32_t)slot);
+		else
+			fence_record_holder(&c->draft, v, nullptr);
+		c->fenced[i] = v;
+	}
+}
+
+/* A commit becomes a cancellation if an administrator has revoked the target's holds. */
+static int settle(struct change *c)
+{
+	struct service_record *s = &c->service;
+	struct holder holds[SERVICE_VOLUMES_MAX];
+	bool commits = c->args->action == ACTION(COMMIT);
+
+	if (!is_migrating(s) || !service_is_owner(s, &c->args->runner) ||
+	    s->generation != c->args->generation)
+		return 0;
+	if (!commits || !service_holds(c->g, s, SERVICE_RECEIVER, holds)) {
+		announce(c, "does not move to %s; 'twinshore service list' says why", s->target);
+		note_failure(
+			c,
+			commits ? "the target of a live move lost its holds, so the guest boots again"
+				: c->args->failure);
+		end_holds(c, SERVICE_RECEIVER);
+		end_move(s);
+		return 0;
+	}
+	announce(c, "has moved live to %s", s->target);
+	end_holds(c, SERVICE_OWNER);
+	s->generation++;
+	s->since_s = clock_wall(c->g->c->env->clock).v / SEC_NS;
+	memcpy(s->owner, s->target, sizeof(s->owner));
+	memcpy(s->instance, s->receiver, sizeof(s->instance));
+	end_move(s);
+	return service_restart_clock(c->g, s, false);
+}
+
+static int recall(struct change *c)
+{
+	if (c->service.timeout_s == 0)
+		return 0;
+	c->service.timeout_s = 0;
+	return announce(c, "is to stay on %s", c->service.owner);
+}
+
+/* --- commands --- */
+
 static int move(struct change *c)
 {
 	struct service_record *s = &c->service;
 	const char *machine = c->args->runner.machine;
 	const struct service_runner *runner = service_live_runner(c->g, s, machine);
 	const char *target = runner != NULL && service_is_owner(s, runner) ? "" : machine;
+	const struct service_runner *owner = service_live_runner(c->g, s, s->owner);
+	int rc;
 
 	c->r->hint = "See 'twinshore service list'.";
 	if (service_names_find(&s->machines, machine) < 0)
@@ -264,6 +442,14 @@ static int move(struct change *c)
 	if (s->stopped)
 		return refuse(c, -ERR_INVALID,
 			      "it is stopped; run 'twinshore service start' first");
+	if (is_migrating(s) && strcmp(s->owner, machine) == 0)
+		return recall(c);
+	if (is_migrating(s) && (c->args->cold || strcmp(s->target, machine) != 0)) {
+		c->r->hint = "To cancel that, move it to the machine on which it runs.";
+		return refuse(c, -ERR_IN_USE, "it is moving live to %s", s->target);
+	}
+	if (is_migrating(s))
+		return 0;
 	if (runner == NULL)
 		return refuse(c, service_runners_are_known(c->g) ? -ERR_FAILED : -ERR_AGAIN,
 			      "%s is silent", machine);
@@ -273,6 +459,16 @@ static int move(struct change *c)
 		return refuse(c, -ERR_FAILED, "%s is unfit: %s", machine, runner->reason);
 	if (strcmp(s->target, target) == 0)
 		return 0;
+	/* A guest whose machine is silent can only boot elsewhere, but a new primary may just not have heard it yet. */
+	if (!c->args->cold && target[0] != '\0' && s->owner[0] != '\0') {
+		if (owner == nullptr && runner->live && !service_runners_are_known(c->g))
+			return refuse(c, -ERR_AGAIN, "%s is silent", s->owner);
+		if (owner != nullptr && service_is_owner(s, owner) &&
+		    (owner->live || runner->live)) {
+			rc = check_live(c, owner, runner);
+			return rc < 0 ? rc : invite(c, runner);
+		}
+	}
 	snprintf(s->target, sizeof(s->target), "%s", target);
 	return announce(c, "is to run on %s", machine);
 }
@@ -286,7 +482,8 @@ static int stop(struct change *c)
 	if (s->stopped && !fences)
 		return 0;
 	s->stopped = true;
-	s->target[0] = '\0';
+	if (!is_migrating(s)) /* or else the owner cancels the move first */
+		end_move(s);
 	if (!fences)
 		return announce(c, "is to stop");
 	announce(c, "is stopped; %s was silent, and is fenced", s->owner);
@@ -316,6 +513,8 @@ static int maintain(struct change *c)
 		s->maintenance_due_s = 0;
 		return rc;
 	}
+	if (is_migrating(s))
+		return refuse(c, -ERR_IN_USE, "it is moving live to %s", s->target);
 	s->maintenance_due_s = clock_wall(c->g->c->env->clock).v / SEC_NS + c->args->maintenance_s;
 	return announce(c, "is in maintenance");
 }
@@ -357,6 +556,9 @@ static const struct {
 	[ACTION(STOP)] = {stop},
 	[ACTION(START)] = {start},
 	[ACTION(MAINTAIN)] = {maintain},
+	[ACTION(COMMIT)] = {settle},
+	[ACTION(CANCEL)] = {settle},
+	[ACTION(RECALL)] = {recall},
 };
 
 static int decide(struct change *c)
@@ -395,14 +597,17 @@ static int submit(struct conductor_request *r, struct group *g)
 	service_record_put(&c.draft.cursor, &c.service);
 	rc = draft_finish(r, g, &c.draft, REQ_WRITTEN);
 	for (uint32_t i = 0; i < SERVICE_VOLUMES_MAX && request_state(r)->phase == REQ_WRITTEN; i++)
-		if (c.fenced[i] != NULL)
+		if (c.fenced[i] != NULL && c.revoked[i].token[0] != '\0')
+			fence_holder(c.fenced[i], c.revoked[i].token);
+		else if (c.fenced[i] != NULL)
 			fence_volume(c.fenced[i]);
 	return rc;
 }
 
 static bool is_from_runner(const struct service_args *a)
 {
-	return a->action >= ACTION(REPORT) && a->action <= ACTION(RELEASE);
+	return (a->action >= ACTION(REPORT) && a->action <= ACTION(RELEASE)) ||
+	       a->action == ACTION(COMMIT) || a->action == ACTION(CANCEL);
 }
 
 /*
@@ -432,7 +637,7 @@ static void grant_lease(const struct group *g, const struct service_record *s,
 	struct holder holds[SERVICE_VOLUMES_MAX];
 	Adm__ServiceReply *m = &a->reply;
 
-	if (!service_holds(g, s, holds))
+	if (!service_holds(g, s, m->owner ? SERVICE_OWNER : SERVICE_RECEIVER, holds))
 		return;
 	m->lease_ms = s->after_ms;
 	for (uint32_t i = 0; i < s->volumes.count; i++) {
@@ -454,6 +659,7 @@ static int conclude(struct conductor_request *r, struct group *g)
 
 	adm__service_reply__init(m);
 	m->epoch = g->open_epoch;
+	m->allows_live = old_site(g) == nullptr;
 	uuid_format(&g->uuid, a->group_uuid);
 	if (!service_record_get(labels_of(g), &g->uuid, r->name, &s) || !is_from_runner(a))
 		return 0;
@@ -464,7 +670,7 @@ static int conclude(struct conductor_request *r, struct group *g)
 		       !service_obstacle(g, &s, obstacle);
 	m->distant = service_is_distant(g, &a->runner);
 	m->yields = service_yields(g, &s, &a->runner);
-	if (m->owner)
+	if (m->owner || service_is_receiver(&s, &a->runner))
 		grant_lease(g, &s, a);
 	return service_hear(g, &s, &a->runner);
 }
@@ -530,6 +736,8 @@ static bool take_runner(struct conductor_request *r, const Adm__ServiceRequest *
 	a->runner.unfit = m->unfit;
 	a->runner.in_maintenance = m->in_maintenance;
 	a->runner.off_site = m->off_site;
+	a->runner.live = m->live;
+	a->runner.sent_percent = (uint8_t)min_u64(m->sent_percent, 100);
 	snprintf(a->runner.reason, sizeof(a->runner.reason), "%s", m->reason);
 	snprintf(a->runner.options, sizeof(a->runner.options), "%s", m->options);
 	a->after_ms = m->after_ms;
@@ -576,15 +784,18 @@ bool command_service_change(struct conductor_request *r, const Adm__ServiceReque
 	a->restart = m->restart;
 	a->stable = m->stable;
 	a->maintenance_s = m->maintenance_s;
+	a->cold = m->cold;
+	a->timeout_s = m->timeout_s;
 	snprintf(a->failure, sizeof(a->failure), "%s", m->failure);
-	return request_require(r, (uint32_t)m->action <= ACTION(MAINTAIN),
+	return request_require(r, (uint32_t)m->action <= ACTION(RECALL),
 			       "this action on a service is not available in this version") &&
 	       request_require(r,
 			       strlen(m->failure) <= SERVICE_FAILURE_BYTES_MAX &&
 				       label_value_is_valid(m->failure),
 			       "invalid failure: use at most 255 bytes of text") &&
 	       request_take_name(r, "volume", m->volume, r->name) && take_volumes(r, m) &&
-	       (!has_machine || request_take_name(r, "machine", m->machine, a->runner.machine)) &&
+	       (!(has_machine || is_from_runner(a)) ||
+		request_take_name(r, "machine", m->machine, a->runner.machine)) &&
 	       (!(is_from_runner(a) || m->action == ACTION(ADD)) || take_runner(r, m));
 }
 

@@ -119,22 +119,25 @@ struct volume *service_volume(const struct group *g, const struct service_record
 	return volume_named((struct group *)(uintptr_t)g, name, (uint32_t)strlen(name));
 }
 
-void service_holder(const struct service_record *s, struct holder *ret)
+void service_holder(const struct service_record *s, enum service_party party, struct holder *ret)
 {
+	bool owns = party == SERVICE_OWNER;
+
 	*ret = (struct holder){.mode = SERVICE_HOLDER_MODE};
-	snprintf(ret->node, sizeof(ret->node), "%s+%s", s->owner, s->instance);
+	snprintf(ret->node, sizeof(ret->node), "%s+%s", owns ? s->owner : s->target,
+		 owns ? s->instance : s->receiver);
 }
 
-bool service_holds(const struct group *g, const struct service_record *s,
+bool service_holds(const struct group *g, const struct service_record *s, enum service_party party,
 		   struct holder ret[SERVICE_VOLUMES_MAX])
 {
-	struct holder owner;
+	struct holder own;
 
-	service_holder(s, &owner);
+	service_holder(s, party, &own);
 	for (uint32_t i = 0; i < s->volumes.count; i++) {
 		const struct volume *v = service_volume(g, s, i);
 
-		if (v == NULL || holders_find_node(labels_of(g), &v->uuid, owner.node, &ret[i]) < 0)
+		if (v == NULL || holders_find_node(labels_of(g), &v->uuid, own.node, &ret[i]) < 0)
 			return false;
 	}
 	return true;
@@ -208,14 +211,17 @@ bool service_is_vacant(const struct group *g, const struct service_record *s, ui
 	const struct service_memory *m = memory_find(g, s);
 	uint64_t idle_ns = age_ns(g, m != NULL ? m->renewed_ns : 0), required_ms;
 	bool claimed = s->owner[0] != '\0' && !SEEDED_BUG(g->c->o.mutant, SERVICE_MUTANT_NO_LEASE);
-	struct holder holder;
+	struct holder holder, receiver;
 
+	/* The target of a live move must not hide that the owner is dead. */
+	service_holder(s, SERVICE_RECEIVER, &receiver);
 	for (uint32_t i = 0; i < s->volumes.count; i++) {
 		const struct volume *v = service_volume(g, s, i);
 
 		for (uint32_t slot = 0;
 		     v != NULL && holders_next(labels_of(g), &v->uuid, &slot, &holder);) {
-			if (strcmp(holder.mode, SERVICE_HOLDER_MODE) != 0)
+			if (strcmp(holder.mode, SERVICE_HOLDER_MODE) != 0 ||
+			    strcmp(holder.node, receiver.node) == 0)
 				continue;
 			idle_ns = min_u64(idle_ns, silence_ns(v, holder.token));
 			claimed = true;
@@ -233,6 +239,17 @@ bool service_is_owner(const struct service_record *s, const struct service_runne
 {
 	return s->owner[0] != '\0' && strcmp(s->owner, runner->machine) == 0 &&
 	       strcmp(s->instance, runner->instance) == 0;
+}
+
+bool service_is_receiver(const struct service_record *s, const struct service_runner *runner)
+{
+	return s->receiver[0] != '\0' && strcmp(s->target, runner->machine) == 0 &&
+	       strcmp(s->receiver, runner->instance) == 0;
+}
+
+static bool is_running(const struct service_runner *runner)
+{
+	return runner->phase == PHASE(RUNNING) || runner->phase == PHASE(SENDING);
 }
 
 /*
@@ -296,15 +313,15 @@ int service_hear(struct group *g, const struct service_record *s,
 		return -ERR_NOMEM;
 	if (service_names_find(&s->machines, runner->machine) >= 0)
 		note_runner(g, m, s, runner);
-	if (!service_is_owner(s, runner) || !service_holds(g, s, holds))
+	if (!service_is_owner(s, runner) || !service_holds(g, s, SERVICE_OWNER, holds))
 		return 0;
 	m->renewed_ns = now_ns;
-	if (runner->phase == PHASE(RUNNING))
+	if (is_running(runner))
 		m->running_ns = now_ns;
 	if (runner->phase == PHASE(RUNNING) && m->starting)
 		conductor_event(g->c, EVENT_SERVICE, g, "starting", "running", 0, 0,
 				"service %s runs on %s", m->name, s->owner);
-	m->starting = runner->phase != PHASE(RUNNING);
+	m->starting = !is_running(runner);
 	return 0;
 }
 
@@ -385,8 +402,10 @@ static const char *machine_word(const struct group *g, const struct service_reco
 	    runner->phase == PHASE(RUNNING))
 		return "maintenance";
 	if (service_is_owner(s, runner))
-		return runner->phase == PHASE(RUNNING) ? "running" : "starting";
-	if (runner->phase == PHASE(STARTING) || runner->phase == PHASE(RUNNING))
+		return is_running(runner) ? "running" : "starting";
+	if (service_is_receiver(s, runner) && runner->phase == PHASE(RECEIVING))
+		return "receiving";
+	if (runner->phase != PHASE(STANDBY) && runner->phase != PHASE(BACKOFF))
 		return "stopping"; /* the reply tells it that it is fenced */
 	if (service_is_distant(g, runner))
 		return "distant";
@@ -438,7 +457,9 @@ void service_report_fill(const struct group *g, struct service_report *ret)
 	m->since_ns = s->since_s * SEC_NS;
 	m->stopped = s->stopped;
 	m->maintenance_due_ns = s->maintenance_due_s * SEC_NS;
-	if (service_live_runner(g, s, s->target) != NULL)
+	m->live = s->receiver[0] != '\0';
+	m->timeout_s = s->timeout_s;
+	if (m->live || service_live_runner(g, s, s->target) != NULL)
 		m->target = s->target;
 	if (is_serving(g) && service_obstacle(g, s, ret->obstacle))
 		m->obstacle = ret->obstacle;
@@ -454,10 +475,13 @@ void service_report_fill(const struct group *g, struct service_report *ret)
 		Adm__ServiceMachine *machine = &ret->machines[m->n_machines];
 
 		describe_machine(g, ret, m->n_machines);
-		if (strcmp(machine->name, s->owner) == 0)
+		if (strcmp(machine->name, s->owner) == 0) {
 			m->reason = machine->reason;
+			m->sent_percent = ret->runners[m->n_machines].sent_percent;
+		}
 		m->standbys += strcmp(machine->state, "standby") == 0 ||
-			       strcmp(machine->state, "backoff") == 0;
+			       strcmp(machine->state, "backoff") == 0 ||
+			       strcmp(machine->state, "receiving") == 0;
 		ret->pointers[m->n_machines] = machine;
 	}
 }

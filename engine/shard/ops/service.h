@@ -18,7 +18,8 @@ struct service_runner {
 	char machine[NAME_BYTES_MAX + 1], instance[SERVICE_INSTANCE_BYTES + 1];
 	char near[SITE_NAME_BYTES_MAX + 1];
 	Adm__ServiceRequest__Phase phase;
-	bool unfit, in_maintenance, off_site;
+	bool unfit, in_maintenance, off_site, live;
+	uint8_t sent_percent;
 	char reason[SERVICE_FAILURE_BYTES_MAX + 1];
 	char options[SERVICE_OPTIONS_BYTES_MAX + 1]; /* "": its version has no verdicts */
 };
@@ -60,16 +61,20 @@ const struct service_runner *service_live_runner(const struct group *g,
 /* Whether this site has served for long enough to have heard every live runner. */
 bool service_runners_are_known(const struct group *g);
 bool service_is_owner(const struct service_record *s, const struct service_runner *runner);
+/* Whether it is the target of a live move. */
+bool service_is_receiver(const struct service_record *s, const struct service_runner *runner);
 bool service_is_distant(const struct group *g, const struct service_runner *runner);
 bool service_yields(const struct group *g, const struct service_record *s,
 		    const struct service_runner *runner);
 
+enum service_party { SERVICE_OWNER, SERVICE_RECEIVER };
+
 struct volume *service_volume(const struct group *g, const struct service_record *s,
 			      uint32_t index);
-/* The holder that stands for the owner, without a token. */
-void service_holder(const struct service_record *s, struct holder *ret);
-/* The owner's holds of all volumes; false if it lacks one. */
-bool service_holds(const struct group *g, const struct service_record *s,
+/* The holder that stands for the owner or for the target of a live move, without a token. */
+void service_holder(const struct service_record *s, enum service_party party, struct holder *ret);
+/* Its holds of all volumes; false if it lacks one. */
+bool service_holds(const struct group *g, const struct service_record *s, enum service_party party,
 		   struct holder ret[SERVICE_VOLUMES_MAX]);
 /* Why no machine can take the volumes; false if nothing is in the way. */
 bool service_obstacle(const struct group *g, const struct service_record *s,
@@ -88,8 +93,8 @@ struct service_args {
 	struct service_runner runner;
 	struct service_names volumes;
 	uint64_t generation;
-	uint32_t after_ms, maintenance_s;
-	bool restart, stable;
+	uint32_t after_ms, maintenance_s, timeout_s;
+	bool restart, stable, cold;
 	char failure[SERVICE_FAILURE_BYTES_MAX + 1];
 	/* The event that follows the commit. */
 	char from[NAME_BYTES_MAX + 1], to[NAME_BYTES_MAX + 1], event[EVENT_REASON_BYTES];

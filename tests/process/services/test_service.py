@@ -269,7 +269,8 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
         m.write_unit("broken.service", "ExecStartPre=/bin/false", "ExecStart=/bin/date")
         m.write_unit("twinshore-guest@.service", "ExecStart=sleep infinity")
         for name, part in (("uefi", "<os firmware='efi'><nvram>/var/vars.fd</nvram></os>"),
-                           ("tpm", "<devices><tpm><backend type='emulator'/></tpm></devices>")):
+                           ("tpm", "<devices><tpm><backend type='emulator'/></tpm></devices>"),
+                           ("pci", "<devices><hostdev mode='subsystem' type='pci'/></devices>")):
             m.write(f"/etc/libvirt/qemu/{name}.xml", f"<domain><uuid>7</uuid>{part}</domain>")
         m.sh("systemctl enable enabled.service")
         for volume in "listed", "attached", "held":
@@ -292,6 +293,14 @@ def test_add_refuses_what_would_fail_later_and_changes_nothing():
                 ("another machine on eth1 has", "pg/db", "--address", "fd79::1"),
                 ("UEFI variables of uefi are in /var/vars.fd", "pg/db", "--start", "twinshore-guest@uefi"),
                 ("TPM state of tpm is in /var/lib/libvirt/swtpm/7", "pg/db", "--start", "twinshore-guest@tpm"),
+                *((cause, "pg/db", "--live", "--start", f"twinshore-guest@{guest}") for guest, cause in (
+                    ("uefi", "its UEFI variables are in the file"), ("tpm", "its TPM state needs a filesystem"),
+                    ("pci", "a device of the host"), ("typo", "libvirt has no guest typo"))),
+                ("no other unit", "pg/db", "--live", "--start", "once"), ("invalid --live", "pg/db", "--live=east"),
+                ("a --socket for each volume", "pg/db", "--live", "--volume", "pg/listed:/srv/x"),
+                ("combined with --address", "pg/db", "--live", "--address", ADDRESS),
+                ("more sockets than volumes", "pg/db", "--socket", "/run/x"),
+                ("named twice", "pg/db", "--volume", "pg/listed", "--socket", SOCKET),
                 ("invalid --check", "pg/db", "--check", "a\nb"), ("requires --check", "pg/db", "--check-timeout", "3s"),
                 ("invalid --check", "pg/db", "--check", "echo 'a"),
                 ("pg_isredy is missing", "pg/db", "--check", "pg_isredy -q"),

@@ -60,6 +60,10 @@ static const char *add_command(struct session *s, const json_t *d)
 				    option(s, lists[i][1], item(d, lists[i][0], k)));
 	for (size_t i = 0; i < ARRAY_COUNT(texts); i++)
 		line = TEXT(s, "%s%s", line, option(s, texts[i][1], member_text(d, texts[i][0])));
+	for (size_t i = 0; item(d, "more_sockets", i)[0] != '\0'; i++)
+		line = TEXT(s, "%s%s", line, option(s, "--socket", item(d, "more_sockets", i)));
+	if (member_text(d, "live")[0] != '\0')
+		line = TEXT(s, "%s --live=%s", line, word(s, member_text(d, "live")));
 	/* Without a check, the command refuses its timeout. */
 	for (size_t i = 0; i < ARRAY_COUNT(times); i++)
 		if (member_number(d, times[i][0]) > 0 &&

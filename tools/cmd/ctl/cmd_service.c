@@ -3,8 +3,10 @@
  * `service list`, `move`, `stop`, `start` and `maintenance`.
  *
  * A command only records at the primary what is wanted.  The runners do it, also if the command is interrupted.  The
- * command then waits, so that its success means that it has happened.
+ * command then waits, so that its success means that it has happened.  Only a live move is recalled at an interruption,
+ * because it slows the guest down for as long as it lasts.
  */
+#include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -20,10 +22,16 @@
 
 #define MAINTENANCE_NS_DEFAULT (3600 * SEC_NS)
 #define MAINTENANCE_NS_MAX (SEC_NS * 3600 * 24 * 30)
+constexpr uint64_t OUTCOME_MS = 120'000; /* for the end of a live move that has timed out */
+constexpr uint64_t PROGRESS_MS = 1000;
 
 struct goal {
 	const char *verb, *machine; /* NULL: any machine */
 	uint32_t failures;	    /* before the command */
+	bool cold;
+	/* Of a live move. */
+	uint64_t failure_ns, shown_ms;
+	char failure[SERVICE_REASON_BYTES]; /* the last one before it */
 };
 
 static int judge_running(struct service_session *s, void *arg)
@@ -34,6 +42,8 @@ static int judge_running(struct service_session *s, void *arg)
 	bool is_there = goal->machine == NULL || strcmp(m->machine, goal->machine) == 0;
 	bool is_vacant = m->machine[0] == '\0';
 
+	if (m->live)
+		return 1; /* until its source has settled it */
 	if (is_there &&
 	    strcmp(m->state, m->maintenance_due_ns != 0 ? "maintenance" : "running") == 0 &&
 	    !m->stopped)
@@ -58,6 +68,51 @@ static int judge_running(struct service_session *s, void *arg)
 	return 1;
 }
 
+static volatile sig_atomic_t interruptions;
+
+/* A second one ends the command. */
+static void note_interruption(int number)
+{
+	interruptions = 1;
+	(void)signal(number, SIG_DFL);
+}
+
+/* Whatever else than a commit ends a live move also records a failure. */
+static int judge_migrated(struct service_session *s, void *arg)
+{
+	struct goal *goal = arg;
+	const Adm__Service *m = s->service;
+
+	if (m->failure_time_ns != goal->failure_ns || strcmp(m->failure, goal->failure) != 0)
+		return FAIL_HINT(
+			&s->error, "failed",
+			"'twinshore service list' shows where it runs. With --cold, the guest shuts down and boots again.",
+			"cannot move service %s: on %s, %s", SERVICE_NAME(&s->definition),
+			m->failure_machine, m->failure);
+	if (!m->live)
+		return judge_running(s, goal);
+	if (s->ctl->progress && ctl_now_ms() - goal->shown_ms >= PROGRESS_MS) {
+		ctl_note("waiting: %u%% of the guest's memory is at %s", m->sent_percent,
+			 m->target);
+		goal->shown_ms = ctl_now_ms();
+	}
+	if (interruptions != 0 && m->timeout_s != 0 &&
+	    service_session_act(s, SERVICE_ACTION(RECALL), "") < 0)
+		return -1;
+	return s->service != NULL ? 1
+				  : FAIL(&s->error, "not_found", "the service has been removed");
+}
+
+static int await_migration(struct service_session *s, struct goal *goal)
+{
+	goal->failure_ns = s->service->failure_time_ns;
+	COPY(goal->failure, s->service->failure);
+	s->extra_ms = OUTCOME_MS + (s->ctl->timeout_given ? 0 : s->service->timeout_s * 1000ULL);
+	(void)signal(SIGINT, note_interruption);
+	(void)signal(SIGTERM, note_interruption);
+	return service_session_await(s, SERVICE_ACTION(QUERY), judge_migrated, goal);
+}
+
 static int judge_stopped(struct service_session *s, void *arg)
 {
 	if (!s->service->stopped)
@@ -70,15 +125,21 @@ static int judge_stopped(struct service_session *s, void *arg)
 static int change(struct ctl *ctl, const char *name, Adm__ServiceRequest__Action action,
 		  struct goal goal)
 {
+	Adm__ServiceRequest m = ADM__SERVICE_REQUEST__INIT;
 	struct service_session s = {ctl};
 	int rc = service_parse_name(ctl, name, &s.definition);
 
 	if (rc != 0)
 		return rc;
-	if (service_session_open(&s) < 0 ||
-	    service_session_act(&s, action, goal.machine != NULL ? goal.machine : "") < 0)
+	m.action = action;
+	m.machine = (char *)(goal.machine != NULL ? goal.machine : "");
+	m.cold = goal.cold;
+	m.timeout_s = ctl->timeout_given ? (ctl->timeout_ms + 999) / 1000 : 0;
+	if (service_session_open(&s) < 0 || service_session_call(&s, &m, ctl->timeout_ms) < 0)
 		return service_session_finish(&s, -1);
 	goal.failures = s.service != NULL ? s.service->failures : 0;
+	if (s.service != NULL && s.service->live && strcmp(s.service->target, m.machine) == 0)
+		return service_session_finish(&s, await_migration(&s, &goal));
 	rc = action == SERVICE_ACTION(STOP)
 		     ? service_session_await(&s, action, judge_stopped, NULL)
 		     : service_session_await(&s, SERVICE_ACTION(QUERY), judge_running, &goal);
@@ -90,13 +151,16 @@ static int change(struct ctl *ctl, const char *name, Adm__ServiceRequest__Action
 int cmd_service_move(struct ctl *ctl, int argc, char **argv)
 {
 	const char *name, *to = NULL;
-	const struct opt opts[] = {{"--to", &to}, {NULL}};
+	bool cold = false;
+	const struct opt opts[] = {{"--to", &to}, {"--cold", NULL, &cold}, {NULL}};
 	int rc = ctl_parse(ctl, argc, argv, opts, 1, 1, &name);
 
 	if (rc == 0)
 		rc = to == NULL ? ctl_usage(ctl, "--to MACHINE is required")
 				: ctl_name(ctl, "machine", to);
-	return rc != 0 ? rc : change(ctl, name, SERVICE_ACTION(MOVE), (struct goal){"move", to});
+	return rc != 0 ? rc
+		       : change(ctl, name, SERVICE_ACTION(MOVE),
+				(struct goal){"move", to, .cold = cold});
 }
 
 int cmd_service_stop(struct ctl *ctl, int argc, char **argv)

@@ -23,14 +23,15 @@
 #include "tools/lib/service/address.h"
 #include "tools/lib/service/guest_state.h"
 #include "tools/lib/service/install.h"
+#include "tools/lib/service/migration.h"
 #include "tools/lib/service/runner.h"
 
 #define PROBE_MS 2000U
 
 struct add_options {
-	const char *mount, *socket, *after, *machine, *near, *certs;
+	const char *mount, *uri, *after, *machine, *near, *certs;
 	const char *check, *check_timeout, *start_timeout, *health_listen, *socket_group;
-	bool address_last;
+	bool address_last, live;
 };
 
 /* --- the command line --- */
@@ -216,7 +217,9 @@ static int take_options(const struct ctl *ctl, const struct add_options *o,
 	    copy_value("--socket-group", o->socket_group, d->socket_group, sizeof(d->socket_group),
 		       error) < 0 ||
 	    copy_value("--mount", o->mount, d->mounts.items[0], SERVICE_TEXT_BYTES, error) < 0 ||
-	    copy_value("--socket", o->socket, d->socket, sizeof(d->socket), error) < 0 ||
+	    copy_value("--live", o->uri == NULL && o->live ? SERVICE_URI_DEFAULT : o->uri, d->live,
+		       sizeof(d->live), error) < 0 ||
+	    take_list(ctl, "--socket", "sockets", &d->sockets, error) < 0 ||
 	    copy_value("--machine", o->machine, d->machine, sizeof(d->machine), error) < 0 ||
 	    copy_value("--near", o->near, d->near, sizeof(d->near), error) < 0 ||
 	    take_list(ctl, "--start", "units", &d->units, error) < 0 ||
@@ -264,7 +267,7 @@ static void keep_others(const struct ctl *ctl, struct service_definition *d,
 	KEEP_UNLESS("--volume", mounts.count);
 	for (uint32_t i = 1; i < old->mounts.count; i++)
 		KEEP_UNLESS("--volume", mounts.items[i]);
-	KEEP_UNLESS("--socket", socket);
+	KEEP_UNLESS("--socket", sockets);
 	KEEP_UNLESS("--socket-group", socket_group);
 	KEEP_UNLESS("--start", units);
 	KEEP_UNLESS("--address", addresses);
@@ -276,6 +279,8 @@ static void keep_others(const struct ctl *ctl, struct service_definition *d,
 	KEEP_UNLESS("--machine", machine);
 	KEEP_UNLESS("--near", near);
 	d->address_last |= old->address_last;
+	if (d->live[0] == '\0')
+		COPY(d->live, old->live);
 }
 
 /* What the command line leaves to the client configuration may have changed since, and is no difference. */
@@ -320,7 +325,7 @@ static int check_local(const struct ctl *ctl, struct service_definition *d, stru
 		return check_repeated(ctl, d, &old, error);
 	if (!ts_error_is(error, "not_found"))
 		return -1;
-	if (d->socket[0] == '\0' || d->volumes.count > 1)
+	if (d->sockets.count < d->volumes.count)
 		nbd_module_load();
 	return service_check_machine(d, error);
 }
@@ -411,6 +416,31 @@ static int check_addresses(struct service_session *s)
 			return 0;
 		s->error = conflict;
 		return -1;
+	}
+	return 0;
+}
+
+/* A machine may be down, and each move tests the login again. */
+static int check_live(struct service_session *s)
+{
+	const struct service_definition *d = &s->definition;
+
+	if (d->live[0] == '\0')
+		return 0;
+	if (service_session_act(s, SERVICE_ACTION(QUERY), "") < 0)
+		return -1;
+	if (!s->response->service->allows_live)
+		return FAIL_HINT(&s->error, "version", "Upgrade the sites first.",
+				 "a site of group %s is too old for --live", d->group);
+	for (size_t i = 0; s->service != NULL && i < s->service->n_machines; i++) {
+		const char *name = s->service->machines[i]->name;
+
+		if (strcmp(name, d->machine) == 0 ||
+		    migration_check_target(d, name, &s->error) == 0)
+			continue;
+		if (ts_error_is(&s->error, "invalid"))
+			return -1;
+		ctl_note("warning: %s. %s", s->error.message, s->error.hint);
 	}
 	return 0;
 }
@@ -519,7 +549,8 @@ int cmd_service_add(struct ctl *ctl, int argc, char **argv)
 				   {"--address", &repeated},
 				   {"--volume", &repeated},
 				   {"--after", &o.after},
-				   {"--socket", &o.socket},
+				   {"--socket", &repeated},
+				   {"--live", &o.uri, &o.live},
 				   {"--socket-group", &o.socket_group},
 				   {"--address-last", NULL, &o.address_last},
 				   {"--check", &o.check},
@@ -546,7 +577,7 @@ int cmd_service_add(struct ctl *ctl, int argc, char **argv)
 	changed_locally(rc == 0);
 	if (rc < 0 || service_session_open_local(&s, &known) < 0 || await_primary(&s) < 0 ||
 	    check_near(&s) < 0 || check_nbd_ports(&s) < 0 || check_addresses(&s) < 0 ||
-	    register_machine(&s) < 0 || install(&s, rc == 0) < 0)
+	    check_live(&s) < 0 || register_machine(&s) < 0 || install(&s, rc == 0) < 0)
 		return report(&s, "add");
 	warn_of_machines(&s);
 	if (service_check_guest_disks(d, &s.error) < 0)

@@ -138,8 +138,8 @@ void service_session_close(struct service_session *s)
 int service_session_await(struct service_session *s, Adm__ServiceRequest__Action action,
 			  int (*judge)(struct service_session *s, void *arg), void *arg)
 {
-	uint64_t deadline_ms =
-		ctl_now_ms() + (s->ctl->timeout_given ? s->ctl->timeout_ms : AWAIT_MS_DEFAULT);
+	uint64_t deadline_ms = ctl_now_ms() + s->extra_ms +
+			       (s->ctl->timeout_given ? s->ctl->timeout_ms : AWAIT_MS_DEFAULT);
 	const char *name = SERVICE_NAME(&s->definition);
 	bool answered = true;
 

@@ -15,6 +15,7 @@ struct service_session {
 	Adm__Response *response;
 	const Adm__Service *service; /* as in the last answer; NULL: it does not exist */
 	struct ts_error error;
+	uint64_t extra_ms; /* that service_session_await waits beyond the timeout */
 };
 
 /* Splits GROUP/VOLUME into an otherwise empty definition.  0 or an exit code. */

@@ -106,7 +106,8 @@ static void note_need(void *question, const char *group, const Adm__Service *s)
 	for (size_t i = 0; i < s->n_machines; i++) {
 		const Adm__ServiceMachine *m = s->machines[i];
 		bool is_fit = has_state(m, "standby") || has_state(m, "starting") ||
-			      has_state(m, "running") || has_state(m, "maintenance");
+			      has_state(m, "running") || has_state(m, "maintenance") ||
+			      has_state(m, "receiving");
 
 		if (strcmp(m->site[0] != '\0' && !q->by_name ? m->site : m->name, q->site) != 0) {
 			has_other |= is_fit;

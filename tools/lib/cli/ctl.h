@@ -74,7 +74,7 @@ struct command {
 struct opt {
 	const char *name;
 	const char **value; /* NULL: a flag */
-	bool *flag;
+	bool *flag;	    /* with `value` too: --NAME or --NAME=VALUE */
 };
 
 /* The defaults from the environment, and the process's status after a command has returned `rc`. */

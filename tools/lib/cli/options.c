@@ -39,7 +39,7 @@ struct parser {
 static void parser_add(struct parser *p, const struct opt *opts)
 {
 	for (; opts != NULL && opts->name != NULL; opts++, p->count++) {
-		int has_arg = opts->value != NULL ? required_argument : optional_argument;
+		int has_arg = opts->flag == NULL ? required_argument : optional_argument;
 
 		assert(p->count < OPTIONS_MAX);
 		p->opts[p->count] = *opts;
@@ -52,10 +52,11 @@ static void parser_add_settings(struct parser *p, struct settings *s)
 {
 	for (uint32_t i = 0; s != NULL && i < s->table->count; i++) {
 		const struct option_row *o = &s->table->rows[i];
-		const char **text =
-			s->switches_are_flags && o->type == OPTION_BOOL ? NULL : &s->text[i];
+		bool is_flag = s->switches_are_flags && o->type == OPTION_BOOL;
 
-		parser_add(p, (struct opt[]){{o->flag, text, &s->flag[i]}, {NULL}});
+		parser_add(p, (struct opt[]){{o->flag, is_flag ? NULL : &s->text[i],
+					      is_flag ? &s->flag[i] : NULL},
+					     {NULL}});
 	}
 }
 
@@ -119,7 +120,7 @@ static int take_option(struct parser *p, const struct opt *o, const char *word)
 
 	if (strcspn(word, "=") != strlen(o->name))
 		return reject_option(p, word);
-	if (o->value != NULL)
+	if (o->value != NULL && optarg != NULL)
 		return store_value(p->ctl, o, optarg);
 	rc = ctl_bool(p->ctl, o->name, optarg != NULL ? optarg : "true", o->flag);
 	p->ctl->no_cluster |= o->flag == &p->ctl->cluster_given && !*o->flag; /* --cluster=false */

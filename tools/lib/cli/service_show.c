@@ -17,6 +17,7 @@ void service_json(struct json *j, const char *key, const char *group, const Adm_
 	json_text_or_null(j, "machine", s->machine);
 	json_time(j, "since", s->since_ns);
 	json_text_or_null(j, "target", s->target);
+	json_fields(j, &s->base, "live sent_percent");
 	json_text_or_null(j, "obstacle", s->obstacle);
 	json_text_or_null(j, "reason", s->reason);
 	json_time(j, "maintenance_due", s->maintenance_due_ns);
@@ -116,7 +117,10 @@ void service_print_row(FILE *rows, const char *group, const Adm__Service *s)
 		fputs("-\t", rows);
 	print_others(rows, s);
 	fputc('\n', rows);
-	if (s->target[0] != '\0')
+	if (s->live)
+		fprintf(rows, "  moving live to %s, which has %u%% of the memory\n", s->target,
+			s->sent_percent);
+	else if (s->target[0] != '\0')
 		fprintf(rows, "  moving to %s\n", s->target);
 	if (s->maintenance_due_ns != 0)
 		fprintf(rows, "  in maintenance, which is due to end at %.19sZ\n",

@@ -53,6 +53,8 @@ static const struct {
 	{"start_timeout_ms", "--start-timeout"},
 	{"address_last", "--address-last"},
 	{"health_listen", "--health-listen"},
+	{"more_sockets", "a further --socket"},
+	{"live", "--live"},
 };
 static_assert(ARRAY_COUNT(shared_options) * DIGEST_DIGITS <= SERVICE_OPTIONS_BYTES_MAX, "fits");
 
@@ -61,6 +63,19 @@ const char *service_name(const struct service_definition *d, char separator,
 {
 	format_into(ret, (size_t)SERVICE_NAME_BYTES, "%s%c%s", d->group, separator,
 		    d->volumes.items[0]);
+	return ret;
+}
+
+const char *service_guest(const struct service_definition *d, uint32_t unit,
+			  char ret[SERVICE_TEXT_BYTES])
+{
+	const char *name = d->units.items[unit], *suffix = strrchr(name, '.');
+
+	ret[0] = '\0';
+	if (starts_with(name, SERVICE_GUEST_UNIT) && suffix != NULL) {
+		name += strlen(SERVICE_GUEST_UNIT);
+		format_into(ret, SERVICE_TEXT_BYTES, "%.*s", (int)(suffix - name), name);
+	}
 	return ret;
 }
 
@@ -105,12 +120,20 @@ static int check_path(const char *what, const char *path, struct ts_error *error
 
 static int check_volume(const struct service_definition *d, uint32_t index, struct ts_error *error)
 {
-	const char *mount = d->mounts.items[index];
+	const char *mount = d->mounts.items[index], *socket = d->sockets.items[index];
 	size_t length = strlen(mount);
 
 	if (!name_is_valid(d->volumes.items[index]))
 		return FAIL(error, "usage", "invalid volume name '%s'", d->volumes.items[index]);
 	if (length != 0 && check_path("mount point", mount, error) < 0)
+		return -1;
+	if (index < d->sockets.count && length != 0)
+		return FAIL(error, "usage", "--socket cannot be combined with %s",
+			    index == 0 ? "--mount" : "a mount point for the same volume");
+	if (strlen(socket) >= ATTACHMENT_PATH_BYTES)
+		return FAIL(error, "usage", "invalid --socket '%.60s': expected 1 to %zu bytes",
+			    socket, (size_t)ATTACHMENT_PATH_BYTES - 1);
+	if (index < d->sockets.count && check_path("socket", socket, error) < 0)
 		return -1;
 	for (uint32_t i = 0; i < index; i++) {
 		const char *earlier = d->mounts.items[i];
@@ -118,6 +141,8 @@ static int check_volume(const struct service_definition *d, uint32_t index, stru
 		if (strcmp(d->volumes.items[i], d->volumes.items[index]) == 0)
 			return FAIL(error, "usage", "volume %s is named twice",
 				    d->volumes.items[i]);
+		if (index < d->sockets.count && strcmp(d->sockets.items[i], socket) == 0)
+			return FAIL(error, "usage", "the socket %s is named twice", socket);
 		if (length != 0 && starts_with(earlier, mount) &&
 		    (earlier[length] == '\0' || earlier[length] == '/'))
 			return FAIL(error, "usage", "the mount point %s would hide %s", mount,
@@ -159,6 +184,30 @@ static int check_monitoring(const struct service_definition *d, struct ts_error 
 		       : 0;
 }
 
+/* Both machines of a live move attach the volumes, which rules out a filesystem and the cache of a device. */
+static int check_live(const struct service_definition *d, struct ts_error *error)
+{
+	if (d->live[0] == '\0')
+		return 0;
+	if (strstr(d->live, SERVICE_URI_MACHINE) == NULL || !starts_with(d->live, "qemu") ||
+	    !label_value_is_valid(d->live))
+		return FAIL(error, "usage", "invalid --live '%s': expected a URI such as %s",
+			    d->live, SERVICE_URI_DEFAULT);
+	if (d->sockets.count != d->volumes.count)
+		return FAIL(
+			error, "usage",
+			"--live requires a --socket for each volume, because two machines cannot share a mount or a device");
+	if (d->addresses.count != 0)
+		return FAIL(
+			error, "usage",
+			"--live cannot be combined with --address; give the address to the guest");
+	if (d->units.count != 1 || !starts_with(d->units.items[0], SERVICE_GUEST_UNIT))
+		return FAIL(error, "usage",
+			    "--live requires --start " SERVICE_GUEST_UNIT
+			    "NAME.service, and no other unit");
+	return 0;
+}
+
 int service_definition_check(const struct service_definition *d, struct ts_error *error)
 {
 	if (!name_is_valid(d->machine))
@@ -176,18 +225,18 @@ int service_definition_check(const struct service_definition *d, struct ts_error
 		return FAIL(error, "usage", "a service has 1 to %u volumes", SERVICE_VOLUMES_MAX);
 	if (d->admin.count == 0)
 		return FAIL(error, "usage", "the service has no admin address of a site");
-	if (d->socket[0] != '\0' && d->mounts.items[0][0] != '\0')
-		return FAIL(error, "usage", "--socket cannot be combined with --mount");
-	if (d->socket[0] != '\0' && check_path("socket", d->socket, error) < 0)
-		return -1;
+	if (d->sockets.count > d->volumes.count)
+		return FAIL(error, "usage", "there are more sockets than volumes");
 	for (uint32_t i = 0; i < d->volumes.count; i++)
 		if (check_volume(d, i, error) < 0)
 			return -1;
-	if (d->socket[0] == '\0' && d->socket_group[0] != '\0')
+	if (d->sockets.count == 0 && d->socket_group[0] != '\0')
 		return FAIL(error, "usage", "--socket-group requires --socket");
 	if (d->address_last && d->addresses.count == 0)
 		return FAIL(error, "usage", "--address-last requires --address");
-	return check_monitoring(d, error) < 0 ? -1 : check_units_and_addresses(d, error);
+	return check_monitoring(d, error) < 0 || check_live(d, error) < 0
+		       ? -1
+		       : check_units_and_addresses(d, error);
 }
 
 static void path_of(const char *group, const char *volume, char ret[PATH_BYTES])
@@ -197,14 +246,17 @@ static void path_of(const char *group, const char *volume, char ret[PATH_BYTES])
 
 static json_t *encode(const struct service_definition *d)
 {
-	json_t *document =
-		json_pack("{ss ss ss sI ss ss ss sI sI ss ss sb}", "group", d->group, "machine",
-			  d->machine, "near", d->near, "after_ms", (json_int_t)d->after_ms,
-			  "socket", d->socket, "tls_certs", d->certs, "check", d->check,
-			  "check_timeout_ms", (json_int_t)d->check_timeout_ms, "start_timeout_ms",
-			  (json_int_t)d->start_timeout_ms, "health_listen", d->health_listen,
-			  "socket_group", d->socket_group, "address_last", d->address_last);
+	json_t *document = json_pack(
+		"{ss ss ss sI ss ss ss sI sI ss ss sb ss s[]}", "group", d->group, "machine",
+		d->machine, "near", d->near, "after_ms", (json_int_t)d->after_ms, "socket",
+		d->sockets.items[0], "tls_certs", d->certs, "check", d->check, "check_timeout_ms",
+		(json_int_t)d->check_timeout_ms, "start_timeout_ms",
+		(json_int_t)d->start_timeout_ms, "health_listen", d->health_listen, "socket_group",
+		d->socket_group, "address_last", d->address_last, "live", d->live, "more_sockets");
 
+	for (uint32_t i = 1; i < d->sockets.count; i++)
+		json_array_append_new(json_object_get(document, "more_sockets"),
+				      json_string(d->sockets.items[i]));
 	for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
 		const struct service_list *list = (const void *)((const char *)d + lists[i].offset);
 		json_t *array = json_array();
@@ -227,13 +279,22 @@ static uint32_t decode_timeout(const json_t *document, const char *key, uint32_t
 
 static int decode(const json_t *document, struct service_definition *ret, struct ts_error *error)
 {
+	const json_t *sockets = json_object_get(document, "more_sockets");
 	int64_t after_ms = member_number(document, "after_ms");
 
 	memset(ret, 0, sizeof(*ret));
 	COPY(ret->group, member_text(document, "group"));
 	COPY(ret->machine, member_text(document, "machine"));
 	COPY(ret->near, member_text(document, "near"));
-	COPY(ret->socket, member_text(document, "socket"));
+	COPY(ret->live, member_text(document, "live"));
+	COPY(ret->sockets.items[0], member_text(document, "socket"));
+	ret->sockets.count = ret->sockets.items[0][0] != '\0' || json_array_size(sockets) != 0;
+	for (size_t i = 0; i < json_array_size(sockets); i++) {
+		const char *path = json_string_value(json_array_get(sockets, i));
+
+		if (service_list_add(&ret->sockets, "sockets", path != NULL ? path : "", error) < 0)
+			return -1;
+	}
 	COPY(ret->certs, member_text(document, "tls_certs"));
 	if (strlen(member_text(document, "check")) >= sizeof(ret->check))
 		return FAIL(error, "usage", "check is longer than %zu bytes",
@@ -367,6 +428,7 @@ void service_options_digest(const struct service_definition *d,
 	json_t *document = encode(d);
 
 	json_object_set_new(document, "health_listen", json_string(port != NULL ? port : ""));
+	json_object_set_new(document, "live", json_boolean(d->live[0] != '\0')); /* as is the URI */
 	for (size_t i = 0; i < ARRAY_COUNT(shared_options); i++) {
 		char *text = json_dumps(json_object_get(document, shared_options[i].key),
 					JSON_ENCODE_ANY | JSON_COMPACT);

@@ -12,6 +12,10 @@
 #define SERVICE_STATE_DIRECTORY "/var/lib/twinshore-service"
 #define SERVICE_RUN_DIRECTORY "/run/twinshore-service"
 
+#define SERVICE_GUEST_UNIT "twinshore-guest@"
+#define SERVICE_URI_MACHINE "{machine}"
+#define SERVICE_URI_DEFAULT "qemu+ssh://" SERVICE_URI_MACHINE "/system"
+
 #define SERVICE_AFTER_MS_DEFAULT 10000U
 #define SERVICE_CHECK_TIMEOUT_MS_DEFAULT 5000U
 #define SERVICE_START_TIMEOUT_MS_DEFAULT 3600000U
@@ -29,9 +33,9 @@ struct service_definition {
 	char group[NAME_BYTES_MAX + 1], machine[NAME_BYTES_MAX + 1];
 	char near[SITE_NAME_BYTES_MAX + 1]; /* "": the site on this machine, if there is one */
 	uint32_t after_ms;
-	struct service_list volumes;	    /* the first names the service */
-	struct service_list mounts;	    /* for each volume; "": it is not mounted */
-	char socket[ATTACHMENT_PATH_BYTES]; /* for the first volume, instead of a device */
+	struct service_list volumes; /* the first names the service */
+	struct service_list mounts;  /* for each volume; "": it is not mounted */
+	struct service_list sockets; /* for the first volumes, instead of devices */
 	struct service_list addresses, units;
 	struct service_list admin, sites; /* admin and NBD addresses */
 	char certs[SERVICE_TEXT_BYTES];
@@ -39,6 +43,8 @@ struct service_definition {
 	uint32_t check_timeout_ms, start_timeout_ms;
 	char health_listen[SERVICE_TEXT_BYTES], socket_group[SERVICE_TEXT_BYTES]; /* or "" */
 	bool address_last; /* the addresses follow the units */
+	char live
+		[SERVICE_TEXT_BYTES]; /* libvirt's URI of a live move's target; "": moves are cold */
 };
 
 #define SERVICE_NAME_BYTES (2 * (NAME_BYTES_MAX + 1))
@@ -47,6 +53,11 @@ const char *service_name(const struct service_definition *d, char separator,
 			 char ret[SERVICE_NAME_BYTES]);
 #define SERVICE_NAME(d) service_name(d, '/', (char[SERVICE_NAME_BYTES]){0})
 #define SERVICE_FILE_NAME(d) service_name(d, ':', (char[SERVICE_NAME_BYTES]){0})
+
+/* The libvirt domain of that unit, or "" for any other unit.  Returns `ret`. */
+const char *service_guest(const struct service_definition *d, uint32_t unit,
+			  char ret[SERVICE_TEXT_BYTES]);
+#define SERVICE_GUEST(d, unit) service_guest(d, unit, (char[SERVICE_TEXT_BYTES]){0})
 
 /* `what` names the items in an error. */
 MUST_CHECK int service_list_add(struct service_list *list, const char *what, const char *text,

@@ -4,7 +4,7 @@
  *
  * libvirt keeps both in files of the host.  Unless those are on a volume of the service, a guest that moves loses its
  * boot entries, and the keys of its encrypted disks.  We read the definition that libvirt has saved, which needs no
- * running libvirtd.  It also shows the disks that do not survive a wait for space.
+ * running libvirtd.  It also shows the disks that do not survive a wait for space, and what prevents a live move.
  */
 #include "tools/lib/service/guest_state.h"
 #include "tools/lib/common/util.h"
@@ -12,12 +12,11 @@
 #include <expat.h>
 #include <stdio.h>
 
-#define GUEST_UNIT "twinshore-guest@"
 #define DOMAIN_BYTES_MAX (1U << 20)
 
 struct domain {
 	char uuid[SERVICE_TEXT_BYTES], nvram[SERVICE_TEXT_BYTES], tpm[SERVICE_TEXT_BYTES];
-	bool has_nvram, is_stateless, has_tpm;
+	bool has_nvram, is_stateless, has_tpm, has_host_device;
 	char blocking_disk[SERVICE_TEXT_BYTES]; /* the target of the first one on SATA or IDE */
 	bool in_nvram, in_tpm, in_disk;
 	uint32_t depth;
@@ -52,6 +51,9 @@ static void begin_element(void *arg, const char *name, const char **attributes)
 	} else if (strcmp(name, "backend") == 0) {
 		d->in_tpm = strcmp(attribute(attributes, "type"), "emulator") == 0;
 		d->has_tpm |= d->in_tpm;
+	} else if (strcmp(name, "hostdev") == 0 ||
+		   strcmp(attribute(attributes, "type"), "hostdev") == 0) {
+		d->has_host_device |= strcmp(attribute(attributes, "type"), "usb") != 0;
 	} else if (strcmp(name, "disk") == 0) {
 		d->in_disk = strcmp(attribute(attributes, "device"), "cdrom") != 0;
 	} else if (strcmp(name, "target") == 0 && d->in_disk && d->blocking_disk[0] == '\0') {
@@ -111,12 +113,43 @@ static void read_domain(const char *name, struct domain *ret)
 		FORMAT(ret->tpm, "/var/lib/libvirt/swtpm/%s/tpm2", ret->uuid);
 }
 
+/* libvirt also migrates some host devices, but only those of USB without any preparation. */
+static int check_live(const struct service_definition *d, const char *name,
+		      const struct domain *domain, struct ts_error *error)
+{
+	static const char cold[] = "Add the service without --live.";
+	char hint[PATH_BYTES];
+
+	FORMAT(hint,
+	       "Copy them to a volume of exactly their size, add --volume %s/%s-uefi with a further --socket, "
+	       "and use <nvram type='network'>.",
+	       d->group, d->volumes.items[0]);
+	if (domain->uuid[0] == '\0')
+		return FAIL_HINT(error, "invalid", "Run 'virsh define' on each machine first.",
+				 "libvirt has no guest %s", name);
+	if (domain->has_tpm)
+		return FAIL_HINT(error, "invalid", cold,
+				 "%s cannot move live, because its TPM state needs a filesystem",
+				 name);
+	if (domain->has_host_device)
+		return FAIL_HINT(error, "invalid", cold,
+				 "%s cannot move live, because it has a device of the host", name);
+	if (domain->has_nvram && !domain->is_stateless)
+		return FAIL_HINT(
+			error, "invalid", hint,
+			"%s cannot move live, because its UEFI variables are in the file %s", name,
+			domain->nvram);
+	return 0;
+}
+
 static int check_guest(const struct service_definition *d, const char *name, struct ts_error *error)
 {
 	struct domain domain = {0};
 	char hint[2 * PATH_BYTES];
 
 	read_domain(name, &domain);
+	if (d->live[0] != '\0')
+		return check_live(d, name, &domain, error);
 	FORMAT(hint,
 	       "Copy that file to a small volume with a filesystem, add --volume %s/%s-uefi:/srv/%s-uefi, "
 	       "and give <nvram> the new path with 'virsh edit'.",
@@ -163,14 +196,9 @@ static int check_each(const struct service_definition *d,
 		      struct ts_error *error)
 {
 	for (uint32_t i = 0; i < d->units.count; i++) {
-		const char *unit = d->units.items[i], *suffix = strrchr(unit, '.');
-		char name[SERVICE_TEXT_BYTES];
+		const char *name = SERVICE_GUEST(d, i);
 
-		if (!starts_with(unit, GUEST_UNIT) || suffix == NULL)
-			continue;
-		unit += strlen(GUEST_UNIT);
-		FORMAT(name, "%.*s", (int)(suffix - unit), unit);
-		if (check(d, name, error) < 0)
+		if (name[0] != '\0' && check(d, name, error) < 0)
 			return -1;
 	}
 	return 0;

@@ -278,8 +278,8 @@ static int check_volume(const struct service_definition *d, uint32_t index, stru
 	FORMAT(device, DEVICE_DIRECTORY "/%s", volume);
 	if (check_attachments(volume, error) < 0 || check_fstab(device, mount, error) < 0)
 		return -1;
-	if (index == 0 && d->socket[0] != '\0')
-		return check_socket(d->socket, error);
+	if (index < d->sockets.count)
+		return check_socket(d->sockets.items[index], error);
 	if (access("/sys/module/nbd", F_OK) < 0)
 		return FAIL_HINT(error, "unsupported", "Install a kernel that has the module nbd.",
 				 "this machine cannot load the nbd driver");
@@ -321,8 +321,8 @@ static int check_other_services(const struct service_definition *d, struct ts_er
 			shared = shared_item(&d->mounts, &other.mounts);
 		if (shared == NULL)
 			shared = shared_item(&own, &theirs);
-		if (shared == NULL && d->socket[0] != '\0' && strcmp(d->socket, other.socket) == 0)
-			shared = d->socket;
+		if (shared == NULL)
+			shared = shared_item(&d->sockets, &other.sockets);
 		if (shared != NULL)
 			return FAIL(error, "in_use", "%s belongs to service %s", shared,
 				    SERVICE_NAME(&other));
@@ -504,9 +504,9 @@ static int write_drop_in(const struct service_definition *d, uint32_t index, str
 			format_into(text + used, sizeof(text) - used,
 				    "After=%s\nAssertPathIsMountPoint=%s\n",
 				    mount_unit(mount, path), mount);
-		else if (i == 0 && d->socket[0] != '\0')
+		else if (i < d->sockets.count)
 			format_into(text + used, sizeof(text) - used, "AssertPathExists=%s\n",
-				    d->socket);
+				    d->sockets.items[i]);
 		else
 			format_into(text + used, sizeof(text) - used,
 				    "AssertPathExists=" DEVICE_DIRECTORY "/%s/%s\n", d->group,

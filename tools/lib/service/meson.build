@@ -6,7 +6,7 @@ service_decide_dep = declare_dependency(link_with: service_decide_lib, dependenc
 service_deps = [service_decide_dep, common_dep, attach_helper_dep, proto_dep, dep_mount,
                 dependency('expat', include_type: 'system')]
 service_lib = static_library('ts_service',
-  files('address.c', 'definition.c', 'evict.c', 'guest_state.c', 'health_port.c', 'install.c', 'monitor.c', 'primary.c', 'resources.c',
-        'runner.c', 'task.c', 'units.c'),
+  files('address.c', 'definition.c', 'evict.c', 'guest_state.c', 'health_port.c', 'install.c', 'migration.c', 'monitor.c',
+        'primary.c', 'resources.c', 'runner.c', 'task.c', 'units.c'),
   c_args: admin_c_args, include_directories: root_inc, dependencies: service_deps)
 service_dep = declare_dependency(link_with: service_lib, dependencies: service_deps)

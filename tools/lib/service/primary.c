@@ -19,6 +19,7 @@
 
 #define POLLERS_MAX (SERVICE_LIST_MAX + CLUSTER_SITES_MAX)
 #define POLL_NS (500 * MS_NS)
+#define POLL_FAST_NS (50 * MS_NS) /* a guest is paused until its target hears of the commit */
 #define POLL_SLOW_NS (30 * SEC_NS)
 #define POLL_TIMEOUT_MS 1000U
 #define CONNECT_DOUBLINGS_MAX 3U
@@ -236,6 +237,8 @@ static int send_request(struct primary_watch *w, struct ts_client *client, Adm__
 	m->reason = report.reason;
 	m->options = w->options;
 	m->off_site = w->off_site;
+	m->live = d->live[0] != '\0';
+	m->sent_percent = report.sent_percent;
 	m->group = (char *)d->group;
 	m->volume = (char *)d->volumes.items[0];
 	m->machine = m->machine[0] != '\0' ? m->machine : (char *)d->machine;
@@ -406,6 +409,8 @@ static void *poll_site(void *poller)
 		bool slow = !searching && (p->rank == RANK_NO_GROUP ||
 					   (p->unlisted && p->rank == RANK_UNREACHABLE));
 		bool redundant = is_redundant(p), moved = strcmp(address, p->address) != 0;
+		bool fast = p == w->primary &&
+			    w->report.phase == ADM__SERVICE_REQUEST__PHASE__RECEIVING;
 
 		if (p->in_use) {
 			pause_briefly(w);
@@ -418,7 +423,9 @@ static void *poll_site(void *poller)
 			p->tried = redundant;
 		}
 		if (redundant || (p->tried && (round == w->round || slow) &&
-				  monotonic_ns() - last_ns < (slow ? POLL_SLOW_NS : POLL_NS))) {
+				  monotonic_ns() - last_ns < (slow   ? POLL_SLOW_NS
+							      : fast ? POLL_FAST_NS
+								     : POLL_NS))) {
 			pause_briefly(w);
 			continue;
 		}

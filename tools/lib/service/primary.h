@@ -30,6 +30,7 @@ void primary_watch_close(struct primary_watch *w); /* accepts NULL */
 struct runner_report {
 	Adm__ServiceRequest__Phase phase;
 	bool stable, unfit, in_maintenance;
+	uint32_t sent_percent;
 	char reason[SERVICE_REASON_BYTES];
 };
 

@@ -319,15 +319,15 @@ static void add_sites(struct command_line *c, const struct resources *r)
 }
 
 /* A directory under /run is gone after a reboot.  If this fails, `attach` says why. */
-static void add_socket(struct command_line *c, const struct service_definition *d)
+static void add_socket(struct command_line *c, const struct service_definition *d, const char *path)
 {
-	char directory[sizeof(d->socket)];
+	char directory[SERVICE_TEXT_BYTES];
 
-	for (const char *end = d->socket; (end = strchr(end + 1, '/')) != NULL;) {
-		FORMAT(directory, "%.*s", (int)(end - d->socket), d->socket);
+	for (const char *end = path; (end = strchr(end + 1, '/')) != NULL;) {
+		FORMAT(directory, "%.*s", (int)(end - path), path);
 		(void)mkdir(directory, 0755);
 	}
-	ADD(c, "--socket", d->socket);
+	ADD(c, "--socket", path);
 	if (d->socket_group[0] != '\0')
 		ADD(c, "--socket-group", d->socket_group);
 }
@@ -344,8 +344,8 @@ static bool start_attach(struct resources *r, uint32_t index)
 		return false;
 	ADD(&c, r->program, "attach", volume_name(r, index, volume), "--holder-token",
 	    r->tokens.items[index], "--force"); /* from an earlier attachment of this token */
-	if (index == 0 && d->socket[0] != '\0')
-		add_socket(&c, d);
+	if (index < d->sockets.count)
+		add_socket(&c, d, d->sockets.items[index]);
 	else
 		ADD(&c, "--device", "auto");
 	if (d->certs[0] != '\0')
@@ -512,7 +512,7 @@ static bool kill_late_units(struct resources *r)
 static bool is_waived(const struct resources *r, enum step_kind kind)
 {
 	if (kind == STEP_RESET_UNITS || kind == STEP_START_UNIT)
-		return r->in_maintenance;
+		return r->leaves_units;
 	return (kind == STEP_STOP_UNIT || kind == STEP_AWAIT_UNITS) && is_late(r);
 }
 

@@ -17,8 +17,8 @@ struct resources {
 	char program[PATH_BYTES];     /* that attaches */
 	char primary[ENDPOINT_BYTES]; /* its NBD address, or "" */
 	const struct unit_watch *units;
-	bool in_maintenance; /* a start leaves the units alone */
-	uint64_t kill_ns;    /* when a stop kills the units that have not stopped; 0: never */
+	bool leaves_units; /* a start leaves the units alone */
+	uint64_t kill_ns;  /* when a stop kills the units that have not stopped; 0: never */
 	/* The results. */
 	bool has_addresses; /* they are to be renewed */
 	bool attachment_failed, is_served, waits_for_space;

@@ -6,7 +6,8 @@
  * service is here, nothing in the loop waits, so the addresses are renewed whatever the units do.
  *
  * The tokens in use are kept in a file under /run.  A runner that finds it has crashed or was killed, together with
- * its helpers, and resumes the attachments before it has heard from any site.
+ * its helpers, and resumes the attachments before it has heard from any site.  The marker of migration.c
+ * returns it to its part in a live move.
  */
 #include "tools/lib/service/runner.h"
 
@@ -20,6 +21,7 @@
 #include "engine/os/posix/notify.h"
 #include "tools/lib/client/request.h"
 #include "tools/lib/service/health_port.h"
+#include "tools/lib/service/migration.h"
 #include "tools/lib/service/monitor.h"
 #include "tools/lib/service/primary.h"
 #include "tools/lib/service/resources.h"
@@ -46,6 +48,10 @@ struct runner {
 	struct primary_news news;
 	struct service_facts facts;
 	struct resources resources;
+	struct migration migration;
+	bool must_discard; /* the guest, at the end of this stop */
+	char declined
+		[SERVICE_REASON_BYTES]; /* why it cannot be the target of the present live move */
 	struct service_monitor monitor;
 	struct service_history history;
 	struct health_port health_port;
@@ -81,13 +87,15 @@ static void say(const struct runner *r, const char *fmt, ...)
 
 /* --- the state file --- */
 
-static int save_tokens(const struct runner *r, struct ts_error *error)
+static void save_tokens(struct runner *r)
 {
 	json_t *tokens = json_array();
+	struct ts_error error;
 
 	for (uint32_t i = 0; i < r->facts.tokens.count; i++)
 		json_array_append_new(tokens, json_string(r->facts.tokens.items[i]));
-	return document_save(r->state_path, json_pack("{so}", "tokens", tokens), error);
+	if (document_save(r->state_path, json_pack("{so}", "tokens", tokens), &error) < 0)
+		FORMAT(r->resources.failure, "%.200s", error.message);
 }
 
 static bool load_tokens(const struct runner *r, struct service_tokens *ret)
@@ -108,6 +116,38 @@ static bool load_tokens(const struct runner *r, struct service_tokens *ret)
 
 /* --- actions --- */
 
+static bool is_live(const struct runner *r)
+{
+	return r->definition->live[0] != '\0';
+}
+
+static bool is_migrating(const struct service_facts *f)
+{
+	return f->phase == SERVICE_SENDING || f->phase == SERVICE_RECEIVING;
+}
+
+/* A failure stops the service.  During a stop the marker stays, because the guest may still exist. */
+static bool update_marker(struct runner *r)
+{
+	struct ts_error error;
+
+	if (!is_live(r) ||
+	    migration_mark(r->definition,
+			   service_blocks_unit(&r->facts) ? r->facts.phase : SERVICE_IDLE,
+			   &error) == 0)
+		return true;
+	FORMAT(r->resources.failure, "%.200s", error.message);
+	return false;
+}
+
+/* The source hears of it, and cancels the move unless the guest has already left. */
+static void decline(struct runner *r, const char *reason)
+{
+	if (!r->facts.has_declined)
+		COPY(r->declined, reason);
+	r->facts.has_declined = true;
+}
+
 static void request_change(struct runner *r, Adm__ServiceRequest__Action action)
 {
 	Adm__ServiceRequest m = ADM__SERVICE_REQUEST__INIT;
@@ -120,6 +160,8 @@ static void request_change(struct runner *r, Adm__ServiceRequest__Action action)
 		m.failure = r->failure;
 		m.restart = r->restart && (!r->facts.view.distant || r->failure[0] != '\0');
 	}
+	if (action == ADM__SERVICE_REQUEST__ACTION__CANCEL)
+		m.failure = r->failure;
 	if (primary_watch_call(r->watch, &m, CHANGE_TIMEOUT_MS, &response, &error) < 0) {
 		say(r, "%s", error.message);
 		sleep_ns(5 * TICK_NS);
@@ -131,28 +173,41 @@ static void request_change(struct runner *r, Adm__ServiceRequest__Action action)
 static void begin_stop(struct runner *r, enum resource_plan plan, const char *reason)
 {
 	say(r, "%s, because %s", plan == PLAN_ABORT ? "aborting" : "stopping", reason);
+	if (r->facts.phase == SERVICE_RECEIVING)
+		decline(r, reason);
+	migration_begin(&r->migration, MIGRATION_NONE, "");
+	r->must_discard = is_live(r);
 	r->facts.phase = SERVICE_STOPPING;
 	COPY(r->last_fault, r->failure);
 	resources_plan(&r->resources, plan);
 }
 
-static void begin_start(struct runner *r, const struct service_tokens *tokens)
+static void begin_start(struct runner *r, enum service_phase phase,
+			const struct service_tokens *tokens)
 {
-	struct ts_error error;
-
 	r->facts.tokens = r->resources.tokens = *tokens;
-	r->facts.phase = SERVICE_STARTING;
+	r->facts.phase = phase;
+	r->facts.is_attached = false;
 	r->failure[0] = r->resources.failure[0] = '\0';
 	r->restart = r->has_worked = r->resources.attachment_failed = false;
 	r->cause = (struct service_verdict){0};
 	r->resources.kill_ns = 0;
 	r->renewed_ns = r->lapse_ns = 0;
 	resources_plan(&r->resources, PLAN_START);
+	if (!update_marker(r))
+		return;
 	if (tokens->count != r->definition->volumes.count)
 		COPY(r->resources.failure,
 		     "the service has other volumes than this machine's file");
-	else if (save_tokens(r, &error) < 0)
-		FORMAT(r->resources.failure, "%.200s", error.message);
+	else if (!is_live(r)) /* or else after the discard, which a restarted runner would omit */
+		save_tokens(r);
+}
+
+static void start_units(struct runner *r)
+{
+	r->facts.phase = SERVICE_STARTING;
+	(void)update_marker(r);
+	resources_plan(&r->resources, PLAN_START);
 }
 
 /* A standby sees its own link, and so needs no backoff for that. */
@@ -179,6 +234,8 @@ static void end_stop(struct runner *r)
 
 	(void)unlink(r->state_path);
 	f->phase = SERVICE_IDLE;
+	f->guest = GUEST_WAITING;
+	(void)update_marker(r);
 	f->tokens = (struct service_tokens){0};
 	f->must_release = true;
 	f->exit_ns = f->exit_ns != 0 ? monotonic_ns() : 0;
@@ -191,22 +248,66 @@ static void end_stop(struct runner *r)
 	say(r, "stopped");
 }
 
+static void act_on_move(struct runner *r, struct service_decision d)
+{
+	struct service_facts *f = &r->facts;
+	char text[2 * SERVICE_REASON_BYTES];
+
+	if (d.action == SERVICE_PREPARE) {
+		say(r, "moving live to %s", f->view.live.target);
+		f->phase = SERVICE_SENDING;
+		f->sending_ns = f->now_ns;
+		migration_begin(&r->migration, MIGRATION_NONE, "");
+		f->guest = update_marker(r) ? GUEST_WAITING : GUEST_STAYED;
+		COPY(r->migration.failure, r->resources.failure);
+		r->resources.failure[0] = '\0';
+	} else if (d.action == SERVICE_SEND) {
+		f->guest = GUEST_LEAVING;
+		migration_begin(&r->migration, MIGRATION_SEND, f->view.live.target);
+	} else if (d.action == SERVICE_INTERRUPT) {
+		migration_interrupt(&r->migration, d.reason);
+		f->guest = f->guest == GUEST_WAITING ? GUEST_STAYED : f->guest;
+	} else if (d.action == SERVICE_COMMIT) {
+		request_change(r, ADM__SERVICE_REQUEST__ACTION__COMMIT);
+	} else if (d.action == SERVICE_CANCEL) {
+		FORMAT(text, "the live move to %s failed: %s", f->view.live.target,
+		       r->migration.failure);
+		service_make_label(text, r->failure);
+		say(r, "%s", r->failure);
+		request_change(r, ADM__SERVICE_REQUEST__ACTION__CANCEL);
+		r->failure[0] = '\0';
+	} else if (d.action == SERVICE_RECEIVE) {
+		say(r, "receiving the guest");
+		begin_start(r, SERVICE_RECEIVING, &f->view.tokens);
+		migration_begin(&r->migration, MIGRATION_DISCARD, "");
+	} else {
+		assert(d.action == SERVICE_ADOPT);
+		say(r, "resuming the guest");
+		f->guest = GUEST_ADOPTING;
+		migration_begin(&r->migration, MIGRATION_RESUME, "");
+	}
+}
+
 /* A fence or a rollback also makes units fail.  It comes first, and is no fault of this machine. */
 static void act(struct runner *r, struct service_decision d)
 {
 	bool is_active = r->facts.phase == SERVICE_STARTING || r->facts.phase == SERVICE_RUNNING;
 
-	if (d.action == SERVICE_TAKE) {
+	if (d.action >= SERVICE_PREPARE) {
+		act_on_move(r, d);
+	} else if (d.action == SERVICE_TAKE) {
 		request_change(r, ADM__SERVICE_REQUEST__ACTION__TAKE);
 	} else if (d.action == SERVICE_RELEASE) {
 		request_change(r, ADM__SERVICE_REQUEST__ACTION__RELEASE);
 	} else if (d.action == SERVICE_START) {
 		say(r, "starting");
-		begin_start(r, &r->facts.view.tokens);
+		begin_start(r, SERVICE_STARTING, &r->facts.view.tokens);
+		/* The unit would adopt what an earlier live move has left here. */
+		migration_begin(&r->migration, is_live(r) ? MIGRATION_DISCARD : MIGRATION_NONE, "");
 	} else if (d.action == SERVICE_RESUME) {
 		say(r, "starting what is not running, because %s", d.reason);
-		r->facts.phase = SERVICE_STARTING;
-		resources_plan(&r->resources, PLAN_START);
+		r->facts.guest = GUEST_WAITING;
+		start_units(r);
 	} else if (d.action == SERVICE_STOP || d.action == SERVICE_ABORT) {
 		if (is_active || d.restart)
 			service_make_label(d.is_failure ? d.reason : "", r->failure);
@@ -223,6 +324,8 @@ static void act(struct runner *r, struct service_decision d)
 		COPY(r->failure, r->resources.failure);
 		r->restart = r->resources.volume_is_at_fault;
 		begin_stop(r, PLAN_STOP, r->failure);
+	} else if (r->facts.phase == SERVICE_RECEIVING && r->resources.failure[0] != '\0') {
+		begin_stop(r, PLAN_ABORT, r->resources.failure);
 	}
 }
 
@@ -336,8 +439,9 @@ static void update_verdict(struct runner *r)
 	struct service_facts *f = &r->facts;
 	struct ts_error error;
 
-	service_tasks_collect((const struct service_task *[]){
-		&r->resources.task, &m->units.task, &m->check, &m->filesystem_probe, NULL});
+	service_tasks_collect((const struct service_task *[]){&r->resources.task, &m->units.task,
+							      &m->check, &m->filesystem_probe,
+							      &r->migration.task, NULL});
 	service_monitor_poll(m, f, r->resources.is_served && !r->resources.waits_for_space);
 	if (health_port_open(&r->health_port, r->definition->health_listen, &error) < 0)
 		COPY(m->symptoms.machine_fault, error.message);
@@ -379,28 +483,55 @@ static void gather_facts(struct runner *r)
 	if (f->view.asked_ns != 0 && f->view.failures == 0 && !f->must_release)
 		f->backoff = (struct service_backoff){0};
 	COPY(r->resources.primary, r->news.nbd);
-	r->resources.in_maintenance = f->view.maintenance;
+	if (f->view.asked_ns != 0 && (f->view.owner || f->view.tokens.count == 0))
+		f->has_declined = false;
+	else if (f->phase == SERVICE_RECEIVING && f->exit_ns != 0)
+		decline(r, "its runner was told to exit");
 	note_contact(r);
 	note_other_machines(r);
 	update_verdict(r);
+}
+
+/* A discard that fails at the end of a stop is repeated by the next start, and the holds fence what it leaves. */
+static void advance_migration(struct runner *r)
+{
+	struct migration *m = &r->migration;
+	enum migration_job ended = migration_advance(m);
+
+	if (ended == MIGRATION_SETTLE)
+		r->facts.guest = m->has_left ? GUEST_LEFT : GUEST_STAYED;
+	else if (ended != MIGRATION_NONE && m->failure[0] != '\0')
+		FORMAT(r->resources.failure, "libvirt fails: %.230s", m->failure);
+	else if (ended == MIGRATION_DISCARD && r->facts.phase != SERVICE_STOPPING)
+		save_tokens(r);
+	else if (ended == MIGRATION_RESUME && m->task.output[0] != '\0')
+		say(r, "%.*s", (int)strcspn(m->task.output, "\n"), m->task.output);
+	if (ended == MIGRATION_RESUME && m->failure[0] == '\0')
+		start_units(r);
 }
 
 static void advance(struct runner *r)
 {
 	struct service_facts *f = &r->facts;
 
-	if (f->phase == SERVICE_IDLE)
+	if (f->phase == SERVICE_IDLE || r->migration.job == MIGRATION_DISCARD)
 		return;
 	renew_addresses(r);
+	r->resources.leaves_units = f->view.maintenance || is_migrating(f);
 	/* A shutdown waits no longer for space than for a primary. */
 	if (!resources_advance(&r->resources,
 			       lease_now_s(r) != 0 &&
 				       !(f->exit_ns != 0 && r->resources.waits_for_space)))
 		return;
-	if (f->phase == SERVICE_STOPPING) {
+	f->is_attached = r->resources.failure[0] == '\0';
+	if (f->phase == SERVICE_STOPPING && r->must_discard) {
+		r->must_discard = false;
+		migration_begin(&r->migration, MIGRATION_DISCARD, "");
+	} else if (f->phase == SERVICE_STOPPING) {
 		end_stop(r);
 	} else if (f->phase == SERVICE_STARTING && r->resources.failure[0] == '\0') {
 		f->phase = SERVICE_RUNNING;
+		f->guest = GUEST_WAITING;
 		r->last_fault[0] = '\0';
 	}
 }
@@ -413,6 +544,10 @@ static Adm__ServiceRequest__Phase reported_phase(const struct service_facts *f)
 	if (f->phase == SERVICE_STOPPING ||
 	    (f->phase == SERVICE_IDLE && (f->exit_ns != 0 || f->must_release)))
 		return PHASE(STOPPING);
+	if (f->phase == SERVICE_SENDING)
+		return PHASE(SENDING);
+	if (f->phase == SERVICE_RECEIVING)
+		return f->is_attached ? PHASE(RECEIVING) : PHASE(STANDBY);
 	if (f->phase == SERVICE_IDLE && (!is_fit || !f->view.owner))
 		return is_fit && f->now_ns >= f->backoff.until_ns ? PHASE(STANDBY) : PHASE(BACKOFF);
 	return f->phase == SERVICE_RUNNING && is_fit ? PHASE(RUNNING) : PHASE(STARTING);
@@ -433,11 +568,14 @@ static void log_change(const struct runner *r, const struct runner_report *next)
 static void report(struct runner *r)
 {
 	const struct service_facts *f = &r->facts;
-	struct runner_report next = {.phase = reported_phase(f),
-				     .stable = f->now_ns - r->unfit_ns >= STABLE_NS,
-				     .unfit = f->verdict.health == SERVICE_UNFIT,
-				     .in_maintenance = f->view.maintenance};
-	bool serves = f->phase == SERVICE_RUNNING &&
+	struct runner_report next = {
+		.phase = reported_phase(f),
+		.stable = f->now_ns - r->unfit_ns >= STABLE_NS,
+		.unfit = f->verdict.health == SERVICE_UNFIT,
+		.in_maintenance = f->view.maintenance,
+		.sent_percent = f->phase == SERVICE_SENDING ? r->migration.sent_percent : 0};
+	bool serves = (f->phase == SERVICE_RUNNING ||
+		       (f->phase == SERVICE_SENDING && f->guest != GUEST_LEFT)) &&
 		      (f->verdict.health == SERVICE_FIT || f->verdict.may_work);
 
 	/* A unit that crashes is active for a moment at each retry, which must not end the outage's alert. */
@@ -449,6 +587,12 @@ static void report(struct runner *r)
 	service_make_label(f->verdict.health != SERVICE_FIT ? f->verdict.reason : r->last_fault,
 			   next.reason);
 	next.unfit |= f->view.owner && r->last_fault[0] != '\0';
+	if (f->has_declined) {
+		next.unfit = true;
+		COPY(next.reason, r->declined);
+	} else if (r->migration.job == MIGRATION_SETTLE && r->migration.is_repeated) {
+		COPY(next.reason, "libvirt has not told yet whether the guest has left");
+	}
 	log_change(r, &next);
 	r->report = next;
 	primary_watch_set_report(r->watch, &next);
@@ -467,6 +611,7 @@ static void loop(struct runner *r, const sigset_t *signals)
 		struct service_decision d;
 		int signal;
 
+		advance_migration(r);
 		gather_facts(r);
 		d = service_decide(&r->facts);
 		if (d.action == SERVICE_EXIT)
@@ -500,11 +645,12 @@ static int lock_service(const struct service_definition *d, struct ts_error *err
 static int prepare(struct runner *r, const char *instance, struct ts_error *error)
 {
 	const struct service_definition *d = r->definition;
+	enum service_phase marked = migration_marked(d);
 	struct service_tokens tokens;
 
 	r->facts.after_ms = d->after_ms;
 	r->heard_ns = monotonic_ns();
-	r->resources.definition = r->monitor.definition = d;
+	r->resources.definition = r->monitor.definition = r->migration.definition = d;
 	r->resources.units = &r->monitor.units;
 	if (readlink("/proc/self/exe", r->resources.program, sizeof(r->resources.program) - 1) < 0)
 		return FAIL_ERRNO(error, "read", "/proc/self/exe");
@@ -517,8 +663,18 @@ static int prepare(struct runner *r, const char *instance, struct ts_error *erro
 	say(r, "standing by as %s", d->machine);
 	if (load_tokens(r, &tokens)) {
 		say(r, "resuming after a restart of the runner");
-		begin_start(r, &tokens);
+		begin_start(r, marked != SERVICE_IDLE ? marked : SERVICE_STARTING, &tokens);
+		/* The helpers have died too, so the target's QEMU may have lost its disks. */
+		if (marked == SERVICE_RECEIVING)
+			decline(r, "its runner has restarted");
+		if (marked == SERVICE_SENDING) {
+			r->facts.guest = GUEST_LEAVING;
+			migration_begin(&r->migration, MIGRATION_SETTLE, "");
+			COPY(r->migration.failure, "the runner of the source has restarted");
+		}
 		report(r);
+	} else {
+		(void)update_marker(r);
 	}
 	return 0;
 }

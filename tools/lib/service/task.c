@@ -8,6 +8,7 @@
 #include <spawn.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -78,13 +79,20 @@ bool service_task_fork(struct service_task *t)
 	return pid == 0;
 }
 
-bool service_task_is_running(struct service_task *t)
+void service_task_read(struct service_task *t)
 {
 	const off_t room = sizeof(t->output) - 1;
-	ssize_t bytes;
+	struct stat st;
+	off_t end = fstat(t->output_fd, &st) == 0 ? st.st_size : 0;
+	ssize_t bytes = pread(t->output_fd, t->output, (size_t)room, end > room ? end - room : 0);
+
+	t->output[bytes > 0 ? bytes : 0] = '\0';
+}
+
+bool service_task_is_running(struct service_task *t)
+{
 	int status = 0;
 	pid_t ended;
-	off_t end;
 
 	if (t->pid == 0)
 		return false;
@@ -92,9 +100,7 @@ bool service_task_is_running(struct service_task *t)
 	if (ended == 0)
 		return true;
 	t->status = ended > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
-	end = lseek(t->output_fd, 0, SEEK_END);
-	bytes = pread(t->output_fd, t->output, (size_t)room, end > room ? end - room : 0);
-	t->output[bytes > 0 ? bytes : 0] = '\0';
+	service_task_read(t);
 	close(t->output_fd);
 	t->pid = 0;
 	return false;

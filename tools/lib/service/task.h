@@ -23,6 +23,7 @@ void service_task_start(struct service_task *t, const char *const *argv);
 /* Like fork(2), with true in the child, which has only the standard descriptors and must end with _exit. */
 bool service_task_fork(struct service_task *t);
 bool service_task_is_running(struct service_task *t);
+void service_task_read(struct service_task *t); /* updates `output` while it runs */
 /* Kills it with its process group, and does not wait: it may be blocked on a volume. */
 void service_task_abandon(struct service_task *t);
 /* Collects the children that were abandoned.  `tasks` are those that may run, and end with NULL. */
