@@ -93,6 +93,10 @@ PROGRAMS = [
     ("machine-reboots", "install root full timed", "tests/install/machine_routine_test.py BUILD --only reboots"),
     *((f"machine-{scene}", "install root full", f"tests/install/machine_routine_test.py BUILD --only {scene}")
       for scene in ("config", "disks", "first_disk")),
+    *((f"live-guest-{scene}-{suite}", "package",
+       f"tests/install/live_guest_test.py BUILD --only {scene} --suite {suite}")
+      for scene in ("tutorial", "locality", "failures", "uefi", "faults")
+      for suite in ("bookworm", "trixie")),
     ("machine-loss", "install root full", "tests/install/machine_loss_test.py BUILD"),
     ("machine-seeds", "install root full", "tests/install/machine_model_test.py BUILD --seeds 1..3"),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),

@@ -33,7 +33,8 @@ def stage_package(build, stage):
         files[f"lib/systemd/system/{unit}.service"] = build / f"tools/deploy/systemd/{unit}.service"
         files[f"lib/systemd/system/{unit}.service.d/service-user.conf"] = PACKAGING / "service-user.conf"
     files["lib/systemd/system/twinshored.service.d/site-user.conf"] = PACKAGING / "site-user.conf"
-    files["lib/systemd/system/twinshore-service@.service"] = build / "tools/deploy/systemd/twinshore-service@.service"
+    for unit in "twinshore-service@.service", "twinshore-guest@.service":
+        files[f"lib/systemd/system/{unit}"] = build / "tools/deploy/systemd" / unit
     files["lib/twinshore/prepare-service"] = PACKAGING / "prepare-service"
     for kind in "sysusers", "tmpfiles":
         files[f"lib/{kind}.d/twinshore.conf"] = PACKAGING / f"twinshore.{kind}"
@@ -48,11 +49,12 @@ def stage_package(build, stage):
 
 class Package:
     """A system without a mirror, on which `preparation` has run, and the files of the package."""
+    blank_system = staticmethod(server_system)
 
     def __init__(self, args, work, preparation=":", more_programs=()):
         self.work, self.verbose, build = work, args.verbose, args.build.resolve()
         self.version = sh([find_bin(build, "twinshore"), "--version"]).split()[1]
-        self.system = server_system(build, work / "system", args.suite)
+        self.system = self.blank_system(build, work / "system", args.suite)
         inside(self.system, preparation)
         for name in more_programs:
             shutil.copy(find_bin(build, name), self.system / "usr/bin")

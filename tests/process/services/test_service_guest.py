@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The tutorial of a highly available libvirt guest, as printed, with an unprivileged QEMU."""
+"""The tutorial of a highly available libvirt guest, without --live. tests/install/live_guest_test.py has the rest."""
 import platform
 import re
 import shutil
@@ -7,15 +7,16 @@ import struct
 
 import pytest
 
-from cluster import ROOT, wait_for
+from cluster import ROOT, find_bin, wait_for
 from manual import blocks, read, run_block
 from marks import needs_root
-from service_bed import HERE, Bed
+from releases import PREVIOUS, release_build
+from service_bed import HERE, RUNNER, Bed
 
 pytestmark = needs_root("/usr/bin/systemd-nspawn")
 PAGE = read("docs/start/ha-guest.md")
 DISK = re.search(r"```xml\n(.*?)```", PAGE, re.S)[1]
-ADD, CHECK = blocks(PAGE)
+(ADD,), (CHECK, _) = (blocks(read("docs/start/ha-guest.md", title)) for title in ("Add the service", "Move it"))
 DOMAIN = f"""<domain type='qemu'><name>wiki</name><memory unit='MiB'>16</memory>
 <os><type arch='x86_64' machine='pc'>hvm</type></os><devices>{DISK}
 <serial type='file'><source path='/var/log/numbers' append='on'/></serial>
@@ -83,7 +84,7 @@ def test_a_guest_boots_on_the_other_host_with_its_writes():
             twinshore detach vms/wiki""")
         for m in east, west:
             install_libvirt(m)
-            m.sh(prelude + ADD.commands)
+            m.sh(prelude + ADD.commands.removesuffix(" --live"))
         run_block(CHECK, lambda script: west.sh(prelude + script))
         await_writes(east)
         for on_full in "enospc", "stop":
@@ -131,3 +132,36 @@ def test_a_guest_named_1_is_not_taken_for_an_id_and_moves_if_it_keeps_dying():
             return running(second) == ["1", "other"]
         wait_for("it moves", 180, kill_until_it_moves)
         assert running(first) == ["other"]
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not shutil.which("libvirtd") or platform.machine() != "x86_64", reason="needs libvirt on x86")
+def test_no_live_move_begins_beside_a_site_or_runner_of_the_last_release():
+    def await_refusal(ask, cause):
+        wait_for(f"the refusal says '{cause}'", 120, lambda: cause in ask()[1].get("error", {}).get("message", ""))
+
+    def restart_site(build):
+        west.stop_server()
+        west.start_server(build)
+        bed.await_copies()
+
+    old = release_build(PREVIOUS)
+    add = "service", "add", "pg/db", "--socket", "/run/db.sock", "--start", "twinshore-guest@wiki.service", "--live"
+    move = "service", "move", "pg/db", "--to", "west"
+    with Bed(shared=[old]) as bed:
+        east, west = bed["east"], bed["west"]
+        for m in east, west:
+            install_libvirt(m)
+            m.write("/root/wiki.xml", DOMAIN.replace(DISK, ""))
+            m.sh("virsh define /root/wiki.xml")
+            m.ok(*add)
+        pid = east.sh("cat /run/libvirt/qemu/wiki.pid")
+        restart_site(old)
+        await_refusal(lambda: bed.ctl(*move), "site west runs 0.9.0")
+        await_refusal(lambda: west.ctl(*add), "too old for --live")
+        restart_site(None)
+        west.install_runner(find_bin(str(old), "twinshore"))
+        west.sh(f"systemctl daemon-reload; systemctl restart {RUNNER}")
+        await_refusal(lambda: bed.ctl(*move), "west has it without --live, or its runner is from 0.9.0")
+        assert east.sh("cat /run/libvirt/qemu/wiki.pid") == pid
+        assert bed.ok(*move, "--cold")["service"]["machine"] == "west"
