@@ -95,8 +95,8 @@ PROGRAMS = [
       for scene in ("config", "disks", "first_disk")),
     *((f"live-guest-{scene}-{suite}", "package",
        f"tests/install/live_guest_test.py BUILD --only {scene} --suite {suite}")
-      for scene in ("tutorial", "locality", "failures", "uefi", "faults")
-      for suite in ("bookworm", "trixie")),
+      for scene in ("tutorial", "failures", "uefi", "faults") for suite in ("bookworm", "trixie")),
+    ("live-guest-locality", "package", "tests/install/live_guest_test.py BUILD --only locality --suite trixie"),
     ("machine-loss", "install root full", "tests/install/machine_loss_test.py BUILD"),
     ("machine-seeds", "install root full", "tests/install/machine_model_test.py BUILD --seeds 1..3"),
     ("raft-fallback", "install full", "tests/install/raft_fallback_test.py BUILD"),

@@ -52,9 +52,6 @@ FILES = {
     "etc/libvirt/qemu.conf": 'security_driver = "none"\ncgroup_controllers = []\nnamespaces = []\n'
                              'stdio_handler = "file"\nremember_owner = 0\n',
     "etc/libvirt/libvirtd.conf": 'host_uuid_source = "machine-id"\n',
-    # In the sandbox of systemd 252, the daemon would see the kernel's boot ID, and take local clients for remote ones.
-    "etc/systemd/system/twinshored.service.d/test.conf":
-        "[Service]\nBindReadOnlyPaths=/proc/sys/kernel/random/boot_id\n",
     # A boot sector ignores the power button.
     "etc/systemd/system/twinshore-guest@.service.d/test.conf": "[Service]\nTimeoutStopSec=5\n",
     "usr/local/bin/virsh": """#!/bin/sh
@@ -77,7 +74,7 @@ test -e /run/lose-reply || exec /usr/bin/virt-ssh-helper "$@"
     "usr/local/bin/qemu-reconnect": """#!/bin/bash
 exec /usr/bin/qemu-system-x86_64 "${@/\\"driver\\":\\"nbd\\"/\\"driver\\":\\"nbd\\",\\"reconnect-delay\\":60}"
 """}
-SCENES = "tutorial", "locality", "failures", "uefi", "faults"
+SCENES = "tutorial", "failures", "uefi", "faults"
 STEPS = "invited", "receiving", "sending", "left", "committed"
 FAULTS = "source", "target", "source-runner", "target-runner", "primary", "source-link", "target-link"
 
@@ -245,7 +242,11 @@ class Scenes(Package):
             expect("a cold move boots it", m.check() == ("east", 3))
 
     def locality(self):
-        """A site that has been slow gets no role for five minutes."""
+        """A site that has been slow gets no role for five minutes.
+
+        It needs Debian 13. In the sandbox of an earlier systemd, the daemon sees the kernel's boot ID instead of its
+        container's, and so takes the clients of its own host for remote ones.
+        """
         with self.hosts() as m:
             m.check()
             m.desk(f"{MOVE} west", "twinshore --on west wait vms --for primary --timeout 12m")
@@ -373,6 +374,6 @@ class Scenes(Package):
 
 
 if __name__ == "__main__":
-    parser = argument_parser(__doc__, (*SCENES, "bed"))
+    parser = argument_parser(__doc__, (*SCENES, "locality", "bed"))
     parser.set_defaults(scenes=SCENES)
     sys.exit(outcome(lambda args: play_isolated(Scenes, args), parser.parse_args()))

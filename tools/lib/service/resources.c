@@ -119,7 +119,7 @@ void service_make_label(const char *output, char ret[SERVICE_REASON_BYTES])
 	char text[2 * PATH_BYTES];
 
 	COPY(text, output);
-	for (char *c = text; (c = strchr(c, '\n')) != NULL;)
+	for (char *c = text; (c = strpbrk(c, "\r\n")) != NULL;)
 		*c = ' ';
 	for (size_t length = strlen(text); length > 0 && text[length - 1] == ' ';)
 		text[--length] = '\0';
