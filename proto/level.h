@@ -22,6 +22,8 @@
 #define LEVEL_LIMITS 3u  /* STORE_INCOMPAT_LIMITS: no site is expected to go back */
 #define LEVEL_REPLACE 3u /* RECORD_VOLUME_REPLACE */
 
+#define LEVEL_LIVE_MOVE 3u /* the label of a service can describe a live move */
+
 struct level {
 	uint32_t v; /* 0: unknown, or there is no common level */
 };

@@ -304,7 +304,7 @@ static const char *old_site(const struct group *g)
 		const struct peer_site *peer = conductor_peer(g->c, g->view.site[i].id);
 
 		if (g->view.site[i].id != g->c->o.site && peer != nullptr && peer->seen &&
-		    !level_at_least(peer->level, 3))
+		    !level_at_least(peer->level, LEVEL_LIVE_MOVE))
 			return conductor_site_name(g->c, g->view.site[i].id);
 	}
 	return nullptr;
