@@ -289,7 +289,8 @@ class Scenes(Package):
                 moving = pool.submit(subprocess.run, m.ssh_command("desk", f"{MOVE} west"), capture_output=True)
                 m.await_sending()
                 m.run("twinshore service stop vms/wiki", on="west")
-                expect("a stop cancels it", moving.result().returncode != 0 and not m.desk("twinshore holder list vms"))
+                expect("a stop cancels it", moving.result().returncode != 0)
+                expect("no hold is left", "+" not in m.desk("twinshore holder list vms"))
             m.desk("twinshore volume set vms/wiki --exclusive on", "twinshore service start vms/wiki")
             host, boots = m.check()
             expect("it has booted once more", boots == 2)
@@ -314,9 +315,9 @@ class Scenes(Package):
             for host in "west", "east":
                 m.desk(f"{MOVE} {host}")
                 expect("it has moved", m.await_settled() == host)
-                m.run("virsh domstate wiki | grep running; pgrep -af qemu-system | grep -e -incoming", on=host)
-                expect("the source has lost both holds", m.desk("twinshore holder list vms").count(f" {host}+") == 2
-                       and other(host) not in m.desk("twinshore holder list vms"))
+                m.run("virsh domstate wiki | grep running; pgrep -f '^[^ ]*qemu-system.* -incoming'", on=host)
+                holders = re.findall(r"(\w+)\+", m.desk("twinshore holder list vms"))
+                expect("the source has lost both holds", holders == [host, host], holders)
 
     @staticmethod
     def strike(m, step, fault, source):

@@ -138,7 +138,8 @@ static int change(struct ctl *ctl, const char *name, Adm__ServiceRequest__Action
 	if (service_session_open(&s) < 0 || service_session_call(&s, &m, ctl->timeout_ms) < 0)
 		return service_session_finish(&s, -1);
 	goal.failures = s.service != NULL ? s.service->failures : 0;
-	if (s.service != NULL && s.service->live && strcmp(s.service->target, m.machine) == 0)
+	if (goal.machine != NULL && s.service != NULL && s.service->live &&
+	    strcmp(s.service->target, goal.machine) == 0)
 		return service_session_finish(&s, await_migration(&s, &goal));
 	rc = action == SERVICE_ACTION(STOP)
 		     ? service_session_await(&s, action, judge_stopped, NULL)
