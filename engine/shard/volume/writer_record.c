@@ -239,7 +239,10 @@ int writer_displace_claimant(struct volume *v)
 	return -ERR_AGAIN;
 }
 
-/* A hold ends the claim of a client without a token.  A holder has the volume's own only with `on`. */
+/*
+ * A hold ends the claim of a client without a token.  A holder has the volume's own only with `on`.
+ * Such a writer is forgotten: a holder that comes to this slot with `on` would otherwise take it for its successor.
+ */
 static bool is_superseded(const struct volume *v, const struct writer_record *record)
 {
 	if ((record->claim.flags & CLAIM_HAS_TOKEN) == 0)
@@ -263,13 +266,13 @@ static bool put_update(struct cursor *out, const struct volume *v, uint32_t slot
 	rewound = writer_was_rewound(v, &record);
 	if (rewound)
 		displaced_put(out, v, record.claim.who);
-	if (!writer_slot_is_used(v, slot) || !record.is_known) {
+	if (!writer_slot_is_used(v, slot) || !record.is_known || is_superseded(v, &record)) {
 		(void)writer_label_next(record.label, NULL, false, next);
 		put_claim(out, v, slot, next, NULL);
 		return true;
 	}
 	ends = (record.claim.flags & CLAIM_IS_OPEN) != 0 &&
-	       (rewound || v->writer.slots[slot].has_left || is_superseded(v, &record));
+	       (rewound || v->writer.slots[slot].has_left);
 	if (ends)
 		record.claim.flags &= ~(uint32_t)CLAIM_IS_OPEN;
 	put_claim(out, v, slot, record.label, &record.claim); /* it may only have been inferred */

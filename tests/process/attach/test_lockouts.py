@@ -436,6 +436,28 @@ def test_a_token_has_one_writing_attachment(cluster):
         assert following.attach("--timeout", "8s")[0] == 0, "the detach has ended the claim"
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("earlier", ["tokenless", "holder"])
+def test_turning_on_keeps_a_holder_that_has_reconnected(cluster, earlier):
+    """The volume's own claim names a writer from before the holder's time, which has not displaced it."""
+    c = pair(cluster)
+    if earlier == "holder":
+        c.ctl("east", "volume", "set", "pg/db", "--exclusive", "on")
+    one = hold(c, "one") if earlier == "holder" else ()
+    with helper(c, "image", *one) as image:
+        write(image.start().client, OLD)
+    c.ctl("east", "volume", "set", "pg/db", "--exclusive", "auto")
+    one = one or hold(c, "one")
+    with helper(c, "guest", *one) as guest, helper(c, "clone", *one) as clone:
+        write(guest.start().client, OLD)
+        site = switch_over(c)
+        write(guest.client, OLD)
+        for mode in "on", "auto", "on":
+            c.ctl(site, "volume", "set", "pg/db", "--exclusive", mode)
+            write(guest.client, NEW)
+        assert clone.attach()[1]["error"]["code"] == "in_use"
+
+
 def test_a_shared_volume_admits_two_attachments_of_one_token(cluster):
     c = pair(cluster)
     c.ctl("east", "volume", "set", "pg/db", "--exclusive", "off")
