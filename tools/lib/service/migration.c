@@ -33,11 +33,12 @@ enum { STATUS_STAYED = 10, STATUS_OTHER_UUID = 11 }; /* of the scripts */
 /*
  * $0 is the guest's name, and $1 the target's URI.  virsh would take a name such as 1 for an ID, so we use the UUID.
  */
-#define SHELL(script)                                                                               \
-	"export LC_ALL=C LIBVIRT_DEFAULT_URI=qemu:///system\n"                                      \
-	"uuid_at() { virsh \"$@\" list --all --uuid --name |\n"                                     \
-	"  while read -r uuid name; do test \"$name\" != \"$0\" || echo $uuid; done; }\n"           \
-	"uuid=$(uuid_at); test \"$uuid\" || { echo \"error: libvirt has no guest $0\"; exit 1; }\n" \
+#define SHELL(script)                                                                     \
+	"export LC_ALL=C LIBVIRT_DEFAULT_URI=qemu:///system\n"                            \
+	"uuid_at() { all=$(virsh \"$@\" list --all --uuid --name) && echo \"$all\" |\n"   \
+	"  while read -r uuid name; do test \"$name\" != \"$0\" || echo $uuid; done; }\n" \
+	"uuid=$(uuid_at) || exit 1\n"                                                     \
+	"test \"$uuid\" || { echo \"error: libvirt has no guest $0\"; exit 1; }\n"        \
 	"state=$(virsh domstate --reason $uuid) || exit 1\n" script
 
 static const char *const scripts[] = {
