@@ -33,6 +33,16 @@ static bool has_rival(const struct replica *r)
 	return blocks > write_cache_target_blocks(r->s->write_cache) / 2;
 }
 
+/* A backlog that can cover much of the volumes pays for itself, because adjacent blocks share a request. */
+static bool can_be_dense(const struct replica *r)
+{
+	uint64_t blocks = 0;
+
+	for (const struct rvolume *v = r->volumes; v < r->volumes + r->volume_count; v++)
+		blocks += v->map != nullptr ? v->v.bytes / BLOCK_BYTES : 0;
+	return blocks < 2ULL * r->s->index_max;
+}
+
 void pace_update(struct replica *r, uint32_t done)
 {
 	constexpr uint64_t burst_ns = 10 * SEC_NS;
@@ -48,7 +58,7 @@ void pace_update(struct replica *r, uint32_t done)
 	p->backlog = (uint32_t)backlog;
 	p->done = done;
 	if (backlog == 0 || (backlog < cache / 8 && p->fill <= idle) || has_rival(r) ||
-	    !sweep_maps_fit(r->s)) {
+	    can_be_dense(r) || !sweep_maps_fit(r->s)) {
 		p->behind_since.v = p->fill = 0;
 		return;
 	}

@@ -83,6 +83,23 @@ def test_an_append_takes_the_rest_of_its_block_from_memory(cluster):
     assert found < 0.5  # one in eight begins a block
 
 
+def test_a_write_does_not_run_the_rules_of_its_group(cluster):
+    c, writes = cluster(stores=1), 1000
+    c.create()
+
+    def passes():
+        return sum(c.metric(site, "twinshore_rules_passes_total") for site in ("east", "west"))
+
+    with c.volume("east") as v:
+        v.pwrite(bytes(BLOCK), 0)
+        began, before = time.monotonic(), passes()
+        for i in range(writes):
+            v.pwrite(b"x" * BLOCK, i * BLOCK)
+        found = passes() - before
+    print(found / writes)
+    assert found < 0.3 * writes + 80 * (time.monotonic() - began)  # each site also polls every 50 ms
+
+
 def takes_less(seconds, job):
     """A fixed wait or cap makes every attempt slow, and a busy machine only some."""
     def attempt():

@@ -39,6 +39,20 @@ def test_a_capped_disk_does_not_read_each_block_back(model, volume_mib, operatio
     assert writes["operations"] <= operations
 
 
+def test_a_large_volume_is_destaged_from_memory(model):
+    """This stands for 32 GiB with the default memory."""
+    writes, = model("volume_mib=4096 memory_mib=64 growth_mib=256 make fill rate=1500 write:20000 zero write:40000 show:w")
+    assert writes["read_kib"] <= 0.15 * 4 and writes["checkpoints"] > 0
+
+
+@pytest.mark.full
+def test_only_a_writer_that_stays_ahead_is_paced(model):
+    burst, sustained = model("volume_mib=2048 store_mib=4096 memory_mib=64 iops=3000 mibps=125 make fill "
+                             "zero run:8 show:b run:110 zero run:20 show:s")
+    assert burst["rate"] >= 5000
+    assert sustained["written_kib"] <= 9 and sustained["rate"] >= 2500 and sustained["slowest_ms"] <= 50
+
+
 @pytest.mark.parametrize("disk", ["latency_us=1000", "latency_us=100", "latency_us=100 mibps=125",
                                   "iops=3000 blocks=8"])
 def test_nothing_is_spilled_unless_single_blocks_are_expensive(model, disk):
