@@ -323,6 +323,8 @@ class Scenes(Package):
                 m.run("virsh domstate wiki | grep running; pgrep -f '^[^ ]*qemu-system.* -incoming'", on=host)
                 holders = re.findall(r"(\w+)\+", m.desk("twinshore holder list vms"))
                 expect("the source has lost both holds", holders == [host, host], holders)
+            m.desk("twinshore volume resize vms/wiki --size 128MiB", f"{MOVE} west")
+            m.run(commands(read(PAGE, "Change the guest")).replace("40GiB", "128MiB"), on="west")
 
     @staticmethod
     def strike(m, step, fault, source):
