@@ -219,7 +219,7 @@ class Scenes(Package):
             print("The guest's serial port is /var/log/numbers. For `machine reboot`, send SIGUSR1 to", os.getpid(),
                   flush=True)
             signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
-            while signal.sigwait([signal.SIGUSR1]):
+            while signal.sigwaitinfo([signal.SIGUSR1]):  # sigwait would not end at Ctrl-C
                 print(m.desk_with_reboots("twinshore machine reboot cluster"), m.check(), flush=True)
 
     def tutorial(self):
