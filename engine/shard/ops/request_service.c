@@ -333,6 +333,9 @@ static int check_live(struct change *c, const struct service_runner *owner,
 			return refuse(c, -ERR_REFUSED,
 				      "volume %s has --exclusive on, which admits only one machine",
 				      c->service.volumes.items[i]);
+	if (owner->phase != PHASE(RUNNING) && owner->unfit)
+		return refuse(c, -ERR_REFUSED, "it is failing on %s: %s", owner->machine,
+			      owner->reason);
 	if (owner->phase != PHASE(RUNNING) || c->service.target[0] != '\0' ||
 	    !service_holds(c->g, &c->service, SERVICE_OWNER, holds))
 		return refuse(c, waits && !owner->unfit ? -ERR_AGAIN : -ERR_REFUSED,

@@ -3,6 +3,7 @@
 import itertools
 import time
 
+import nbd
 import pytest
 
 from cluster import wait_for
@@ -90,12 +91,14 @@ def test_a_write_does_not_run_the_rules_of_its_group(cluster):
     def passes():
         return sum(c.metric(site, "twinshore_rules_passes_total") for site in ("east", "west"))
 
-    with c.volume("east") as v:
-        v.pwrite(bytes(BLOCK), 0)
-        began, before = time.monotonic(), passes()
-        for i in range(writes):
-            v.pwrite(b"x" * BLOCK, i * BLOCK)
-        found = passes() - before
+    v = nbd.NBD()
+    v.connect_uri(c.uri("east"))
+    v.pwrite(bytes(BLOCK), 0)
+    began, before = time.monotonic(), passes()
+    for i in range(writes):
+        v.pwrite(b"x" * BLOCK, i * BLOCK)
+    found = passes() - before
+    v.shutdown()
     print(found / writes)
     assert found < 0.3 * writes + 80 * (time.monotonic() - began)  # each site also polls every 50 ms
 
