@@ -285,8 +285,9 @@ static int note_omissions(const struct ctl *ctl)
 	struct ts_cluster *cluster;
 	const struct ts_site *site;
 	struct snapshot s;
-	int rc = ctl->cluster ? cluster_ask(ctl, REQUEST_OF(STATUS, status, .group = ""), &cluster)
-			      : status_query(ctl, "", &s);
+	int rc = ctl->cluster
+			 ? cluster_ask(ctl, REQUEST_OF(STATUS, status, .watch = false), &cluster)
+			 : status_query(ctl, "", &s);
 
 	if (rc == 0 && !ctl->cluster)
 		note_missing_stores(s.head);
