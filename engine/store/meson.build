@@ -31,7 +31,7 @@ store_sources = files(
   'checkpoint/checkpoint.c', 'checkpoint/label_table.c', 'checkpoint/root_codec.c', 'checkpoint/snapshot_table.c',
   'checkpoint/limits.c', 'checkpoint/root_cache.c', 'checkpoint/snapshot_load.c', 'checkpoint/table_assign.c', 'checkpoint/table_capture.c',
   'scrub/audit.c', 'scrub/tree_walk.c', 'scrub/scrub.c', 'scrub/scrub_data.c', 'scrub/scrub_order.c', 'scrub/twins.c',
-  'destage/fold.c', 'destage/fold_batch.c', 'destage/fold_batch_io.c', 'destage/merge.c', 'destage/pack.c', 'destage/past.c',
+  'destage/backlog.c', 'destage/fold.c', 'destage/fold_batch.c', 'destage/fold_batch_io.c', 'destage/merge.c', 'destage/pack.c', 'destage/past.c',
   'core/format.c', 'core/grow.c', 'core/open.c', 'core/stall.c', 'core/store.c',
   'core/discard.c', 'core/floors.c', 'space/space_idle.c',
   'fsck/check.c', 'fsck/check_digest.c', 'fsck/check_leaf.c', 'fsck/check_repair.c',

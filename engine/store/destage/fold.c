@@ -44,6 +44,7 @@
 #include "engine/store/common/breath.h"
 #include "engine/store/checkpoint/checkpoint.h"
 #include "engine/store/checkpoint/limits.h"
+#include "engine/store/destage/backlog.h"
 #include "engine/store/destage/fold_batch.h"
 #include "engine/store/journal/index.h"
 #include "engine/store/map/map_edit.h"
@@ -61,12 +62,6 @@
 
 #define WINDOW_ITEMS_MAX 131072u
 #define WINDOW_ITEMS_MIN 4096u
-#define WINDOWS_PER_CHECKPOINT 8u
-#define BLOCKS_PER_DIRTY_PAGE 16u
-#define CHECKPOINT_INTERVAL_NS (120 * SEC_NS)
-#define SMALL_WINDOW_ITEMS 16u
-#define SMALL_WINDOWS_MAX 32u
-#define ACTIVE_PER_SMALL_WINDOW 8u
 #define RETRY_NS (100 * MS_NS)
 #define RETRY_READ_NS (2 * SEC_NS) /* before a block that the disk cannot read is given up */
 #define RETRY_BAD_NS (30 * SEC_NS) /* a lost map page does not mend itself */
@@ -123,10 +118,7 @@ struct fold {
 	struct index_window window;  /* its items are ours for life */
 	bool taking;		     /* a window was begun, not all of it is taken and sorted */
 	struct timer breath;
-	uint32_t windows; /* since the last checkpoint */
-	uint32_t small_windows; /* those of them that had hardly any content */
-	uint64_t items;		/* of those windows */
-	struct mono_ns first_window; /* when the first of them ended */
+	struct backlog backlog;
 	struct uuid last; /* whose turn it was */
 
 	struct waits checkpoint_now;
@@ -304,17 +296,13 @@ static void fold_step(struct op *op)
 			past_ended(f);
 			break;
 		case FOLD_LIMITS:
-			if ((op->waits & BIT_CHECKPOINT) != 0)
-				return; /* wait: the superblocks */
-			if (f->checkpoint_done.rc == 0)
-				limits_written(f->s);
-			phase_set(f, FOLD_IDLE);
-			break;
 		case FOLD_AUDIT:
 		case FOLD_STEAL:
 		case FOLD_CHECKPOINT:
 			if ((op->waits & BIT_CHECKPOINT) != 0)
 				return; /* wait: checkpoint.c, audit.c */
+			if (f->phase == FOLD_LIMITS && f->checkpoint_done.rc == 0)
+				limits_written(f->s);
 			if (f->phase == FOLD_CHECKPOINT) {
 				waits_fire_all(&f->checkpoint_now, f->checkpoint_done.rc);
 				waits_check(f);
@@ -348,7 +336,7 @@ static void start_checkpoint(struct fold *f)
 	f->queue->checkpoint_waits = now;
 	f->after = f->phase;
 	phase_set(f, FOLD_CHECKPOINT);
-	f->items = f->windows = f->small_windows = 0;
+	f->backlog = (struct backlog){};
 	f->queue->freed = false;
 	completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
 	checkpoint_run(f->s->checkpoint, &f->checkpoint_done);
@@ -448,30 +436,6 @@ static struct replica_entry *entry_next(const struct fold *f)
 	return first[1] != NULL ? first[1] : first[0];
 }
 
-/* A checkpoint visits every active replica, so when there are many, small windows share one. */
-static bool checkpoint_can_wait(const struct fold *f)
-{
-	if (f->s->crowding.entries > 0 && f->windows < WINDOWS_PER_CHECKPOINT)
-		return true;
-	return f->windows == f->small_windows && f->small_windows < SMALL_WINDOWS_MAX &&
-	       f->small_windows < f->s->activity.active_count / ACTIVE_PER_SMALL_WINDOW;
-}
-
-/*
- * Under load, map pages stay dirty until each has collected enough changes to be worth writing.  A start
- * after a crash indexes those changes again, so they have to fit the index, and their age is bounded.
- */
-static bool pages_can_wait(const struct fold *f)
-{
-	const struct store *s = f->s;
-
-	return !s->opts.previous_format && s->sweeps.active == 0 &&
-	       f->items < (uint64_t)BLOCKS_PER_DIRTY_PAGE * cache_dirty_slots(s->cache) &&
-	       f->items < s->index_max / 2 && !store_journals_want_checkpoint(s) &&
-	       clock_now(s->env->clock).v < f->first_window.v + CHECKPOINT_INTERVAL_NS &&
-	       store_room(s) == STORE_ROOM_OK && !ledger_is_urgent(s);
-}
-
 /* F7: the replica wants a window, but first its commit LSN has to be durable. */
 static bool awaits_commit(const struct fold *f, const struct replica_entry *e)
 {
@@ -482,14 +446,13 @@ static bool awaits_commit(const struct fold *f, const struct replica_entry *e)
 /* Is it time, although nobody asked?  Something was folded and its journal is wanted, or all is quiet. */
 static bool checkpoint_due(const struct fold *f, bool more)
 {
-	bool defers;
+	bool defers = backlog_can_wait(&f->backlog, f->s);
 
 	if (f->queue->freed || space_wants_checkpoint(f->s->space))
 		return true;
-	if (more && checkpoint_can_wait(f))
+	if (more && backlog_is_shared(&f->backlog, f->s))
 		return false;
-	defers = pages_can_wait(f);
-	if (f->windows >= WINDOWS_PER_CHECKPOINT && !defers)
+	if (f->backlog.windows >= BACKLOG_WINDOWS_MAX && !defers)
 		return true;
 	FOR_EACH_ACTIVE(e, f->s) {
 		if (awaits_commit(f, e) && !limits_can_cover(f->s, e))
@@ -511,6 +474,7 @@ static bool start_limits(struct fold *f)
 	FOR_EACH_ACTIVE(e, f->s) {
 		if (!awaits_commit(f, e) || !limits_can_cover(f->s, e))
 			continue;
+		f->after = FOLD_IDLE;
 		phase_set(f, FOLD_LIMITS);
 		completion_arm(&f->checkpoint_done, &f->op, BIT_CHECKPOINT);
 		limits_write(f->s, &f->checkpoint_done);
@@ -600,7 +564,7 @@ static int work_step(struct fold *f)
 		start_checkpoint(f);
 		return 0;
 	}
-	if (!(e != NULL && checkpoint_can_wait(f)) && start_limits(f))
+	if (!(e != NULL && backlog_is_shared(&f->backlog, f->s)) && start_limits(f))
 		return 0;
 	if (too_dirty(f)) { /* by imports */
 		start_steal(f);
@@ -812,11 +776,7 @@ static void window_end(struct fold *f, int rc)
 		f->s->destage_watch.progress++;
 		e->retry.v = 0;
 		e->retry_rc = 0;
-		if (f->windows == 0)
-			f->first_window = clock_now(f->s->env->clock);
-		f->items += f->window.count;
-		f->windows += f->window.sliced && f->window.count > 0 ? WINDOWS_PER_CHECKPOINT : 1;
-		f->small_windows += f->window.count <= SMALL_WINDOW_ITEMS;
+		backlog_add(&f->backlog, f->s, &f->window);
 		counter_add(f->s->env->counters, CTR_FOLDS, 1);
 		room_tell(f);
 	} else if (e != NULL) {
