@@ -142,8 +142,8 @@ def sustained(folder: str, builds: dict[str, str], turns: int, scale: int, fio: 
 
     floor = run_load(Floor, next(iter(builds.values())), False)["iops"]
     results = {}
-    for (name, build), (load, database) in itertools.product(builds.items(), {"random": False, "database": True}.items()):
-        r = results[f"{name} {load}"] = run_load(type(name, (SmallSync,), {"name": name}), build, database)
+    for (name, build), load in itertools.product(builds.items(), ("random", "database")):
+        r = results[f"{name} {load}"] = run_load(type(name, (SmallSync,), {"name": name}), build, load == "database")
         r["share"] = r["iops"] / floor
         print(f"capped-sustained: {name}, {load}: {r['iops']:.0f} writes a second, {r['share']:.2f} of the floor, "
               f"{r['written_kib']:.1f} KiB written for each", flush=True)

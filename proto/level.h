@@ -19,7 +19,7 @@
 #define LEVEL_OLDEST 2u
 #define LEVEL_OLDEST_RELEASE "0.9.0"
 
-#define LEVEL_LIMITS 3u  /* STORE_INCOMPAT_LIMITS: no site is expected to go back */
+#define LEVEL_LIMITS 3u	 /* STORE_INCOMPAT_LIMITS: no site is expected to go back */
 #define LEVEL_REPLACE 3u /* RECORD_VOLUME_REPLACE */
 
 #define LEVEL_LIVE_MOVE 3u /* the label of a service can describe a live move */

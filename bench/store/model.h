@@ -9,20 +9,20 @@
 #define MIB_BLOCKS 256u
 
 /* Name, member of struct model, default, help. */
-#define MODEL_SETTINGS(X)                                                                    \
-	X(volume_mib, volume_mib, 1024, "size of the volume")                                \
-	X(store_mib, store_mib, 0, "size of the store; 0: 1.5 volumes and 128 GiB")          \
-	X(memory_mib, memory_mib, 512, "the daemon's memory setting")                        \
+#define MODEL_SETTINGS(X)                                                                        \
+	X(volume_mib, volume_mib, 1024, "size of the volume")                                    \
+	X(store_mib, store_mib, 0, "size of the store; 0: 1.5 volumes and 128 GiB")              \
+	X(memory_mib, memory_mib, 512, "the daemon's memory setting")                            \
 	X(growth_mib, growth_mib, 0, "by which the map cache may grow, as without that setting") \
-	X(groups, groups, 1, "groups, of which only the last has a volume")                  \
-	X(latency_us, disk.latency_us, 1000, "latency of the disk")                          \
-	X(iops, disk.iops, 0, "operations a second of the disk; 0: unlimited")               \
-	X(read_iops, disk.read_iops, 0, "a separate limit for reads; 0: they count in iops") \
-	X(mibps, disk.mibps, 3000, "MiB a second of the disk")                               \
-	X(depth, depth, 32, "client requests in flight")                                     \
-	X(blocks, blocks, 1, "4 KiB blocks in a request")                                    \
-	X(rate, rate, 0, "writes a second; 0: unlimited")                                    \
-	X(log, log, 0, "1: a database writes its log at depth 1 beside `run`")               \
+	X(groups, groups, 1, "groups, of which only the last has a volume")                      \
+	X(latency_us, disk.latency_us, 1000, "latency of the disk")                              \
+	X(iops, disk.iops, 0, "operations a second of the disk; 0: unlimited")                   \
+	X(read_iops, disk.read_iops, 0, "a separate limit for reads; 0: they count in iops")     \
+	X(mibps, disk.mibps, 3000, "MiB a second of the disk")                                   \
+	X(depth, depth, 32, "client requests in flight")                                         \
+	X(blocks, blocks, 1, "4 KiB blocks in a request")                                        \
+	X(rate, rate, 0, "writes a second; 0: unlimited")                                        \
+	X(log, log, 0, "1: a database writes its log at depth 1 beside `run`")                   \
 	X(seed, seed, 1, "of the random offsets")
 
 /* Name, help.  Each is a function model_NAME, which gets the number after the colon, or 0. */
@@ -51,7 +51,8 @@
 
 struct model {
 	struct model_disk disk;
-	uint64_t volume_mib, store_mib, memory_mib, growth_mib, groups, depth, blocks, rate, log, seed;
+	uint64_t volume_mib, store_mib, memory_mib, growth_mib, groups, depth, blocks, rate, log,
+		seed;
 
 	struct store *store;
 	struct replica *replica;

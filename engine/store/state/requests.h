@@ -47,9 +47,9 @@ void merge_suggest(struct fold_queue *f, bool unshared);
 /* Only checkpoint.c changes this. */
 struct checkpoint_progress {
 	struct op *op;
-	uint64_t seq;  /* durable */
+	uint64_t seq;	 /* durable */
 	uint64_t limits; /* how often destage limits were taken */
-	bool captured; /* the content of the next one is fixed */
+	bool captured;	 /* the content of the next one is fixed */
 };
 
 uint64_t checkpoint_seq(const struct checkpoint_progress *cp); /* of the durable one */

@@ -41,7 +41,8 @@ def test_a_capped_disk_does_not_read_each_block_back(model, volume_mib, operatio
 
 def test_a_large_volume_is_destaged_from_memory(model):
     """This stands for 32 GiB with the default memory."""
-    writes, = model("volume_mib=4096 memory_mib=64 growth_mib=256 make fill rate=1500 write:20000 zero write:40000 show:w")
+    writes, = model("volume_mib=4096 memory_mib=64 growth_mib=256 make fill rate=1500 "
+                    "write:20000 zero write:40000 show:w")
     assert writes["read_kib"] <= 0.15 * 4 and writes["checkpoints"] > 0
 
 
