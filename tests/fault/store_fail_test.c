@@ -120,15 +120,15 @@ START_TEST(failed_reads_answer_io_errors_and_never_wrong_data)
 
 	ck_assert_int_eq(rb_start(b), 0);
 	work(b);
-	/* A superblock that cannot be read back does fail the store, so only our reads may run. */
-	replica_fold_cap(b->r, (struct lsn){0});
-	fake_run_for(b->f, SEC_NS);
+	replica_fold_cap(b->r, (struct lsn){0}); /* some blocks stay in the journal */
 	for (uint32_t n = 1; n < 20; n++) {
 		struct replica_read rd = {
 			.volume = n % 2, .block = n * 60, .count = 100, .data = data};
 		struct fake_wait wait;
 		int rc;
 
+		/* A superblock that cannot be read back does fail the store, so no checkpoint may run. */
+		fake_run_for(b->f, 20 * SEC_NS);
 		b->f->sim_disk->faults.fail_nth = 1;
 		b->f->sim_disk->faults.fail_count = n % 3 + 1;
 		b->f->sim_disk->faults.fail_kinds = 1u << DISK_READ;
