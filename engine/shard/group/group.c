@@ -281,7 +281,11 @@ static bool group_is_steady(const struct group *g)
 {
 	const struct rules_effects *e = &g->eff;
 	const struct group_io *io = &g->io;
+	const struct replica *r = group_replica(g);
 
+	/* A displacement counts from when this site learns of it, and a fence must act at once. */
+	if (r == nullptr || io->writers.labels_version != replica_labels_version(r))
+		return false;
 	if (e->propose || e->quiesce || handover_is_running(g) || g->c->stopping)
 		return false;
 	if (e->role == RULES_SECONDARY)
