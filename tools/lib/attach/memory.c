@@ -34,11 +34,26 @@ static void release(uintptr_t begin, size_t bytes)
 	(void)madvise((void *)begin, end - begin, MADV_DONTNEED);
 }
 
+/* Only the loader has read the program's relocations.  On some architectures it leaves their address relative. */
+static void release_relocations(uintptr_t base)
+{
+	uintptr_t begin = 0;
+	size_t bytes = 0;
+
+	for (const ElfW(Dyn) *d = _DYNAMIC; d->d_tag != DT_NULL; d++) {
+		begin = d->d_tag == DT_RELA ? d->d_un.d_ptr : begin;
+		bytes = d->d_tag == DT_RELASZ ? d->d_un.d_val : bytes;
+	}
+	release(begin < base ? base + begin : begin, bytes);
+}
+
 /* Most of the program's libraries are there for other commands. */
 static int release_unused_library(struct dl_phdr_info *info, size_t bytes, void *uses_tls)
 {
 	const char *name = info->dlpi_name;
 
+	if (name[0] == '\0')
+		release_relocations(info->dlpi_addr);
 	if (strchr(name, '/') == NULL || strstr(name, "/libc.") != NULL ||
 	    strstr(name, "/liburing") != NULL)
 		return 0;
