@@ -114,6 +114,7 @@ def test_groups_spread_and_commands_reach_them():
         relative = os.path.relpath(c.path("east", "b"))
         c.ctl("east", "store", "grow", "--store", relative, "--size", "+16MiB")
         expect("a relative path is resolved", [s["size"] >> 20 for s in c.status("east")["stores"]] == [64, 96])
+        c.refuses("east", "already fills", "store", "grow")
         os.truncate(c.path("east", "b"), 112 << 20)
         c.ctl("east", "store", "grow")
         expect("the advised command finds the enlarged disk",

@@ -651,18 +651,32 @@ int cmd_volume_delete(struct ctl *ctl, int argc, char **argv)
 			     "volume", name);
 }
 
-/* Advice cannot name a path, and the stores whose disks are unchanged stay as they are. */
+/* Advice cannot name a path.  A store whose disk is unchanged refuses, which counts only if all do. */
 static int grow_all_stores(struct ctl *ctl, const Adm__StatusReply *status)
 {
-	int rc = 0;
+	struct ts_error error = {};
+	struct ctl quiet = *ctl;
+	bool has_grown = false, has_failed = false;
 
-	for (size_t i = 0; rc == 0 && i < status->n_stores; i++)
-		if (status->stores[i]->size != 0)
-			rc = job_run(ctl,
-				     REQUEST_OF(STORE_GROW, store_grow,
-						.store = status->stores[i]->path),
-				     &(Adm__Response *){nullptr});
-	return rc != 0 ? rc : ctl_done(ctl, "store", "grow");
+	quiet.quiet = true;
+	quiet.last_error = &error;
+	for (size_t i = 0; !has_failed && i < status->n_stores; i++) {
+		Adm__Response *response;
+
+		if (status->stores[i]->size == 0)
+			continue; /* out of service */
+		if (job_run(&quiet,
+			    REQUEST_OF(STORE_GROW, store_grow, .store = status->stores[i]->path),
+			    &response) == 0)
+			has_grown = true;
+		else
+			has_failed = strcmp(error.code, "invalid") != 0;
+	}
+	if (has_grown && !has_failed)
+		return ctl_done(ctl, "store", "grow");
+	if (error.code[0] == '\0')
+		return ctl_fail(ctl, 1, "failed", "", "cannot grow a store: none has answered");
+	return ctl_fail(ctl, error.exit_code, error.code, error.hint, "%s", error.message);
 }
 
 int cmd_store_grow(struct ctl *ctl, int argc, char **argv)
