@@ -435,6 +435,7 @@ static void digest_check(struct ss *s, uint64_t *last)
 static bool close_store(struct ss *s, uint64_t *digest)
 {
 	uint64_t failed = s->w->stats.disk_failed;
+	struct store *store;
 	int rc;
 
 	ss_drain(s);
@@ -458,10 +459,13 @@ static bool close_store(struct ss *s, uint64_t *digest)
 		s->floor_durable = s->floor;
 	take_counters(s);
 	memset(s->env->counters, 0, sizeof(*s->env->counters));
+	store = s->store;
 	store_close(&s->store, ss_arm(s));
 	rc = ss_wait(s, "store_close");
-	if (s->down)
+	if (s->down) {
+		s->store = store; /* the crash must free it, because it still intercepts the disk's requests */
 		return false;
+	}
 	if (rc == -ERR_FAILED && s->store == NULL && s->w->stats.disk_failed > failed) {
 		forget_requests(s); /* an I/O of the close itself failed: as after a crash */
 		s->r = NULL;
