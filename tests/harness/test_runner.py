@@ -44,6 +44,12 @@ class Project:
         print(self.output)
         return result.returncode, self.output.rstrip().rpartition("\n")[2]
 
+    def unselected(self):
+        """The count on the line before the last, or 0 if there is no such line."""
+        match = re.search(r"(?m)^([1-9]\d*) not selected \(left to a longer run\)\n.*\n\Z", self.output)
+        assert self.output.count("not selected") == bool(match)
+        return int(match[1]) if match else 0
+
 
 @pytest.fixture
 def project(build):
@@ -53,11 +59,13 @@ def project(build):
 
 
 def test_c_cases_are_counted_and_resumed(project):
-    assert project.run("--step unit") == (0, "2 passed, 0 failed, 1 skipped")
+    assert project.run("--step unit") == (0, "2 passed, 0 failed, 0 skipped")
+    assert project.unselected() == 1
     project.write("meson.build", MESON.replace("unit", "corpus"))
     for reused in (False, True):
         assert project.run("--full --step corpus") == (0, "4 passed, 0 failed, 0 skipped")
         assert ("4 passed in an earlier run" in project.output) == reused
+        assert project.unselected() == 0
     project.write("check", "#!/bin/sh\necho 'ok 1 - a'; kill -KILL $$")
     assert project.run("--full --step corpus") == (1, "2 passed, 2 failed, 0 skipped")
 
@@ -77,15 +85,26 @@ def test_the_default_run_is_a_sample_of_ci(project):
     project.write("meson.build", MESON.replace("'full'", "'ci'"))
     project.write("tests/test_a.py", "def test_a(): pass\ndef test_b(): assert False")
     project.write("tests/harness/default_tests.txt", "# comment\ntests/test_a.py::test_a\n")
-    assert project.run("") == (0, "3 passed, 0 failed, 2 skipped")
+    assert project.run("") == (0, "3 passed, 0 failed, 0 skipped")
+    assert project.unselected() == 2
     assert project.run("--step unit --step process") == (1, "5 passed, 1 failed, 0 skipped")
+    assert project.unselected() == 0
 
 
-def test_cases_of_other_steps_count_as_skipped_once(project):
+def test_cases_of_other_steps_count_as_unselected_once(project):
     project.write("tests/test_a.py", "import pytest\n@pytest.mark.xdist_group('g')\ndef test_a(): pass\n"
                   "@pytest.mark.full\ndef test_b(): pass\n@pytest.mark.vm\n@pytest.mark.pool\ndef test_c(): pass")
     project.write("tests/harness/default_tests.txt", "tests/test_a.py::test_a\ntests/test_a.py::test_b\n")
-    assert project.run("", TS_JOBS="1") == (0, "3 passed, 0 failed, 3 skipped")
+    assert project.run("", TS_JOBS="1") == (0, "3 passed, 0 failed, 0 skipped")
+    assert project.unselected() == 3
+
+
+def test_only_a_case_that_skips_itself_counts_as_skipped(project):
+    project.write("check", "#!/bin/sh\nexit 77")
+    project.write("tests/test_a.py", "import pytest\ndef test_a(): pass\ndef test_b(): pytest.skip('no such device')\n"
+                  "@pytest.mark.full\ndef test_c(): pass")
+    assert project.run("--step unit --step process") == (0, "1 passed, 0 failed, 2 skipped")
+    assert project.unselected() == 2 and project.output.count("SKIPPED ") == 2
 
 
 def test_bad_formatting_ends_the_run_before_the_build(project):
@@ -176,7 +195,8 @@ def test_missing_history_skips_by_name_except_in_ci(project):
 
 
 def test_a_step_that_cannot_run_fails(project):
-    assert project.run("--step unit --step disk", TS_DISK_TMPDIR="/dev/shm") == (1, "2 passed, 1 failed, 1 skipped")
+    assert project.run("--step unit --step disk", TS_DISK_TMPDIR="/dev/shm") == (1, "2 passed, 1 failed, 0 skipped")
+    assert project.unselected() == 1
 
 
 @needs_root()
