@@ -128,7 +128,8 @@ def wait(b):
     b.create(ATTACHED + PLAIN)
     b.fill()
     time.sleep(b.wait_s / 3)
-    b.sh("[ $(cat /run/twinshore/attached/pg+v?-? | grep -cx 'pauses 0') = 4 ] && ! dmesg | grep 'nbd.*failed'")
+    b.sh("[ $(cat /run/twinshore/attached/pg+v?-? | grep -cx 'pauses 0') = 4 ] || "
+         "{ grep 'looking for its primary' /tmp/syslog; false; }", "! dmesg | grep 'nbd.*failed'")
     b.c.kill("east")
     b.each(until(f"grep -q '^served_by .*:{b.c.nbd_port('west')}' /run/twinshore/attached/pg+${{v#*/}}"),
            among=range(len(ATTACHED)))
@@ -226,7 +227,7 @@ def run(a):
         bed = Bed(c, boot(c, packages, a.verbose), a.wait)
         try:
             bed.m.wait("up", PATIENCE_S)
-            bed.sh("dmesg -n 1; head -c 65536 /dev/urandom > /tmp/piece",
+            bed.sh("dmesg -n 1; syslogd -O /tmp/syslog; head -c 65536 /dev/urandom > /tmp/piece",
                    "for n in $(seq 16); do cat /tmp/piece; done > /tmp/mib",
                    "for n in $(seq 16); do cat /tmp/mib; done > /tmp/large")
             play((scene.__name__, lambda scene=scene: scene(bed)) for scene in scenes)

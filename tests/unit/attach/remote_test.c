@@ -421,6 +421,28 @@ START_TEST(a_request_that_always_takes_longer_than_the_timeout_completes)
 }
 END_TEST
 
+/* In the second case it never answers, and the time in which we did run adds up. */
+START_TEST(time_in_which_the_client_does_not_run_is_no_silence_of_the_site)
+{
+	struct world_node *node = container_of(here, struct world_env, env)->node;
+	struct remote_view view;
+
+	sites[0].conductor->hold = true;
+	ask(&asks[0], VOLUME_WRITE, 0, 4096, 1);
+	for (int i = 0; i < (_i == 0 ? 6 : 12); i++) {
+		fake_run_for(f, SEC_NS);
+		world_pause(node, false);
+		fake_run_for(f, 4 * SEC_NS);
+		world_resume(node);
+	}
+	remote_view(remote, &view);
+	ck_assert_uint_eq(view.pauses, _i == 0 ? 0 : 1);
+	sites[0].conductor->hold = false;
+	fake_release(sites[0].conductor, ASKS_MAX, 0);
+	ck_assert_int_eq(answer(&asks[0]), 0);
+}
+END_TEST
+
 static void run_out_of_space(bool is_full)
 {
 	sites[0].conductor->hold = is_full;
@@ -683,6 +705,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(tc, a_site_that_falls_silent_is_left_when_another_serves);
 	tcase_add_test(tc, a_long_queue_at_a_site_that_makes_progress_is_no_failure);
 	tcase_add_test(tc, a_request_that_always_takes_longer_than_the_timeout_completes);
+	tcase_add_loop_test(tc, time_in_which_the_client_does_not_run_is_no_silence_of_the_site, 0, 2);
 	tcase_add_test(tc, a_new_primary_is_used_without_waiting_for_a_frozen_site);
 	tcase_add_loop_test(tc, a_site_that_is_not_primary_yet_is_asked_again_over_the_same_connection, 0, 2);
 	tcase_add_test(tc, many_waiting_attachments_are_served_as_soon_as_the_site_is_primary);

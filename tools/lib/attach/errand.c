@@ -132,6 +132,16 @@ void errands_again(struct errands *q)
 	}
 }
 
+void errands_answer_all(struct errands *q, int rc)
+{
+	while (!list_empty(&q->all)) {
+		struct errand *e = container_of(list_first(&q->all), struct errand, all);
+
+		errands_remove(q, e);
+		completion_fire(&errand_io(e)->done, rc);
+	}
+}
+
 struct mono_ns errands_oldest(const struct errands *q)
 {
 	LIST_FOR_EACH(n, &q->all) {

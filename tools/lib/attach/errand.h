@@ -59,6 +59,8 @@ struct errand *errands_find(const struct errands *q, uint64_t number);
 void errands_remove(struct errands *q, struct errand *e);
 /* The connection is gone: all that was sent is READY again, in order. */
 void errands_again(struct errands *q);
+/* Completes and forgets every one. */
+void errands_answer_all(struct errands *q, int rc);
 
 /* When the oldest unanswered one was sent; UINT64_MAX: nothing is on its way. */
 struct mono_ns errands_oldest(const struct errands *q);

@@ -147,6 +147,11 @@ bool line_is_plain(const struct line *l)
 	return l->tls == NULL || l->talk.local.offered;
 }
 
+bool line_is_held(const struct line *l)
+{
+	return l->state == LINE_TALK && l->talk.has_map;
+}
+
 struct net_conn *line_take(struct line *l)
 {
 	struct net_conn *net = l->net;

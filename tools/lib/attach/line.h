@@ -99,6 +99,8 @@ void line_open(struct line *l, const char *volume, const struct uuid *session,
 void line_serve(struct line *l, struct errands *errands); /* READY */
 /* READY: whether its socket carries plain NBD, which is so unless TLS encrypts it. */
 bool line_is_plain(const struct line *l);
+/* The site has answered all options but the last, which opens the volume. */
+bool line_is_held(const struct line *l);
 /* READY, for_kernel, plain: the socket is the caller's, the line IDLE.  `talk` says what was agreed on. */
 struct net_conn *line_take(struct line *l);
 void line_end(struct line *l, const char *why);

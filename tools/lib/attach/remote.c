@@ -69,6 +69,7 @@ struct remote {
 	char volume[TALK_VOLUME_BYTES + 1]; /* for the log: without the holder token */
 	struct uuid session;
 	uint64_t gen, silent_ns;
+	uint64_t late_ns; /* the part of the present pause by which our own timer was late */
 	uint32_t timeouts;	       /* of the site below, up to TIMEOUT_DOUBLINGS */
 	const struct line *timed_out; /* its connection was ended for silence */
 	enum remote_state state;
@@ -587,6 +588,17 @@ static bool is_silent(const struct remote *r, uint64_t ns)
 	return r->serving != NULL && pause_ns(r) > ns;
 }
 
+/* A site is not to blame for the time in which we did not run.  Sending its requests again would only add load. */
+static bool has_timed_out(struct remote *r)
+{
+	if ((r->op.waits & WAIT_TIMER) == 0 && r->timer.deadline.v != 0) {
+		r->late_ns += sub_or_zero(clock_now(r->env.clock).v, r->timer.deadline.v);
+		r->timer.deadline.v = 0;
+	}
+	r->late_ns = min_u64(r->late_ns, pause_ns(r));
+	return is_silent(r, (r->silent_ns << r->timeouts) + r->late_ns);
+}
+
 static bool has_paused_too_long(const struct remote *r)
 {
 	uint64_t ns = r->state == REMOTE_SEEKING ? pause_ns(r)
@@ -650,16 +662,10 @@ static bool is_exploring(const struct remote *r)
 	return false;
 }
 
-/* The site has answered all options but the last, which opens the volume. */
-static bool is_held(const struct line *l)
-{
-	return l->state == LINE_TALK && l->talk.has_map;
-}
-
 static bool is_any_held(const struct remote *r)
 {
 	for (uint32_t i = 0; i < r->line_count; i++)
-		if (is_held(&r->lines[i]))
+		if (line_is_held(&r->lines[i]))
 			return true;
 	return false;
 }
@@ -745,7 +751,7 @@ static void seek_on(struct remote *r, struct line *l)
 		remote_terms(r, &l->terms);
 		line_open(l, r->export_name, &r->session, ++r->gen); /* R3 */
 	} else if (l->state == LINE_TALK && now.v - l->began.v > r->silent_ns) {
-		line_end(l, is_held(l) ? REMOTE_HELD : "the site is not responding");
+		line_end(l, line_is_held(l) ? REMOTE_HELD : "the site is not responding");
 	}
 }
 
@@ -787,16 +793,6 @@ static void stop_seeking(struct remote *r)
 
 /* --- its life --- */
 
-static void answer_all(struct remote *r, int rc)
-{
-	while (!list_empty(&r->errands.all)) {
-		struct errand *e = container_of(list_first(&r->errands.all), struct errand, all);
-
-		errands_remove(&r->errands, e);
-		completion_fire(&errand_io(e)->done, rc);
-	}
-}
-
 static void tick(struct remote *r)
 {
 	bool seeking = r->state == REMOTE_SEEKING || is_silent(r, ASK_OTHERS_NS);
@@ -833,7 +829,7 @@ static void step_closing(struct remote *r)
 		clock_timer_disarm(r->env.clock, &r->timer);
 	if (timer_armed(&r->look.timer))
 		clock_timer_disarm(r->env.clock, &r->look.timer);
-	answer_all(r, -ERR_CLOSED);
+	errands_answer_all(&r->errands, -ERR_CLOSED);
 	assert(r->op.waits == 0);
 	buf_unref(&r->look.buf);
 	for (uint32_t i = 0; i < r->line_count; i++)
@@ -881,12 +877,12 @@ static void remote_step(struct op *op)
 	watch_space(r);
 	if (r->state == REMOTE_FAILED) {
 		if (r->serving == NULL)
-			answer_all(r, -ERR_IO);
+			errands_answer_all(&r->errands, -ERR_IO);
 		return; /* wait: requests, the end */
 	}
 	follow_sites(r);
 	/* A site that serves again after a timeout was busy.  Its requests must get time to finish. */
-	if (r->timed_out == NULL && is_silent(r, r->silent_ns << r->timeouts)) {
+	if (has_timed_out(r) && r->timed_out == NULL) {
 		r->timeouts += r->timeouts < TIMEOUT_DOUBLINGS;
 		r->timed_out = r->serving;
 		line_end(r->serving, "the site is not responding");
