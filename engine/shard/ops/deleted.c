@@ -6,7 +6,7 @@
  * journal.  It writes a reading with each deletion, and now and then while anything is kept.  A failover
  * therefore extends the retention a little, and no step of a wall clock shortens it.
  *
- * An undeleted volume is a clone with a new UUID.  Its labels may need several records, so the entry stays
+ * An undeleted volume (request_undelete.c) may need several records for its labels, so the entry stays
  * until the last one, and any primary can finish the work.
  */
 #include "engine/shard/ops/deleted.h"
