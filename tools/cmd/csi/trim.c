@@ -23,11 +23,30 @@
 #define PAUSE_MS 20		  /* between two steps, for the application and for an unmount */
 #define STEP_BYTES (128ULL << 20) /* ext4 remembers which such block groups are trimmed */
 #define EXTENT_BYTES_MIN 65536U	  /* this bounds the requests of a step */
+#define PROBE_BYTES 4096U	  /* one block */
+
+/*
+ * On older kernels, such as 6.1, xfs trims the whole of each free extent that touches the range.  Every step within a long
+ * extent would trim all of it again, so we measure the one at the end of this step, and skip that much.  It began within this
+ * step, because the previous one has skipped its own.  If files were deleted meanwhile, we can miss some space for a day.
+ */
+static int trim_and_advance(int fd, uint64_t *offset)
+{
+	struct fstrim_range step = {*offset, STEP_BYTES, EXTENT_BYTES_MIN},
+			    probe = {*offset + STEP_BYTES - PROBE_BYTES, PROBE_BYTES,
+				     EXTENT_BYTES_MIN};
+
+	if (ioctl(fd, FITRIM, &step) < 0)
+		return -1;
+	*offset += step.len > STEP_BYTES && ioctl(fd, FITRIM, &probe) == 0 && probe.len > STEP_BYTES
+			   ? probe.len
+			   : STEP_BYTES;
+	return 0;
+}
 
 /* GRPC_NOT_FOUND if the volume is not to be trimmed, or no further. */
-static int trim_step(struct call *call, const char *volume, uint64_t offset)
+static int trim_step(struct call *call, const char *volume, uint64_t *offset)
 {
-	struct fstrim_range range = {offset, STEP_BYTES, EXTENT_BYTES_MIN};
 	struct attachment attachment;
 	Staging__Volume *staged;
 	int fd, rc = call_lock(call, NODE_UNMOUNT_LOCK, volume, 0);
@@ -37,7 +56,7 @@ static int trim_step(struct call *call, const char *volume, uint64_t offset)
 	if (rc != 0 || staged->no_trim || staged->read_only || staged->fs_type[0] == '\0')
 		return rc == GRPC_INTERNAL ? rc : GRPC_NOT_FOUND;
 	rc = node_check_staged(call, staged, 0, &attachment);
-	if (rc != 0 || offset >= attachment.export.bytes)
+	if (rc != 0 || *offset >= attachment.export.bytes)
 		return rc != 0 ? rc : GRPC_NOT_FOUND;
 	/* Next to shared blocks a trim needs space, and would use up the reserve for those that an administrator runs. */
 	if (attachment.is_low_on_space || attachment_waits_for_space(&attachment))
@@ -45,9 +64,9 @@ static int trim_step(struct call *call, const char *volume, uint64_t offset)
 	fd = open(staged->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
 		return system_fail(call, "open", staged->path);
-	if (ioctl(fd, FITRIM, &range) < 0) /* the filesystem can end before its device */
-		rc = errno == EINVAL && offset > 0 ? GRPC_NOT_FOUND
-						   : system_fail(call, "trim", staged->path);
+	if (trim_and_advance(fd, offset) < 0) /* the filesystem can end before its device */
+		rc = errno == EINVAL && *offset > 0 ? GRPC_NOT_FOUND
+						    : system_fail(call, "trim", staged->path);
 	close(fd);
 	return rc;
 }
@@ -57,8 +76,8 @@ static void trim(const struct csi_config *config, const char *volume)
 	struct call call = {.config = config};
 	int rc = 0;
 
-	for (uint64_t offset = 0; rc == 0; offset += STEP_BYTES) {
-		rc = trim_step(&call, volume, offset);
+	for (uint64_t offset = 0; rc == 0;) {
+		rc = trim_step(&call, volume, &offset);
 		call_end(&call);
 		poll(nullptr, 0, PAUSE_MS);
 	}
