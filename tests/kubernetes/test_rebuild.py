@@ -3,43 +3,54 @@
 
 The first two rebuilds have new disks, and the third keeps them. The manifests are applied before the chart, except in
 the first, which follows the manual: it installs the chart without the target, and adds that with an upgrade.
+Claims that wait under the chart of the previous release get their data after its upgrade.
 """
 import contextlib
 import json
 import secrets
 import shutil
+import time
+from pathlib import Path
 
 import pytest
 
 from node_changes import empty_cluster, values
+from bed_images import ROOT
 from csi_client import Client, volume_request
-from deployment import SYSTEM, claim
+from deployment import IMAGE, SYSTEM, claim
 from pairing_test import secret
 from pool_test import OURS, SECTORS, database
+from releases import PREVIOUS, release_build
 from s3_server import Minio
 from stand_in import DRIVER, STORAGE, VOLUMES, StandIn, claim_path
+from test_chart_upgrade import NEW_TAG, OLD_IMAGE, components
 from test_operator_volumes import Claim
 from testbed import wait
 
 DISK = "var/lib/twinshore"
 SURVEY = f"{OURS}/configmaps/{SYSTEM}-survey"
 CONTROLLERS = f"{OURS}/pods?labelSelector=app.kubernetes.io/component%3Dcontroller"
+MANIFESTS = (database("twinshore-sync"), claim("files", "4Mi", storageClassName="single"))
 
 
 @contextlib.contextmanager
-def from_git(s3, key, disks=None, in_steps=False):
+def from_git(s3, key, disks=None, in_steps=False, is_previous=False, manifests=MANIFESTS):
     with empty_cluster() as bed:
+        source = ROOT
+        if is_previous:
+            build = release_build(PREVIOUS, "twinshore-csi", "twinshore-operator", "twinshore-app")
+            bed.kubelets.add_image("{repository}:{tag}".format(**OLD_IMAGE), build)
+            source = Path(build).parent
         for node in bed.add_nodes(3):
             if disks:
                 (node.root / DISK).parent.mkdir(parents=True)
                 shutil.move(disks / node.name, node.root / DISK)
-        manifests = (database("twinshore-sync"), claim("files", "4Mi", storageClassName="single"))
         bed.plane.apply(secret("offsite", {"key": key, **s3.environment}), *(() if in_steps else manifests))
-        chart = {**values(storeSize="256MiB"), "backup": {
+        chart = {**values(storeSize="256MiB"), "image": OLD_IMAGE if is_previous else IMAGE, "backup": {
             "targets": {"offsite": {"location": "s3://backups", "endpoint": s3.endpoint, "secret": "offsite"}},
             "schedules": {"often": {"every": "15s", "keep": 1, "keepBackups": 2, "backup": "offsite"}}}}
         chart["storageClasses"]["single"] = {"parameters": {**SECTORS, "replication": "none"}}
-        bed.helm_install({name: value for name, value in chart.items() if name != "backup" or not in_steps})
+        bed.helm_install({name: value for name, value in chart.items() if name != "backup" or not in_steps}, source)
         bed.wait_sites(3)
         if in_steps:
             wait("a survey", lambda: "surveyed" in bed.plane.get(SURVEY)["data"], 120)
@@ -78,6 +89,12 @@ def wait_backups(bed):
     return backups()
 
 
+def drop_leases(s3):
+    """Those of a killed prune last ten minutes."""
+    for path, number in s3.versions("backups", "leases/"):
+        s3.request("DELETE", path, {"versionId": number})
+
+
 @pytest.mark.pool
 @pytest.mark.timeout(3600)
 def test_a_cluster_is_rebuilt_from_its_manifests(tmp_path):
@@ -97,8 +114,7 @@ def test_a_cluster_is_rebuilt_from_its_manifests(tmp_path):
                 assert {b["history"] for b in backups} == {"current"}
                 assert len({b["group_id"] for b in backups}) == 2 * version
                 assert sorted(g["copies"] for g in bed.cluster()["groups"]) == [1, 2]
-            for path, number in s3.versions("backups", "leases/"):  # those of a killed prune last ten minutes
-                s3.request("DELETE", path, {"versionId": number})
+            drop_leases(s3)
         with from_git(s3, key, tmp_path) as bed:
             check_and_change(bed, 4)
             bed.event("DataRestored", "disks have kept")
@@ -114,3 +130,48 @@ def test_a_cluster_is_rebuilt_from_its_manifests(tmp_path):
                     "metadata": {"name": name}, "provisioner": DRIVER, "parameters": {"schedule": name}})
             wait("a class that names the schedule removes no claim from it",
                  lambda: selector() == ["csi/owner", "csi/schedule!=another"], 90)
+
+
+def upgrade_while_claims_wait(bed, restarts_sites):
+    def are_pending():
+        claims = bed.plane.items("/api/v1/namespaces/default/persistentvolumeclaims")
+        return [c["status"]["phase"] for c in claims] == ["Pending"] * 2
+
+    def is_upgraded():
+        assert are_pending()
+        return [name for name in components(bed, NEW_TAG) if name != "supervisor"] == [
+            *["controller"] * 2, *["node"] * 3, "operator", *["site"] * 3 * restarts_sites]
+
+    wait("both claims wait", are_pending, 60)
+    bed.helm_upgrade("--reuse-values", f"--set=image.tag={NEW_TAG},sites.rollingUpdate={json.dumps(restarts_sites)}")
+    wait("the pods are updated", is_upgraded, 600)
+    time.sleep(10)  # for the operator and the provisioner to try
+    assert are_pending()
+
+
+@pytest.mark.pool
+@pytest.mark.timeout(3600)
+def test_claims_that_wait_through_an_upgrade_get_their_data():
+    """The bucket is away during the upgrade, which first comes before the previous release's survey, and then after.
+
+    The first leaves the sites at the previous release, as the default values do.
+    """
+    key = secrets.token_hex(32)
+    with Minio() as s3:
+        s3.create_bucket("backups")
+        with from_git(s3, key, is_previous=True) as bed:
+            check_and_change(bed, 1)
+            wait_backups(bed)
+        for version, is_surveyed in (2, False), (3, True):
+            drop_leases(s3)
+            if not is_surveyed:
+                s3.stop()
+            with from_git(s3, key, is_previous=True, manifests=()) as bed:
+                if is_surveyed:
+                    wait("a survey", lambda: "surveyed" in bed.plane.get(SURVEY)["data"], 120)
+                    s3.stop()
+                bed.plane.apply(*MANIFESTS)
+                upgrade_while_claims_wait(bed, restarts_sites=is_surveyed)
+                s3.start()
+                check_and_change(bed, version)
+                wait_backups(bed)

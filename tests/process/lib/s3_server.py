@@ -65,18 +65,24 @@ class Minio:
     def arguments(self):
         return ["server", "--quiet", "--address", f"127.0.0.1:{self.port}", self.dir / "data"]
 
-    def __enter__(self):
+    def start(self):
         env = {"HOME": str(self.dir), "MINIO_ROOT_USER": "tester", "MINIO_ROOT_PASSWORD": self.secret,
                "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
         self.process = subprocess.Popen(
             [self.program, *self.arguments()], cwd=self.dir,
             env=env, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent)
         wait_for(f"{type(self).__name__} is ready", 120, self.is_ready)
+
+    def stop(self):
+        self.process.kill()
+        self.process.wait()
+
+    def __enter__(self):
+        self.start()
         return self
 
     def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
+        self.stop()
         shutil.rmtree(self.dir)
 
     def is_ready(self):
