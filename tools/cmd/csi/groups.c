@@ -382,20 +382,19 @@ struct members {
 	const struct wish *wish;
 	char **suffixes; /* -ORDINAL */
 	size_t n_suffixes;
-	uint64_t bytes;
+	uint64_t bytes; /* of their templates, since a template and its claims grow separately */
 };
 
 static void note_member(struct call *call, const Adm__Object *volume, void *arg)
 {
 	struct members *m = arg;
 	const char *claim = label_of(volume, LABEL_CLAIM), *suffix = strrchr(claim, '-');
+	const struct claim_template *template =
+		has_ordinal(claim) ? ordinal_template(&m->wish->ordinal, claim) : nullptr;
 
-	if (volume->volume == nullptr || !has_ordinal(claim) ||
-	    streq(claim, m->wish->class->claim) ||
-	    strstr(m->wish->ordinal.stems,
-		   call_printf(call, ",%.*s,", (int)(suffix - claim), claim)) == nullptr)
+	if (volume->volume == nullptr || template == nullptr || streq(claim, m->wish->class->claim))
 		return;
-	m->bytes += volume->volume->size;
+	m->bytes += template->bytes;
 	if (!strings_contain(m->suffixes, m->n_suffixes, suffix))
 		APPEND(call, m, suffixes, call_printf(call, "%s", suffix));
 }
