@@ -4,6 +4,8 @@ import contextlib
 import glob
 import pathlib
 
+import yaml
+
 from bed_images import BUSYBOX, ROOT, image, write
 from csi_client import Client
 from csi_driver import Controller, program
@@ -47,6 +49,13 @@ def chart_values(node, cluster):
                                                           "health-monitor")},
             "controller": {"hostNetwork": True, "extraContainers": [relay],
                            "nodeSelector": {"kubernetes.io/hostname": node.name}}}
+
+
+def rendered_chart(plane, values, *options):
+    """Its objects, without the hooks."""
+    return [item for item in yaml.safe_load_all(plane.run_tool(
+        "helm", "template", SYSTEM, f"{ROOT}/tools/deploy/chart", "-n", SYSTEM, "--no-hooks", *options,
+        "-f", write(f"{plane.dir}/values.json", values))) if item]
 
 
 def host_controller(pool, plane, cluster, entry=None, options=(), url=None):

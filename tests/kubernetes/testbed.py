@@ -79,8 +79,11 @@ def is_ready(item):
 class ControlPlane(Api):
     """etcd, the API server, the controller manager and the scheduler. Their logs are kept after a failure."""
 
-    def __init__(self, grace_period="10m"):
-        """An emulated node is slow, not dead. A `grace_period` of None leaves Kubernetes its default."""
+    def __init__(self, grace_period="10m", audits=False):
+        """An emulated node is slow, not dead. A `grace_period` of None leaves Kubernetes its default.
+
+        With `audits`, `refusals` tells which rights the service accounts have lacked.
+        """
         self.timers = (f"--node-monitor-grace-period={grace_period}",) if grace_period else ()
         self.dir, self.processes = tempfile.mkdtemp(prefix="cluster-", dir=CACHE), {}
         self.port, *self.etcd_ports = free_ports(3)
@@ -91,6 +94,12 @@ class ControlPlane(Api):
             "-keyout", self.key, "-out", cert])
         super().__init__(f"https://127.0.0.1:{self.port}", cert, secrets.token_hex(16))
         self.kubeconfig = write(f"{self.dir}/kubeconfig", self.config(self.url))
+        self.audit_log, self.audit_options, self.audited_bytes = f"{self.dir}/audit.log", (), 0
+        if audits:
+            policy = write(f"{self.dir}/audit.json", {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [
+                {"level": "Metadata", "userGroups": ["system:serviceaccounts"], "omitStages": ["RequestReceived"]}]})
+            self.audit_options = (f"--audit-policy-file={policy}", f"--audit-log-path={self.audit_log}",
+                                  "--audit-log-maxsize=4096")  # in MB; it must not be rotated
 
     def config(self, url):
         return {"apiVersion": "v1", "kind": "Config", "current-context": "test",
@@ -122,7 +131,7 @@ class ControlPlane(Api):
                    "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
                    f"--service-cluster-ip-range={SERVICES}", f"--tls-cert-file={self.cert}",
                    f"--tls-private-key-file={self.key}", f"--token-auth-file={tokens}", "--authorization-mode=RBAC",
-                   "--allow-privileged", f"--service-account-issuer={self.url}",
+                   "--allow-privileged", f"--service-account-issuer={self.url}", *self.audit_options,
                    f"--service-account-key-file={self.cert}", f"--service-account-signing-key-file={self.key}",
                    f"--kubelet-client-certificate={self.cert}", f"--kubelet-client-key={self.key}",
                    "--kubelet-preferred-address-types=Hostname")  # a loopback address, never the guest's own
@@ -161,6 +170,23 @@ class ControlPlane(Api):
     def as_account(self, namespace, name):
         token = self.kubectl("create", "token", "-n", namespace, name, "--duration=12h").strip()
         return Api(self.url, self.cert, token)
+
+    def kubeconfig_of(self, namespace, name):
+        """The path of one with the rights of a service account."""
+        if not os.path.exists(path := f"{self.dir}/{namespace}.{name}.kubeconfig"):
+            config = self.config(self.url)
+            config["users"][0]["user"]["token"] = self.as_account(namespace, name).token
+            write(path, config)
+        return path
+
+    def refusals(self):
+        """The requests of service accounts that RBAC has refused since the last call."""
+        with open(self.audit_log, "rb") as log:
+            log.seek(self.audited_bytes)
+            lines = [line for line in log if line.endswith(b"\n")]
+        self.audited_bytes += sum(map(len, lines))
+        return {f"{e['user']['username']}: {e['verb']} {e['requestURI']}" for e in map(json.loads, lines)
+                if e.get("annotations", {}).get("authorization.k8s.io/decision") == "forbid"}
 
 
 class Node:
