@@ -16,6 +16,7 @@ import shlex
 import shutil
 import time
 import uuid
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -27,8 +28,8 @@ from csi_driver import Controller, write_config
 from deployment import SYSTEM
 from protection import SteppedClock
 from stand_in import ATTACHMENTS, DRIVER, VOLUMES, claim_path
-from test_waiting_claims import CLASSES, SURVEYS, Rebuilt, Storage, moved_away, until
-from test_waiting_claims import namespace, two_pools  # noqa: F401 (fixtures)
+from test_waiting_claims import CLASSES, CONTROLLER, SURVEYS, Rebuilt, Storage, moved_away, until
+from test_waiting_claims import namespace, two_pools, within_rights  # noqa: F401 (fixtures)
 
 pytestmark = [pytest.mark.applications, pytest.mark.xdist_group("histories"), pytest.mark.timeout(1800)]
 
@@ -74,10 +75,10 @@ class Origin:
 
 
 @pytest.fixture(scope="module", name="origin_driver")
-def second_driver(bed):
-    plane, _, old, _ = bed
+def second_driver(pools):
+    plane, _, old, _ = pools
     plane.request("POST", SURVEYS, {"metadata": {"name": "origin"}, "data": {"surveyed": "true"}})
-    with Controller(BUILD, old.pool.entry(local=True), kubeconfig=plane.kubeconfig,
+    with Controller(BUILD, old.pool.entry(local=True), kubeconfig=plane.kubeconfig_of(*CONTROLLER),
                     options=("--hosted-pool=main", f"--survey={SYSTEM}/origin", "--await-survey")) as csi:
         yield csi
 
@@ -527,6 +528,34 @@ def test_an_older_history_without_a_record_never_wins_unasked(s, origin):
             origin.run_pass()
             origin.delete(volume)
         origin.purge(volume)
+    s.survey()
+    s.claim()
+    s.waits("several unrelated histories")
+
+
+@pytest.mark.usefixtures("origin")
+def test_an_older_history_does_not_win_because_the_backups_share_a_second(bed):
+    """On a starved machine the second backup can still be later, which must give the same result."""
+    plane, directory, _, new = bed
+    with contextlib.ExitStack() as stack:
+        clock = stack.enter_context(SteppedClock())
+        s = Rebuilt(plane, directory, Storage(stack, directory, "--hosted-pool=main", f"--survey={SYSTEM}/origin",
+                                              kubeconfig=plane.kubeconfig_of(*CONTROLLER)), new)
+        origin, unrecorded = Origin(s, s.old.csi), s.old_volume()
+        s.old.back_up(unrecorded, 1)
+        made = datetime.fromisoformat(s.old.ctl("backup", "list", group_of(unrecorded))["backups"][0]["time"])
+        origin.purge(unrecorded)
+        for name in "data", "other":
+            volume = s.old_volume(name)
+            until("a write", lambda volume=volume: s.old.io(volume, "write", 2))
+            time.sleep(1 - time.time() % 1)
+            clock.set(made.timestamp() - int(time.time()))
+            s.old.back_up_group(group_of(volume))
+            origin.run_pass()
+            origin.delete(volume)
+            origin.purge(volume)
+        print(s.old.ctl("backup", "list", group_of(volume))["backups"])
+        clock.set(0)
     s.survey()
     s.claim()
     s.waits("several unrelated histories")

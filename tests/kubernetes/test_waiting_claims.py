@@ -3,6 +3,7 @@
 
 The control plane is real, and has no nodes. The lost cluster is a pool that backs up to a directory. The test runs the
 operator's passes itself, so it chooses their order. Each test has its own namespace, and begins a new survey.
+The passes, the driver and the provisioner have the chart's service accounts, and a refused request fails the test.
 """
 import contextlib
 import itertools
@@ -21,7 +22,7 @@ from bed_images import CLUSTER, install, write
 from cluster import BUILD, Failed, die_with_parent, find_bin
 from csi_client import MIB, NAMESPACE, volume_request
 from csi_driver import Controller, Pool
-from deployment import SYSTEM, claim
+from deployment import SYSTEM, claim, rendered_chart
 from machine_image import restore_image, take_image
 from stand_in import DRIVER, STORAGE, VOLUMES, StandIn, claim_path
 from starvation import stretch
@@ -30,6 +31,7 @@ from testbed import ControlPlane, wait
 pytestmark = [pytest.mark.applications, pytest.mark.xdist_group("waiting"), pytest.mark.timeout(1800)]
 
 SURVEYS = f"/api/v1/namespaces/{SYSTEM}/configmaps"
+OPERATOR, CONTROLLER = (SYSTEM, f"{SYSTEM}-operator"), (SYSTEM, f"{SYSTEM}-controller")
 CLASSES = {"two": {"replication": "sync"}, "one": {"replication": "none"},
            "secret": {"replication": "sync", "encryption": "luks2"}}
 
@@ -98,7 +100,7 @@ class Rebuilt:
         settings = {"survey": f"{SURVEYS}/survey", "driver": DRIVER, "managed": True, "config": self.new.config,
                     "pool": "main", "targets": ["t"], "copies": "2", **self.settings}
         return subprocess.Popen([find_bin(BUILD, "twinshore-app"), "waiting-claims", json.dumps(settings)],
-                                env={**os.environ, "KUBECONFIG": self.plane.kubeconfig})
+                                env={**os.environ, "KUBECONFIG": self.plane.kubeconfig_of(*OPERATOR)})
 
     def run_pass(self):
         assert self.start_pass().wait(stretch(300)) in (0, 1)
@@ -167,22 +169,37 @@ class Rebuilt:
         self.create_namespace()
 
 
-@pytest.fixture(scope="module", name="bed")
+def create_accounts(plane):
+    """With the values that give them the fewest rights, but for the snapshots that the stand-in polls."""
+    values = {"cluster": "test", "nodeFailover": {"enabled": False}, "sidecars": {"health-monitor": {"image": ""}},
+              "snapshots": {"enabled": True}, "sites": {"adminSecret": "admin", "members": [
+                  {"name": name, "node": name, "address": name, "secret": name} for name in ("a", "b", "c")]}}
+    plane.apply(*(o for o in rendered_chart(plane, values) if o["kind"] == "ServiceAccount" or "Role" in o["kind"]))
+
+
+@pytest.fixture(scope="module", name="pools")
 def two_pools():
     install(CLUSTER)
     with contextlib.ExitStack() as stack:
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="ts-"))
         write(f"{directory}/key", secrets.token_hex(32))
-        plane = stack.enter_context(ControlPlane())
+        plane = stack.enter_context(ControlPlane(audits=True))
         plane.request("POST", "/api/v1/namespaces", item("v1", "Namespace", SYSTEM))
+        create_accounts(plane)
         for name, parameters in CLASSES.items():
             plane.request("POST", f"{STORAGE}/storageclasses",
                           {"metadata": {"name": name}, "provisioner": DRIVER, "parameters": parameters})
         old = Storage(stack, directory)
         new = Storage(stack, directory, "--hosted-pool=main", f"--survey={SYSTEM}/survey", "--await-survey",
-                      kubeconfig=plane.kubeconfig)
-        stack.enter_context(StandIn(plane, plane, new.csi))
+                      kubeconfig=plane.kubeconfig_of(*CONTROLLER))
+        stack.enter_context(StandIn(plane, plane.as_account(*CONTROLLER), new.csi))
         yield plane, directory, old, new
+
+
+@pytest.fixture(name="bed")
+def within_rights(pools):
+    yield pools
+    assert not pools[0].refusals()
 
 
 @pytest.fixture(name="s")

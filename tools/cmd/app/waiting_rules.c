@@ -52,10 +52,15 @@ static const json_t *find_rival(const json_t *backups, const char *claim)
 	return rival;
 }
 
-static bool has_successor(const json_t *deletion, const json_t *seen)
+/* Backups can share a second.  Only the record then tells that the rival is the later one. */
+static bool has_succeeded(const json_t *rival, const json_t *backup, const json_t *deletion,
+			  const json_t *seen)
 {
+	int64_t later_s = number_at(rival, "time") - number_at(backup, "time");
+
 	FOR_KEYS(id, at(deletion, "successors"))
-		if (has_key(seen, id))
+		if (has_key(seen, id) &&
+		    (later_s > 0 || (later_s == 0 && equal(id, text_at(rival, "group_id")))))
 			return true;
 	return false;
 }
@@ -73,8 +78,7 @@ void waiting_apply_deletions(const json_t *backups, const json_t *seen, const js
 
 			/* A rival may be older, or a test cluster's.  The two then compete, as they do without a record. */
 			if (rival != nullptr &&
-			    (!has_successor(at(last, "deletion"), seen) ||
-			     number_at(rival, "time") < number_at(backup, "time")) &&
+			    !has_succeeded(rival, backup, at(last, "deletion"), seen) &&
 			    number_at(rival, "time") < until_s)
 				continue;
 			json_object_del(at(backup, "claims"), claim);
