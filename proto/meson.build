@@ -21,7 +21,7 @@ proto_sources = files(
   'repl.c',
   'restore_state.c',
   'saved_labels.c',
-  'segment.c',
+  'segment.c', 'shared_log.c',
   'store.c',
   'store_leaf.c',
   'volume_options.c',

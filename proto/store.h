@@ -66,12 +66,14 @@
 #define STORE_INCOMPAT_XXH3 (1ull << 25)    /* blocks can have XXH3 checksums */
 #define STORE_INCOMPAT_REPLACE (1ull << 26) /* journals can have RECORD_VOLUME_REPLACE */
 #define STORE_INCOMPAT_LIMITS (1ull << 27)  /* destaging has passed the checkpoint, which clears it */
+#define STORE_INCOMPAT_SHARED_LOG (1ull << 28) /* journal blocks can be in the shared log only */
 #define STORE_INCOMPAT_KNOWN                                                                  \
 	(STORE_INCOMPAT_SHARING | STORE_INCOMPAT_BY_REFERENCE | STORE_INCOMPAT_SNAPSHOTS |    \
 	 STORE_INCOMPAT_GROWN | STORE_INCOMPAT_PAST | STORE_INCOMPAT_LABELS |                 \
 	 STORE_INCOMPAT_BLOCKS | STORE_INCOMPAT_WIDE_COUNTS | STORE_INCOMPAT_OVERFLOW_PAGES | \
 	 STORE_INCOMPAT_SNAPSHOT_SLOTS | STORE_INCOMPAT_NAMES | STORE_INCOMPAT_HOLDERS |      \
-	 STORE_INCOMPAT_XXH3 | STORE_INCOMPAT_REPLACE | STORE_INCOMPAT_LIMITS)
+	 STORE_INCOMPAT_XXH3 | STORE_INCOMPAT_REPLACE | STORE_INCOMPAT_LIMITS |               \
+	 STORE_INCOMPAT_SHARED_LOG)
 
 #define SUPER_LIMITS_MAX 240u
 
@@ -98,7 +100,8 @@ struct disk_super {
 	uint64_t root_crc;
 	uint64_t root_seq;
 	uint64_t grown_bytes; /* STORE_INCOMPAT_GROWN: of the disk now; else 0 */
-	uint8_t zero[120];
+	uint64_t log_salt;    /* STORE_INCOMPAT_SHARED_LOG: seeds the CRC of its frames; else 0 */
+	uint8_t zero[112];
 	struct disk_limit limits[SUPER_LIMITS_MAX]; /* STORE_INCOMPAT_LIMITS; else zero */
 };
 _Static_assert(sizeof(struct disk_super) == SUPER_BYTES, "superblock");

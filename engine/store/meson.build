@@ -15,6 +15,7 @@ store_sources = files(
   'state/store_parts.c', 'state/usage.c', 'state/budget.c', 'state/read_pool.c', 'state/watermark.c',
   'state/sweep.c', 'state/destage_watch.c', 'state/unreadable.c', 'state/stamps.c', 'state/checksum.c',
   'state/idle.c', 'state/pace.c', 'state/streamed_trims.c', 'state/index_budget.c', 'state/spill.c', 'space/space_scratch.c',
+  'log/log_append.c', 'log/log_drain.c', 'log/log_half.c', 'log/log_load.c', 'log/shared_log.c',
   'snapshot/block_match.c', 'snapshot/copy_size.c', 'snapshot/duplicates.c',
   'snapshot/delta.c', 'snapshot/labels.c', 'snapshot/names.c', 'snapshot/past_state.c', 'snapshot/replica_anchor.c',
   'snapshot/replica_history.c', 'snapshot/replica_keep.c', 'snapshot/replica_mark.c', 'snapshot/replica_snap.c',

@@ -54,6 +54,7 @@ struct store_opts {
 		disk_stall_ms; /* a journal write or flush that takes longer fails the store; 0: never */
 	bool sweep_always;     /* for tests: destage even the smallest volumes in slices */
 	bool short_steps;      /* for tests: yield in passes over even the smallest tables */
+	bool log_always;       /* for tests: even a lone write goes to the shared log */
 	enum store_spill spill;
 	uint32_t discard_delay_ms; /* discard what has been free this long, unless on a file; 0: never */
 	bool previous_format; /* the previous release can open it after a crash, until store_upgrade */
@@ -105,6 +106,9 @@ enum store_mutant {
 	STORE_MUTANT_SPILL_UNPINNED,   /* scratch space is allocated while it is being written */
 	STORE_MUTANT_SPILL_TRUSTED,    /* a spilled block is destaged without any check */
 	STORE_MUTANT_SPILL_LOAN_ENDED, /* a checksum is enough, although its segment was allocated */
+	STORE_MUTANT_LOG_UNFENCED,     /* a block is overwritten while the shared log would replay it */
+	STORE_MUTANT_LOG_UNFLUSHED,    /* frames are retired before their blocks are durable in place */
+	STORE_MUTANT_LOG_DAMAGE_TORN,  /* damage in the shared log is taken for a torn write */
 	STORE_MUTANT_LIMIT_UNWRITTEN,  /* destaging passes the checkpoint without a durable limit */
 	STORE_MUTANT_LIMIT_NOT_KNOWN,  /* damage below the limit is taken for a torn tail */
 	STORE_MUTANT_REPAIR_FREED,     /* a page is repaired from the cached image of a freed one */

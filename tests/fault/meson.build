@@ -13,6 +13,9 @@ test('fault-journal-writes',
 test('fault-store-fail',
      executable('store_fail_test', 'store_fail_test.c', dependencies: [store_bench_dep]),
      suite: 'fault', timeout: 400)
+test('fault-shared-log',
+     executable('shared_log_test', 'shared_log_test.c', dependencies: [store_bench_dep]),
+     env: fault_env, suite: 'fault', timeout: 600)
 test('fault-store-crash',
      executable('store_crash_test', 'store_crash_test.c', dependencies: [store_bench_dep]),
      env: fault_env, suite: ['fault', 'ci'], timeout: 600, priority: 5)

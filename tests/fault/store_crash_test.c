@@ -137,6 +137,7 @@ static struct rb *prepared(uint64_t seed)
 {
 	struct rb *b = rb_open(seed, 0);
 
+	b->log_always = seed % 3 == 1;
 	ck_assert_int_eq(rb_start(b), 0);
 	rb_work(b, 60);
 	rb_settle(b);
@@ -283,7 +284,7 @@ END_TEST
 /* Recovery is interrupted again and again, at every I/O, and converges. */
 START_TEST(crash_at_every_io_of_opening)
 {
-	struct rb *b = prepared(60);
+	struct rb *b = prepared(60 + (uint64_t)_i);
 
 	rb_crash(b);
 	for (uint64_t n = 1; n < STEPS_MAX; n += fault_every(1)) {
@@ -350,7 +351,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_add_test(c, failure_of_every_io_of_a_comparison_and_its_switch);
 	tcase_add_test(c, crash_at_every_io_of_growing);
 	tcase_add_test(c, failure_of_every_io_of_growing);
-	tcase_add_test(c, crash_at_every_io_of_opening);
+	tcase_add_loop_test(c, crash_at_every_io_of_opening, 0, 2);
 	tcase_add_test(c, crash_at_every_io_of_formatting_gives_a_store_or_none);
 	suite_add_tcase(suite, c);
 	srunner_set_fork_status(runner, CK_NOFORK);

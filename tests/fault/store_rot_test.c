@@ -208,6 +208,7 @@ START_TEST(every_misdirected_write_is_found_or_harmless)
 		bool was_hit;
 		struct fake_wait wait;
 
+		b->log_always = _i == 1;
 		ck_assert_int_eq(rb_start(b), 0);
 		b->f->sim_disk->faults.misdirect_nth = n;
 		rb_work(b, 60);
@@ -241,7 +242,7 @@ Suite *make_suite(SRunner *runner)
 	tcase_set_timeout(c, 0);
 	tcase_add_test(c, every_flipped_sector_is_found_or_harmless);
 	tcase_add_test(c, every_block_at_another_place_is_found_or_harmless);
-	tcase_add_test(c, every_misdirected_write_is_found_or_harmless);
+	tcase_add_loop_test(c, every_misdirected_write_is_found_or_harmless, 0, 2);
 	suite_add_tcase(suite, c);
 	srunner_set_fork_status(runner, CK_NOFORK);
 	return suite;

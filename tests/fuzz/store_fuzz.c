@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/fuzz/store_fuzz.c: superblocks, floor slots, map pages and group pages.  The first byte chooses;
+ * tests/fuzz/store_fuzz.c: superblocks, floor slots, log frames, map pages and group pages.  The first byte chooses;
  * checksums are mended (by sealing) so that the fuzzer gets past them.
  */
 #include <stdint.h>
@@ -10,6 +10,7 @@
 #include "engine/base/assert.h"
 #include "engine/base/attr.h"
 #include "engine/store/checkpoint/root_codec.h"
+#include "proto/shared_log.h"
 #include "proto/store.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -40,6 +41,26 @@ static void try_floor(void)
 	assert(count <= FLOORS_MAX);
 	for (uint32_t i = 0; i < count; i++)
 		assert((uint8_t *)(floor_at(block, i) + 1) <= block + sizeof(block));
+}
+
+static void try_frame(void)
+{
+	const struct disk_super super = {.bytes = 1ull << 40, .segment_bytes = SEGMENT_BYTES_MIN};
+	const uint32_t blocks = sizeof(block) / BLOCK_BYTES;
+	struct log_frame *f = (struct log_frame *)(void *)block;
+	uint8_t expanded[BLOCK_BYTES];
+	uint32_t seen[2] = {0};
+
+	if (log_frame_blocks(f) - 1 < blocks)
+		log_frame_seal(f, super.log_salt);
+	if (!log_frame_is_valid(f, blocks, f->address, &super))
+		return;
+	for (uint32_t i = 0; i < f->entry_count; i++) {
+		bool is_compact = (f->entries[i] & LOG_ENTRY_COMPACT) != 0;
+
+		log_block_expand(expanded, log_frame_content(f, is_compact, seen[is_compact]++),
+				 is_compact);
+	}
 }
 
 static void try_pages(uint8_t which)
@@ -78,6 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		break;
 	case 1:
 		try_floor();
+		try_frame();
 		break;
 	default:
 		try_pages(data[0] % 5 - 2);

@@ -410,6 +410,8 @@ void sim_open(struct sim *s, uint64_t seed)
 	s->store_opts = (struct store_opts){.memory_bytes = 8u << 20, .disk_stall_ms = 10000};
 	s->store_opts.sweep_always = seed % 4 == 3;
 	s->store_opts.spill = seed % 32 == 29 ? STORE_SPILL_COLLIDING : STORE_SPILL_AUTO;
+	/* mutants.txt names low seeds, which must keep their traces. */
+	s->store_opts.log_always = seed > 10000 && seed % 4 == 1;
 	s->store_opts.short_steps = seed % 3 == 2;
 	s->store_opts.keep_staging = true;
 	for (uint32_t i = 0; i < SIM_MEMBERS || (s->has_third && i < SIM_NODES); i++)

@@ -61,6 +61,8 @@ static const char *const mutant_names[] = {"none",
 					   "spill-unpinned",
 					   "spill-trusted",
 					   "spill-loan-ended",
+					   "log-unfenced",
+					   "log-unflushed",
 					   NULL};
 
 static struct runner_kind kinds[SS_KINDS] = {
@@ -69,6 +71,7 @@ static struct runner_kind kinds[SS_KINDS] = {
 	[SS_READS_DONE] = {"reads", 0, true},
 	[SS_JOURNAL_READS] = {"records read back", 0, true},
 	[SS_BY_REFERENCE] = {"MiB written by reference", 0, true},
+	[SS_SHARED_WRITES] = {"writes to the shared log", 0, true},
 	[SS_COMMITS] = {"commits", 0, true},
 	[SS_CRASH_POWER] = {"power failures", 0, true},
 	[SS_CRASH_KILL] = {"kills", 0, true},
@@ -190,6 +193,7 @@ static void take_counters(struct ss *s)
 	s->kinds[SS_FOLDS] += c->v[CTR_FOLDS];
 	s->kinds[SS_SPILL_HITS] += c->v[CTR_SPILL_HITS];
 	s->kinds[SS_SPILL_MISSES] += c->v[CTR_SPILL_MISSES];
+	s->kinds[SS_SHARED_WRITES] += c->v[CTR_SHARED_LOG_WRITES];
 	s->kinds[SS_CHECKPOINTS] += c->v[CTR_CHECKPOINTS];
 	s->kinds[SS_BY_REFERENCE] += c->v[CTR_CHUNK_BYTES] >> 20;
 }
@@ -604,6 +608,7 @@ static void run_seed(const struct runner_opts *o, uint64_t seed, uint64_t stop_a
 	s->opts.sweep_always = seed % 3 == 1;
 	if (!o->seeks_bug || o->mutant >= STORE_MUTANT_SPILL_UNPINNED)
 		s->opts.spill = (enum store_spill)(seed / 2 % 3);
+	s->opts.log_always = o->seeks_bug ? o->mutant >= STORE_MUTANT_LOG_UNFENCED : seed % 7 < 3;
 	s->opts.short_steps = seed % 2 == 1;
 	prng_init(&s->prng, seed, 50);
 	s->disk->faults.discard_zeroes = prng_below(&s->prng, 2) == 0;

@@ -40,6 +40,7 @@
 #include "engine/base/seeded_bug.h"
 #include "engine/store/state/beside.h"
 #include "engine/store/common/breath.h"
+#include "engine/store/log/shared_log.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/checkpoint/limits.h"
 #include "engine/store/checkpoint/root_cache.h"
@@ -703,6 +704,7 @@ static void write_super(struct checkpoint *cp)
 	next.root_crc = cp->root_crc;
 	next.root_seq = cp->progress->seq + 1;
 	limits_clear(&next);
+	shared_log_describe(cp->s->shared.log, &next);
 	next.compat &= ~STORE_COMPAT_LOST_PAGE;
 	next.compat |= cp->s->lost_page ? STORE_COMPAT_LOST_PAGE : 0;
 	next.incompat |= STORE_INCOMPAT_SHARING;

@@ -207,12 +207,13 @@ static int extended(struct growing *g)
 
 	if (g->req.done.rc < 0)
 		return g->req.done.rc;
+	s->disk->bytes = s->device->bytes;
 	if (g->growth.to == 0)
 		g->growth.to = s->disk->bytes;
 	assert(g->growth.to <= s->disk->bytes);
 	if (grown_segment_count(g->growth.to, segment) <= space_segment_count(s->space))
 		return -ERR_RANGE;
-	if (!s->disk->thin) {
+	if (!s->device->thin) {
 		flush_start(g);
 		return 1;
 	}

@@ -7,7 +7,7 @@
  *              O2  The journal of a staging replica is not followed: its segments turn out free.  Its trees
  *                  become ghosts, or with keep_staging the start of the next attempt.
  *              O3  The incarnation is raised, by a random step, and durable before the store is ready.
- * States.      SUPER -> ROOT -> TABLE (each) -> VERIFY -> REPLICAS -> RECOVER (each replica) -> SETTLE
+ * States.      SUPER -> LOG -> ROOT -> TABLE (each) -> VERIFY -> REPLICAS -> RECOVER (each replica) -> SETTLE
  *              -> INCARNATION -> done.
  * Ownership.   The opening owns the store until done.
  * Failure.     Whatever does not check out is logged with its place and ends the opening.
@@ -27,6 +27,7 @@
 #include "engine/store/core/discard.h"
 #include "engine/store/destage/fold.h"
 #include "engine/store/destage/past.h"
+#include "engine/store/log/shared_log.h"
 #include "engine/store/map/map_edit.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/scrub/audit_turn.h"
@@ -42,6 +43,7 @@
 
 enum open_phase {
 	OPEN_SUPER,
+	OPEN_LOG,
 	OPEN_ROOT,
 	OPEN_TABLE,
 	OPEN_VERIFY,
@@ -153,6 +155,13 @@ static int phase_step(struct store_opening *o)
 
 	switch (o->phase) {
 	case OPEN_SUPER:
+		if (rc < 0)
+			return rc;
+		o->phase = OPEN_LOG;
+		completion_arm(&o->part, &o->op, 1);
+		shared_log_load(o->s->shared.log, &o->part);
+		return 1;
+	case OPEN_LOG:
 		return rc < 0 ? rc : root_read(o);
 	case OPEN_ROOT:
 		rc = root_check(o);
@@ -237,6 +246,7 @@ static void opening_end(struct store_opening *o, int rc)
 		budget_enforce(s);
 		fold_kick(&s->fold_queue);
 		past_kick(s->past);
+		shared_log_wake(s->shared.log);
 	} else {
 		*ret = NULL;
 		store_free(&s);

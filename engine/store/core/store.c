@@ -41,6 +41,7 @@
 #include "engine/store/scrub/audit_turn.h"
 #include "engine/store/scrub/twins.h"
 #include "engine/store/core/core.h"
+#include "engine/store/log/shared_log.h"
 #include "engine/store/replica/replica_fold.h"
 #include "engine/store/snapshot/past_state.h"
 #include "engine/store/state/replica_state.h"
@@ -63,6 +64,7 @@ static void on_failed(struct store *s)
 	if (s->checkpoint != NULL)
 		checkpoint_wake(&s->progress);
 	growing_stop(s);
+	shared_log_wake(s->shared.log);
 	if (s->audit != NULL)
 		audit_wake_waiter(s->audit);
 	store_imports_go(s);
@@ -107,7 +109,7 @@ int store_create(struct env *env, struct disk *disk, const struct store_opts *op
 		return -ERR_NOMEM;
 	s->events = &events;
 	s->env = env;
-	s->disk = disk;
+	s->device = disk;
 	s->opts = *opts;
 	if (s->opts.memory_bytes == 0)
 		s->opts.memory_bytes = MEMORY_DEFAULT;
@@ -124,8 +126,11 @@ int store_create(struct env *env, struct disk *disk, const struct store_opts *op
 	list_init(&s->switches);
 	list_init(&s->import_queue);
 	so.ctx = s;
-	rc = supers_open(&so, &s->supers);
+	rc = shared_log_open(s, &s->shared.log);
+	if (rc == 0)
+		rc = supers_open(&so, &s->supers);
 	if (rc < 0) {
+		shared_log_close(&s->shared.log);
 		free(s);
 		return rc;
 	}
@@ -251,6 +256,7 @@ void store_free(struct store **sp)
 	map_cache_close(&s->cache, s->abandoned);
 	space_close(&s->space);
 	supers_close(&s->supers, s->abandoned);
+	shared_log_close(&s->shared.log);
 	free(s);
 }
 
@@ -295,7 +301,7 @@ static void closing_step(struct op *op)
 	case CLOSE_QUIET:
 		if (!discard_is_idle(s->discard, op) || !growing_is_idle(s, op) || !scrub_is_idle(s, op) ||
 		    !past_is_idle(s->past, op) || !spill_is_idle(s->spill, op) ||
-		    !replicas_are_idle(s, op))
+		    !replicas_are_idle(s, op) || !shared_log_is_idle(s->shared.log, op))
 			return; /* wait: their I/O */
 		c->phase = CLOSE_CHECKPOINT;
 		completion_arm(&c->part, op, 1);

@@ -50,6 +50,8 @@ struct journal_opts {
 	void (*fail)(struct store *s, int rc, const char *what); /* a write has failed */
 	struct env *env;
 	struct disk *disk;
+	struct disk *shared;	       /* the same, but it may defer a write's blocks; may be NULL */
+	bool may_lack_end;	       /* recovery must not take its end for a torn write */
 	struct sched_destage *destage; /* is told the latency of writes; may be NULL */
 	struct space *space;
 	struct uuid store, group;

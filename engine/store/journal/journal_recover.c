@@ -574,6 +574,11 @@ static void step_scan(struct recovery *v)
 		stop(v, true);
 		break;
 	case VERDICT_CUT:
+		if (v->j->o.may_lack_end) {
+			v->known = v->pos + BLOCK_BYTES;
+			stop(v, true);
+			break;
+		}
 		if (f.header_ok)
 			log_warn(v->j->o.env->log, "store",
 				 "discarding the last journal record at LSN %" PRIu64

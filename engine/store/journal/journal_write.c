@@ -314,6 +314,17 @@ static bool submit_next_segment(const struct journal *j, uint64_t *ret_segment)
 	return records || journal_segment(j, n)->header == HEADER_QUEUED;
 }
 
+/*
+ * Only records that lie wholly in place form runs with their neighbors.  And the first record of a
+ * segment replaces the copy of a lone header, so it would have to wait for the log to retire that.
+ */
+static struct disk *disk_for(const struct journal *j, const struct jwrite *w)
+{
+	bool is_run = w->bytes == w->span && (w->header_of == 0 || w->bytes > 2 * BLOCK_BYTES);
+
+	return is_run && j->o.shared != NULL ? j->o.shared : j->o.disk;
+}
+
 /* What is to be written is in w: on its way. */
 static void submit_pieces(struct journal *j, uint32_t i)
 {
@@ -327,7 +338,7 @@ static void submit_pieces(struct journal *j, uint32_t i)
 	count(j, CTR_JOURNAL_BYTES, w->bytes);
 	for (uint32_t k = 0; k < w->piece_count; k++) {
 		completion_arm(&w->reqs[k].done, &j->op, JOURNAL_WAIT_PIECE(i, k));
-		disk_submit(j->o.disk, &w->reqs[k]);
+		disk_submit(disk_for(j, w), &w->reqs[k]);
 	}
 	if (SEEDED_BUG(j->o.mutant, STORE_MUTANT_ACK_BEFORE_DURABLE))
 		journal_durable_move(j, w->upto);

@@ -86,6 +86,8 @@ void replica_journal_opts(struct replica *r, struct journal_opts *ret)
 		.fail = store_fail,
 		.env = r->env,
 		.disk = store_journal_disk(r->s),
+		.shared = r->s->shared.disk,
+		.may_lack_end = r->s->shared.damaged_until > checkpoint_seq(&r->s->progress),
 		.destage = &r->s->depth.rate,
 		.space = store_space(r->s),
 		.store = *store_uuid(r->s),

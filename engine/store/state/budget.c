@@ -74,7 +74,8 @@ void budget_enforce(struct store *s)
 {
 	struct store_budget *b = &s->budget;
 	uint64_t tables = space_memory_bytes(s->space) + (uint64_t)s->entry_count * GROUP_BYTES +
-			  s->snapshots.memory_bytes + s->labels.memory_bytes;
+			  s->snapshots.memory_bytes + s->labels.memory_bytes +
+			  s->shared.memory_bytes;
 	uint64_t excess = sub_or_zero(tables, b->table_bytes) / STEP_BYTES * STEP_BYTES;
 	uint64_t owed = sub_or_zero(excess / PAGE_BYTES, b->released_pages);
 	uint64_t least, maps, writes, spare, from_writes;

@@ -50,7 +50,7 @@ void store_report_failure(struct store *s, int rc, const char *what)
 
 bool store_has_timed_out(const struct store *s)
 {
-	return s->failed && s->fail_rc == -ERR_TIMEOUT && s->disk->activity.writes.failed == 0;
+	return s->failed && s->fail_rc == -ERR_TIMEOUT && s->device->activity.writes.failed == 0;
 }
 
 bool store_is_failed(const struct store *s)

@@ -37,6 +37,7 @@ struct import_pool;
 struct past;
 struct rewrites;
 struct scrub;
+struct shared_log;
 struct spill;
 struct store_opening;
 struct twins;
@@ -85,6 +86,14 @@ struct journal_pool {
 	uint64_t period, period_left_bytes; /* journal_turn.c */
 };
 
+/* log/shared_log.c writes this. */
+struct store_shared_log {
+	struct shared_log *log;
+	struct disk *disk;	/* takes the journal writes that may share a write */
+	uint64_t damaged_until; /* journals may lack their end unless their checkpoint is this new */
+	uint64_t memory_bytes;
+};
+
 /* Events that higher modules must see at once.  core/store.c passes them on. */
 struct store_events {
 	void (*failed)(struct store *s);
@@ -95,7 +104,9 @@ struct store_events {
 struct store {
 	const struct store_events *events;
 	struct env *env;
-	struct disk *disk;
+	struct disk *device;
+	struct disk *disk;     /* the device as the shared log presents it; use this for all I/O */
+	struct store_shared_log shared;
 	struct beside *beside; /* the same disk, for journals and for the store's own work */
 	struct disk_depth depth;
 	struct store_opts opts;

@@ -180,10 +180,10 @@ static void report_short_journals(struct store *s)
 
 void watermarks_open(struct store *s, uint64_t stored, uint64_t next)
 {
-	volatile struct watermark_table *t = s->disk->host_memory;
+	volatile struct watermark_table *t = s->device->host_memory;
 
 	s->watermarks.lineage = next;
-	if (t == NULL || s->disk->host_memory_bytes < sizeof(*t))
+	if (t == NULL || s->device->host_memory_bytes < sizeof(*t))
 		return;
 	s->watermarks.table = t;
 	if (t->magic != WATERMARK_MAGIC || !names(t->store, &s->uuid) ||

@@ -60,6 +60,7 @@ int rb_reopen(struct rb *b)
 				  .fold_idle_ms = 20,
 				  .short_steps = true,
 				  .spill = b->spill,
+				  .log_always = b->log_always,
 				  .disk_stall_ms = b->stall_ms};
 	struct fake_wait wait;
 	int rc;
@@ -133,8 +134,6 @@ int rb_volume(struct rb *b, enum record_volume_op op, uint32_t slot, uint64_t by
 int rb_start(struct rb *b)
 {
 	struct store_format_opts format = {.segment_bytes = 2 << 20, .journal_percent = 25};
-	uint8_t body[RECORD_BODY_BYTES_MAX];
-	struct record_epoch e = {0, 1};
 	struct fake_wait wait;
 	int rc;
 
@@ -143,8 +142,16 @@ int rb_start(struct rb *b)
 	rc = fake_wait(b->f, &wait);
 	if (rc == 0)
 		rc = rb_reopen(b) == -ERR_NOT_FOUND ? 0 : -ERR_CORRUPT;
-	if (rc < 0)
-		return rc;
+	return rc < 0 ? rc : rb_create_group(b);
+}
+
+int rb_create_group(struct rb *b)
+{
+	uint8_t body[RECORD_BODY_BYTES_MAX];
+	struct record_epoch e = {0, 1};
+	struct fake_wait wait;
+	int rc;
+
 	replica_create(b->store, &b->group, "group", fake_arm(b->f, &wait));
 	rc = fake_wait(b->f, &wait);
 	if (rc < 0)

@@ -35,6 +35,7 @@ struct rb {
 	uint32_t mutant;
 	uint64_t memory_bytes; /* of the next opening; 0: 32 MiB */
 	enum store_spill spill; /* of the next opening */
+	bool log_always;       /* of the next opening */
 	uint32_t stall_ms;     /* disk_stall of the next opening; 0: none */
 	struct rb_record records[RB_RECORDS_MAX];
 	uint32_t count;
@@ -50,6 +51,7 @@ void rb_close(struct rb **b);
 uint64_t rb_random(struct rb *b);
 /* Format, open, create the group and its volumes (committed).  Negative: the first failure. */
 int rb_start(struct rb *b);
+int rb_create_group(struct rb *b); /* only that, in the open b->store */
 int rb_reopen(struct rb *b); /* store_open and replica_find */
 /* Append one random data record: replica_append's answer. */
 int rb_append(struct rb *b);
