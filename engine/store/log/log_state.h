@@ -16,14 +16,11 @@ constexpr uint32_t LOG_RUN_BYTES = 128U << 10;
 constexpr uint32_t LOG_FILTER_BITS = 1U << 16;
 
 /* The wait bits.  Each of the first three is followed by those of its other slots. */
-enum log_wait {
-	LOG_WAIT_WRITE = 1,
-	LOG_WAIT_READ = LOG_WAIT_WRITE << LOG_WRITES,
-	LOG_WAIT_RUN = LOG_WAIT_READ << LOG_READS,
-	LOG_WAIT_STEP = LOG_WAIT_RUN
-			<< LOG_RUNS, /* a read of the loading, the flush, or the tail */
-	LOG_WAIT_TIMER = LOG_WAIT_STEP << 1,
-};
+constexpr uint32_t LOG_WAIT_WRITE = 1;
+constexpr uint32_t LOG_WAIT_READ = LOG_WAIT_WRITE << LOG_WRITES;
+constexpr uint32_t LOG_WAIT_RUN = LOG_WAIT_READ << LOG_READS;
+constexpr uint32_t LOG_WAIT_STEP = LOG_WAIT_RUN << LOG_RUNS; /* a load, the flush or the tail */
+constexpr uint32_t LOG_WAIT_TIMER = LOG_WAIT_STEP << 1;
 
 enum half_state {
 	HALF_FREE,
