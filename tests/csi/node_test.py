@@ -465,22 +465,25 @@ def a_forced_detach_frees_a_pod_that_waits_for_space(csi):
     v.unmount()
 
 
+def primary_of(v):
+    return v.csi.pool.groups()[v.id.split("/")[0]]["primary"]
+
+
+def used_bytes(v):
+    totals = v.csi.pool.sh(["nbdinfo", "--map", "--totals", "--json", v.csi.pool.uri(primary_of(v), v.export)])
+    return sum(entry["size"] for entry in json.loads(totals) if entry["type"] == 0)
+
+
+def pass_days(csi, count):
+    csi.sh(f"date -s @$(($(date +%s) + {count * 86400}))")
+
+
 def filesystems_are_trimmed_daily(csi):
-    def primary(v):
-        return csi.pool.groups()[v.id.split("/")[0]]["primary"]
-
-    def used(v):
-        totals = csi.pool.sh(["nbdinfo", "--map", "--totals", "--json", csi.pool.uri(primary(v), v.export)])
-        return sum(entry["size"] for entry in json.loads(totals) if entry["type"] == 0)
-
     def litter(v):
         """Returns a test for whether the deleted file has left the store."""
         csi.sh(f"yes | head -c {4 * MIB} > {v.path}/junk && sync && rm {v.path}/junk && sync")
-        before = used(v)
-        return lambda: used(v) < before - 2 * MIB
-
-    def pass_days(count):
-        csi.sh(f"date -s @$(($(date +%s) + {count * 86400}))")
+        before = used_bytes(v)
+        return lambda: used_bytes(v) < before - 2 * MIB
 
     def wait_low(value):
         wait_for(f"low_on_space is {value}", 180, lambda: csi.run(
@@ -490,7 +493,7 @@ def filesystems_are_trimmed_daily(csi):
     large = Claim(csi, "large", size=20 << 30).mount()
     exempt = Claim(csi, "exempt", parameters={"trim": "false"}).mount()
     expect("written", large.write("kept"))
-    is_trimmed, exempt_is_trimmed, site = litter(large), litter(exempt), primary(large)
+    is_trimmed, exempt_is_trimmed, site = litter(large), litter(exempt), primary_of(large)
     ballast = []
     with contextlib.suppress(Failed):  # until the group's store is full
         for name in (f"{large.id}-{i}" for i in range(64)):
@@ -498,24 +501,47 @@ def filesystems_are_trimmed_daily(csi):
             ballast.append(name)
     csi.pool.ctl(site, "volume", "delete", ballast.pop(), "--purge")
     wait_low(1)
-    pass_days(1)
+    pass_days(csi, 1)
     wait_for("a low store is skipped", 120,
              lambda: csi.run(f"grep -q '{large.id}: .* low on space' /run/csi.log")[0] == 0)
     expect("and keeps the file", not is_trimmed())
     for name in ballast:
         csi.pool.ctl(site, "volume", "delete", name, "--purge")
     wait_low(0)
-    pass_days(1)
+    pass_days(csi, 1)
     wait_for("the deleted file leaves the store", 180, is_trimmed)
     large.unmount()
     expect("the other file is kept", large.mount().read() == "kept")
     is_trimmed = litter(large)
-    pass_days(1)
+    pass_days(csi, 1)
     wait_for("a later round", 180, is_trimmed)
     expect("the class stops it", not exempt_is_trimmed())
-    pass_days(-3)
+    pass_days(csi, -3)
     for v in large, exempt:
         v.unmount()
+
+
+def the_free_space_of_xfs_is_not_trimmed_at_every_step(csi):
+    """Its directories are spread over the allocation groups, so a long free extent precedes most of the files."""
+    def discarded():
+        return 512 * sum(int(line.split()[13]) for line in csi.sh("cat /sys/block/nbd*/stat").splitlines())
+
+    size = 20 << 30
+    v = Claim(csi, "sparse", "xfs", size).mount()
+    csi.sh(f"for d in a b c d; do mkdir {v.path}/$d && yes | head -c {2 * MIB} > {v.path}/$d/junk; done; sync")
+    expect("written", v.write("kept"))
+    csi.sh(f"rm {v.path}/*/junk && sync")
+    v.unmount()  # xfs frees the blocks in the background
+    v.mount()
+    used, before = used_bytes(v), discarded()
+    pass_days(csi, 1)
+    wait_for("the deleted files leave the store", 180, lambda: used_bytes(v) < used - 7 * MIB)
+    total = discarded() - before
+    expect("no block is trimmed more than three times", total <= 3 * size, f"{total >> 30} GiB")
+    pass_days(csi, -1)
+    v.unmount()
+    expect("the other file is kept", v.mount().read() == "kept")
+    v.unmount()
 
 
 CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, every_call_survives_a_kill,
@@ -527,7 +553,7 @@ CASES = (every_call_can_be_repeated_and_raced, raw_data_is_never_formatted, ever
                          a_raw_volume_has_statistics_where_kubelet_binds_it, a_journal_that_cannot_be_replayed_is_kept,
                          the_replay_of_a_journal_waits_for_space, a_forced_detach_frees_a_pod_that_waits_for_space,
                          a_raw_volume_is_shared_with_another_node, filesystems_are_trimmed_daily,
-                         a_shutdown_never_leaves_umount_waiting))
+                         the_free_space_of_xfs_is_not_trimmed_at_every_step, a_shutdown_never_leaves_umount_waiting))
 
 
 def run(arguments):
