@@ -5,7 +5,8 @@
  * The journal takes many writes in one request, so an unpaced writer leaves the write cache behind for
  * good.  Each of its blocks is then spilled or read back, which costs the very operations that limit
  * destaging.  A burst is not delayed.  After ten seconds we delay the writer until it adds three blocks
- * for every four that are destaged, and once its backlog fits the cache, we keep it there.
+ * for every four that are destaged, and once its backlog fits the cache, we keep it there.  Pacing
+ * ends after ten seconds without a delay.
  *
  * The delay changes only after a batch, and by a bounded step.  A checkpoint, during which no batch
  * runs, therefore lets the cache overflow instead of stalling the writer.
@@ -57,8 +58,9 @@ void pace_update(struct replica *r, uint32_t done)
 
 	p->backlog = (uint32_t)backlog;
 	p->done = done;
-	if (backlog == 0 || (backlog < cache / 8 && p->fill <= idle) || has_rival(r) ||
-	    can_be_dense(r) || !sweep_maps_fit(r->s)) {
+	/* Pacing itself empties the backlog now and then, which must not earn another burst. */
+	if ((p->fill == 0 ? backlog < cache / 8 : now.v > p->delayed_at.v + burst_ns) ||
+	    has_rival(r) || can_be_dense(r) || !sweep_maps_fit(r->s)) {
 		p->behind_since.v = p->fill = 0;
 		return;
 	}
@@ -71,5 +73,7 @@ void pace_update(struct replica *r, uint32_t done)
 	error += clamp_i64((backlog - cache / 2) * destaged / cache, -destaged / 4, destaged / 4);
 	fill = clamp_i64(p->fill, idle, full) +
 	       clamp_i64(error, -destaged, destaged) * (full - idle) / cache;
-	p->fill = (uint32_t)clamp_i64(fill, idle, full);
+	if (p->fill == 0 || p->fill > idle)
+		p->delayed_at = now;
+	p->fill = (uint32_t)(backlog == 0 ? idle : clamp_i64(fill, idle, full));
 }

@@ -9,6 +9,7 @@ struct replica;
 
 struct replica_pace {
 	struct mono_ns behind_since; /* 0: destaging keeps up */
+	struct mono_ns delayed_at;   /* or when pacing began */
 	uint32_t backlog, done;	     /* blocks, as of the last batch */
 	uint32_t fill;		     /* thousandths; 0: not paced; writers are delayed above 500 */
 };
