@@ -2,9 +2,9 @@
 /*
  * Group commit across the journals of a store.
  *
- * Up to LOG_WRITES small writes go straight to their places, so a few clients never wait for each
- * other.  Further ones wait for a slot.  If three or more wait by then, they share one write to the log.
- * Fewer would save nothing, because each block is written again later.
+ * Small writes wait for the end of the turn, and for one of LOG_WRITES slots.  If three or more wait by
+ * then, they share one write to the log.  Fewer go straight to their places, each in its own slot: the
+ * log would save nothing for them, because each block is written again later.
  *
  * The log starts when more journals write at once than there are slots, and runs until the store closes.
  */

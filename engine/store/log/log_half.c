@@ -2,19 +2,20 @@
 /*
  * One half of the shared log in memory: its image, and an index of the blocks in it.
  *
- * Every request of the store asks whether it overlaps one of them, and nearly none does.  A hashed bit
- * for each chunk answers that, and only a hit searches the entries.  No address has two entries.
+ * Every request of the store asks whether it overlaps one of them, and nearly none does.  A hashed word
+ * for each chunk answers that, and only a hit searches the entries.  The word has a bit for each block,
+ * because a journal's next write lies in the same chunk as its last.  No address has two entries.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine/store/log/log_state.h"
 
-static uint32_t filter_bit(uint64_t chunk)
+static uint32_t filter_word(uint64_t chunk)
 {
 	constexpr uint64_t golden_ratio = 0x9e3779b97f4a7c15;
 
-	return (uint32_t)(chunk * golden_ratio >> 32) % LOG_FILTER_BITS;
+	return (uint32_t)(chunk * golden_ratio >> 32) % LOG_FILTER_WORDS;
 }
 
 void log_half_reset(struct log_half *h, uint64_t begin)
@@ -34,12 +35,12 @@ void log_half_index(struct log_half *h, const struct log_frame *f)
 	for (uint32_t i = 0; i < f->entry_count; i++) {
 		const bool is_compact = (f->entries[i] & LOG_ENTRY_COMPACT) != 0;
 		const uint8_t *content = log_frame_content(f, is_compact, seen[is_compact]++);
-		const uint32_t bit = filter_bit(f->entries[i] / CHUNK_BYTES);
+		const uint64_t place = f->entries[i] / BLOCK_BYTES;
 
 		h->entries[h->entry_count++] =
 			(struct log_entry){f->entries[i] & ~LOG_ENTRY_COMPACT,
 					   (uint32_t)(content - h->image), is_compact};
-		h->filter[bit / 64] |= UINT64_C(1) << bit % 64;
+		h->filter[filter_word(place / CHUNK_BLOCKS)] |= 1U << place % CHUNK_BLOCKS;
 	}
 	h->blocks = block + log_frame_blocks(f);
 }
@@ -53,8 +54,8 @@ bool log_half_overlaps(const struct log_half *h, const struct disk_req *req)
 {
 	bool is_near = false;
 
-	for (uint64_t c = req->off / CHUNK_BYTES; c * CHUNK_BYTES < req->off + req->bytes; c++)
-		is_near |= (h->filter[filter_bit(c) / 64] >> filter_bit(c) % 64 & 1) != 0;
+	for (uint64_t b = req->off / BLOCK_BYTES; b * BLOCK_BYTES < req->off + req->bytes; b++)
+		is_near |= (h->filter[filter_word(b / CHUNK_BLOCKS)] >> b % CHUNK_BLOCKS & 1) != 0;
 	for (uint32_t i = 0; is_near && i < h->entry_count; i++)
 		if (covers(req, &h->entries[i]))
 			return true;

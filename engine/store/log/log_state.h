@@ -13,7 +13,8 @@ constexpr uint32_t LOG_WRITES = 4; /* in flight; further small writes wait, and 
 constexpr uint32_t LOG_READS = 8;
 constexpr uint32_t LOG_RUNS = 8;
 constexpr uint32_t LOG_RUN_BYTES = 128U << 10;
-constexpr uint32_t LOG_FILTER_BITS = 1U << 16;
+constexpr uint32_t LOG_FILTER_WORDS = 1U << 14;
+static_assert(CHUNK_BLOCKS == 16, "a word of the filter has a bit for each");
 
 /* The wait bits.  Each of the first three is followed by those of its other slots. */
 constexpr uint32_t LOG_WAIT_WRITE = 1;
@@ -46,7 +47,7 @@ struct log_half {
 	struct mono_ns since;
 	uint32_t entry_count;
 	struct log_entry entries[LOG_HALF_ENTRIES_MAX];
-	uint64_t filter[LOG_FILTER_BITS / 64]; /* a hashed bit for each chunk that has an entry */
+	uint16_t filter[LOG_FILTER_WORDS]; /* by a hash of the chunk, the blocks that have an entry */
 };
 
 /* Requests in the order of their arrival, linked by disk_req.next. */

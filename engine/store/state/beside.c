@@ -55,6 +55,8 @@ struct beside {
 	uint64_t bytes;
 	uint64_t blocks; /* of that write */
 	struct mono_ns ended; /* the last own request */
+	uint32_t delay_us;    /* the longest of any replica, valid until delay_due */
+	struct mono_ns delay_due;
 	struct timer timer;
 };
 
@@ -138,18 +140,21 @@ bool replica_is_destaging(const struct replica *r, uint64_t ns)
 
 /* --- how much --- */
 
-/* BE2: 1 while there is time. */
-static uint64_t haste(const struct beside *b)
+/* BE2: 1 while there is time.  Every completion asks, so the replicas are visited at most once in QUIET_NS. */
+static uint64_t haste(struct beside *b)
 {
+	const struct mono_ns now = clock_now(b->s->env->clock);
 	uint32_t most = (b->s->sweeps.running ? WRITE_CACHE_PRESSURE_MAX
 					      : write_cache_pressure(b->s->write_cache)) / 4;
 
-	FOR_EACH_ACTIVE(e, b->s) {
-		uint32_t us = e->leaving ? 0 : replica_delay_us(e->r);
-
-		most = us > most ? us : most;
+	if (now.v >= b->delay_due.v) {
+		b->delay_due.v = now.v + QUIET_NS;
+		b->delay_us = 0;
+		FOR_EACH_ACTIVE(e, b->s)
+			if (!e->leaving)
+				b->delay_us = (uint32_t)max_u64(b->delay_us, replica_delay_us(e->r));
 	}
-	return 1 + (uint64_t)most;
+	return 1 + max_u64(most, b->delay_us);
 }
 
 /* No journal is being written, nor was one a moment ago.  BE3 */
