@@ -4,8 +4,9 @@
  *
  * The table maps a UUID to three numbers that only rise, and is written without a checkpoint.  It
  * therefore also holds a few other records, under keys that no random UUID has (proto/store.md).
- * Only this file knows those keys and encodings, except for the tail of the shared log.  A group cannot work without its floor, whereas the
- * record of a split brain only improves a message, so a full table drops those records first.
+ * Only this file knows those keys and encodings, except for the tail of the shared log.  A group
+ * cannot work without its floor, whereas the record of a split brain only improves a message, so a full
+ * table drops those records first.
  */
 #include "engine/store/floors.h"
 
