@@ -6,13 +6,13 @@
  *                  of that moment.
  *              AW2 Blocks carry the checksums that the store had beside them, and are read with them checked.
  *              AW3 Clients come first: READS reads at most are in flight; while clients are at work it rests as
- *                  long as it has read; a step packs one frame.
+ *                  long as it has read.  Without clients, an export reads one window while it packs another.
  *              AW4 Nothing is done without somebody who waits for a part: a slow taker costs one part of memory.
  * States.      START -> OPEN_TO -> OPEN_FROM -> BEGIN -> VOLUME -> DELTA -> FILL <-> DELTA, FILL -> PACK -> REST -> FILL,
  *              FILL -> VOLUME -> END -> ENDED
  * Ownership.   The caller's; it holds snapshots and the conductor.
  * Failure.     The first error is told in words, and ends it.
- * Limits.      WINDOW blocks between reading and packing.
+ * Limits.      Two windows of WINDOW blocks.
  */
 #include "engine/shard/archive/archive_write.h"
 
@@ -80,11 +80,12 @@ struct archive_write {
 	uint32_t run;	   /* of delta.runs */
 	uint64_t run_done; /* blocks of it */
 
-	/* the window: blocks that are being read, then packed */
+	/* the window: blocks that are being read */
 	uint64_t blocks[WINDOW];
 	uint32_t crcs[WINDOW], base_crcs[WINDOW];
+	uint8_t *buffers; /* of data, base_data and full.data */
 	uint8_t *data;
-	uint32_t filled, packed;
+	uint32_t filled;
 	struct replica_read reads[READS];
 	bool reading[READS];
 	struct mono_ns window_begun;
@@ -102,8 +103,14 @@ struct archive_write {
 	bool reading_base[READS], base_valid[WINDOW];
 	uint32_t window_blocks, omitted_blocks; /* the latter since the part began */
 
+	struct {
+		uint64_t blocks[WINDOW];
+		uint32_t crcs[WINDOW];
+		uint8_t *data;
+		uint32_t count, packed;
+	} full; /* the window before, which is being packed */
 	struct pack *pack;
-	struct offload_req packing; /* while it runs, the window and the part belong to it */
+	struct offload_req packing; /* while it runs, `full` and the part belong to it */
 	uint8_t *part;
 	uint32_t part_bytes;
 	uint64_t frames, sum;
@@ -233,7 +240,7 @@ static void write_free(struct archive_write **wp)
 	*wp = NULL;
 	pack_close(&w->pack);
 	label_set_clear(&w->labels);
-	free(w->data);
+	free(w->buffers);
 	free(w->part);
 	free(w);
 }
@@ -256,8 +263,11 @@ int archive_write_open(struct env *env, struct conductor *c, const struct archiv
 	w->spec = *spec;
 	w->job = (struct sched_job){&conductor_sched(c)->jobs, SCHED_BACKUP};
 	sched_job_set_deadline(&w->job, spec->finish_within_s, clock_now(env->clock));
-	w->data = aligned_alloc(BLOCK_BYTES, 2 * WINDOW * BLOCK_BYTES);
-	w->base_data = w->data != NULL ? w->data + WINDOW * BLOCK_BYTES : NULL;
+	w->data = w->buffers = aligned_alloc(BLOCK_BYTES, 3 * WINDOW * BLOCK_BYTES);
+	if (w->data != NULL) {
+		w->base_data = w->data + WINDOW * BLOCK_BYTES;
+		w->full.data = w->base_data + WINDOW * BLOCK_BYTES;
+	}
 	w->window_blocks = WINDOW;
 	w->part = malloc(ARCHIVE_PART_BYTES);
 	op_init(&w->op, env->ready, write_step);
@@ -299,34 +309,43 @@ static void frame_put(struct archive_write *w, enum archive_kind kind, uint32_t 
 	assert(w->part_bytes <= ARCHIVE_PART_BYTES);
 }
 
-/* The next blocks of the window.  AW3 */
+static bool part_takes_data(const struct archive_write *w)
+{
+	return part_has_room(w, ARCHIVE_FRAME_BYTES_MAX - ARCHIVE_BEGIN_BYTES_MAX +
+					ARCHIVE_DATA_BYTES_MAX);
+}
+
+/* The next blocks of the full window. */
 static void pack_frame(struct archive_write *w)
 {
-	uint32_t left = w->filled - w->packed;
+	uint32_t left = w->full.count - w->full.packed;
 	struct archive_data m = {.volume = w->volumes[w->at].slot,
 				 .count = left < ARCHIVE_BLOCKS_MAX ? left : ARCHIVE_BLOCKS_MAX};
-	const uint8_t *from = w->data + (size_t)w->packed * BLOCK_BYTES;
+	const uint8_t *from = w->full.data + (size_t)w->full.packed * BLOCK_BYTES;
 	uint32_t plain = m.count * BLOCK_BYTES, head = 16 + m.count * 12;
 	uint8_t *out = frame_head(w);
 
-	memcpy(m.blocks, &w->blocks[w->packed], m.count * sizeof(m.blocks[0]));
-	memcpy(m.crcs, &w->crcs[w->packed], m.count * sizeof(m.crcs[0]));
+	memcpy(m.blocks, &w->full.blocks[w->full.packed], m.count * sizeof(m.blocks[0]));
+	memcpy(m.crcs, &w->full.crcs[w->full.packed], m.count * sizeof(m.crcs[0]));
 	m.packed_bytes = w->spec.for_backup ? 0 : pack_compress(w->pack, from, plain, out + head);
 	if (m.packed_bytes == 0)
 		memcpy(out + head, from, plain);
 	if (archive_data_encode(out, &m) != head)
 		UNREACHABLE("the size of a DATA head");
 	frame_put(w, ARCHIVE_DATA, head, m.packed_bytes != 0 ? m.packed_bytes : plain);
-	w->packed += m.count;
+	w->full.packed += m.count;
 	w->end.data_blocks += m.count;
 }
 
+/* A backup is packed in the store's thread, where a step takes only one frame. */
 static int pack_next(struct offload_req *req)
 {
 	struct archive_write *w = container_of(req, struct archive_write, packing);
 
-	pack_frame(w);
-	if (w->packed == w->filled)
+	do
+		pack_frame(w);
+	while (!w->spec.for_backup && w->full.packed < w->full.count && part_takes_data(w));
+	if (w->full.packed == w->full.count)
 		w->phase = WRITE_REST;
 	return 0;
 }
@@ -457,6 +476,24 @@ static bool run_take(struct archive_write *w, uint32_t in_flight)
 	return true;
 }
 
+/* Hands the window to the packer.  A hole ends the read-ahead, because its frame would go into the packer's part. */
+static void window_swap(struct archive_write *w)
+{
+	uint8_t *empty = w->full.data;
+
+	memcpy(w->full.blocks, w->blocks, w->filled * sizeof(w->blocks[0]));
+	memcpy(w->full.crcs, w->crcs, w->filled * sizeof(w->crcs[0]));
+	w->full.data = w->data;
+	w->full.count = w->filled;
+	w->full.packed = w->filled = 0;
+	w->data = empty;
+	if (w->spec.for_backup || conductor_has_io(w->c))
+		return; /* AW3 */
+	while (w->run < w->delta.run_count && w->delta.runs[w->run].kind == DELTA_DATA &&
+	       run_take(w, (uint32_t)reads_reap(w)))
+		;
+}
+
 /* FILL: 1: wait; 0: another phase. */
 static int fill(struct archive_write *w)
 {
@@ -474,7 +511,8 @@ static int fill(struct archive_write *w)
 		return 0;
 	if (w->filled > 0) {
 		omit_unchanged(w);
-		w->phase = w->filled > 0 ? WRITE_PACK : WRITE_REST;
+		window_swap(w);
+		w->phase = w->full.count > 0 ? WRITE_PACK : WRITE_REST;
 		return 0;
 	}
 	if (w->run == w->delta.run_count)
@@ -511,7 +549,6 @@ static int rest(struct archive_write *w)
 	bool gentle = w->spec.for_backup && backup_charge(w, (struct mono_ns){now}, took);
 
 	w->window_blocks = gentle ? BUSY_WINDOW : WINDOW;
-	w->filled = w->packed = 0;
 	/* Clients wait while a part is sent, and a reader that has gone is noticed between parts. */
 	w->phase = gentle || w->omitted_blocks >= WINDOW ? WRITE_YIELD : WRITE_FILL;
 	if (gentle)
@@ -633,13 +670,12 @@ static int write_run(struct archive_write *w)
 		}
 		return fill(w);
 	case WRITE_PACK:
-		if (!part_has_room(w, ARCHIVE_FRAME_BYTES_MAX - ARCHIVE_BEGIN_BYTES_MAX +
-					      ARCHIVE_DATA_BYTES_MAX))
+		if (!part_takes_data(w))
 			return 2;
 		w->packing.work = pack_next;
 		completion_arm(&w->packing.done, &w->op, BIT_PART);
 		offload_submit(w->spec.for_backup ? NULL : w->env->offload, &w->packing);
-		return 1; /* wait: the frame */
+		return 1; /* wait: the frames */
 	case WRITE_REST:
 		return rest(w);
 	case WRITE_YIELD:
@@ -667,8 +703,8 @@ static void write_step(struct op *op)
 		return; /* wait: somebody who wants a part; a snapshot, a difference, the rest */
 	while (what == 0 && w->rc == 0)
 		what = write_run(w);
-	if (w->rc < 0 && reads_reap(w) > 0)
-		return; /* wait: reads */
+	if ((w->rc < 0 || what == 2) && reads_reap(w) > 0)
+		return; /* wait: reads, because the caller may close us between two parts */
 	if (w->rc < 0 || what == 2)
 		part_end(w);
 	/* else wait: as write_run says */

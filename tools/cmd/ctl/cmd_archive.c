@@ -138,6 +138,8 @@ static int output_write(const struct ctl *ctl, struct output *o, const uint8_t *
 		bytes -= (size_t)n;
 		o->bytes += (size_t)n;
 	}
+	if (o->part != NULL) /* only a head start: the last fsync reports errors */
+		(void)sync_file_range(o->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
 	return 0;
 }
 
