@@ -18,6 +18,8 @@
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 
+constexpr int64_t FILL_IDLE = 500; /* paced, but without a delay */
+
 static int64_t clamp_i64(int64_t value, int64_t low, int64_t high)
 {
 	return value < low ? low : value > high ? high : value;
@@ -44,10 +46,17 @@ static bool can_be_dense(const struct replica *r)
 	return blocks < 2ULL * r->s->index_max;
 }
 
+/* A delay changes only with destaging.  Without one, tiny windows would each cost a superblock write. */
+bool pace_wants_destage(const struct replica *r)
+{
+	return r->pace.fill > FILL_IDLE ||
+	       (r->pace.fill != 0 &&
+		index_count(r->index) >= write_cache_target_blocks(r->s->write_cache) / 8);
+}
+
 void pace_update(struct replica *r, uint32_t done)
 {
 	constexpr uint64_t burst_ns = 10 * SEC_NS;
-	constexpr int64_t idle = 500;
 	constexpr int64_t full = 1000;
 	struct replica_pace *p = &r->pace;
 	const struct mono_ns now = clock_now(r->env->clock);
@@ -71,9 +80,9 @@ void pace_update(struct replica *r, uint32_t done)
 	if (now.v < p->behind_since.v + burst_ns)
 		return;
 	error += clamp_i64((backlog - cache / 2) * destaged / cache, -destaged / 4, destaged / 4);
-	fill = clamp_i64(p->fill, idle, full) +
-	       clamp_i64(error, -destaged, destaged) * (full - idle) / cache;
-	if (p->fill == 0 || p->fill > idle)
+	fill = clamp_i64(p->fill, FILL_IDLE, full) +
+	       clamp_i64(error, -destaged, destaged) * (full - FILL_IDLE) / cache;
+	if (p->fill == 0 || p->fill > FILL_IDLE)
 		p->delayed_at = now;
-	p->fill = (uint32_t)(backlog == 0 ? idle : clamp_i64(fill, idle, full));
+	p->fill = (uint32_t)(backlog == 0 ? FILL_IDLE : clamp_i64(fill, FILL_IDLE, full));
 }

@@ -16,5 +16,6 @@ struct replica_pace {
 
 /* A batch has ended, and `done` items of its window are destaged; 0: the window has ended. */
 void pace_update(struct replica *r, uint32_t done);
+bool pace_wants_destage(const struct replica *r);
 
 #endif

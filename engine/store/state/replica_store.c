@@ -190,7 +190,7 @@ bool replica_fold_wanted(const struct replica *r)
 	if (!r->sweep.active && (r->spill.count > 0 || write_cache_wants_destage(&r->cached) ||
 				 sweep_backlog_fill(r) > 500))
 		return true;
-	return r->pace.fill != 0 || replica_checkpoint_wanted(r);
+	return pace_wants_destage(r) || replica_checkpoint_wanted(r);
 }
 
 bool store_journals_want_checkpoint(const struct store *s)

@@ -46,12 +46,13 @@ def test_a_large_volume_is_destaged_from_memory(model):
     assert writes["read_kib"] <= 0.15 * 4 and writes["checkpoints"] > 0
 
 
-@pytest.mark.full
 def test_only_a_writer_that_stays_ahead_is_paced(model):
-    burst, sustained = model("volume_mib=2048 store_mib=4096 memory_mib=64 iops=3000 mibps=125 make fill "
-                             "zero run:8 show:b run:110 zero run:20 show:s")
-    assert burst["rate"] >= 5000
+    burst, sustained, after_a_gap, after_a_rest = model(
+        "volume_mib=2048 store_mib=4096 memory_mib=64 iops=3000 mibps=125 make fill zero run:8 show:b "
+        "run:110 zero run:20 show:s idle:1 zero run:8 show:g idle:12 zero run:8 show:r")
+    assert burst["rate"] >= 5000 and after_a_rest["rate"] >= 5000
     assert sustained["written_kib"] <= 9 and sustained["rate"] >= 2500 and sustained["slowest_ms"] <= 50
+    assert after_a_gap["spilled_kib"] <= 1
 
 
 @pytest.mark.parametrize("disk", ["latency_us=1000", "latency_us=100", "latency_us=100 mibps=125",
