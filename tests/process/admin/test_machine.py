@@ -132,7 +132,8 @@ def machines(build):
             for address in EAST, WEST, WITNESS:
                 (work / address / "bin" / program).symlink_to(Path(find_bin(build, program)).resolve())
         version = subprocess.check_output([work / "bin/twinshore", "--version"], text=True).split()[1]
-        (work / f"release/apt/twinshore_{version}_all.deb").touch()
+        for packaged in "0.1.0", version, "0.9.0":  # the newest is neither the first nor the last by name
+            (work / f"release/apt/twinshore_{packaged}_all.deb").touch()
         (work / "release/install.sh").write_text(INSTALLER)
         script = f"{PRIVATE_MOUNTS}\nmachines {' '.join(ADDRESSES)}\necho ready\nread -r"
         with subprocess.Popen([*UNSHARE, "bash", "-ec", script], cwd=work, env=environment(work), text=True,

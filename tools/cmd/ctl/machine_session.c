@@ -126,7 +126,7 @@ static const char *glob_escape(struct session *s, const char *path)
 	return escaped;
 }
 
-/* The version is in the names of the packages. */
+/* The version is in the names of the packages.  Of several, apt and dnf would install the newest. */
 static int read_release(struct session *s)
 {
 	const char *pattern =
@@ -134,10 +134,15 @@ static int read_release(struct session *s)
 	glob_t found = {0};
 	struct stat st;
 
-	if (glob(pattern, GLOB_BRACE, NULL, &found) == 0 && stat(found.gl_pathv[0], &st) == 0) {
-		const char *version = strrchr(found.gl_pathv[0], '/') + strlen("/twinshore_");
+	(void)glob(pattern, GLOB_BRACE, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		const char *name = strrchr(found.gl_pathv[i], '/') + strlen("/twinshore_");
+		const char *version = TEXT(s, "%.*s", (int)strcspn(name, "_-"), name);
 
-		s->release_version = TEXT(s, "%.*s", (int)strcspn(version, "_-"), version);
+		if ((s->release_version != NULL && strverscmp(version, s->release_version) <= 0) ||
+		    stat(found.gl_pathv[i], &st) != 0)
+			continue;
+		s->release_version = version;
 		s->release_mark =
 			TEXT(s, "%lld %lld", (long long)st.st_size, (long long)st.st_mtime);
 	}
