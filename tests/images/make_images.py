@@ -34,6 +34,7 @@ from releases import release_build  # noqa: E402
 from replication import test_resync_stamps as stamps, test_verify_deep as deep  # noqa: E402
 from snapshots import test_new_replicas as replicas  # noqa: E402
 from stores import test_journal_damage as journal, test_large_volume as large  # noqa: E402
+from stores import test_shared_log as shared_log  # noqa: E402
 from upgrade import test_damaged_stores as damaged, test_unfinished_returns as returns  # noqa: E402
 from upgrade import test_upgrade_store as first  # noqa: E402
 from upgrade.release_set import (DB_BLOCKS, FEATURES, LOAD_BEGIN, RELEASES, SETS, WRITTEN, block,  # noqa: E402
@@ -209,7 +210,7 @@ def make_standby_pair() -> None:
         freeze("cases/standby_a", a, {})
 
 
-CASES: dict[str, tuple[str, Any, dict[str, Any], Callable[[Any], None]]] = {
+CASES: dict[str, tuple[str, Any, dict[str, Any], Callable[[Any], dict[str, Any] | None]]] = {
     "grown_store": ("0.1.0", Cluster, first.ALONE, grown_store),
     "largest_volume": ("0.1.0", Cluster, first.ALONE, largest_volume),
     "wasted_space": ("0.1.0", Cluster, first.ALONE, wasted_space),
@@ -225,6 +226,7 @@ CASES: dict[str, tuple[str, Any, dict[str, Any], Callable[[Any], None]]] = {
     "unmaintained_writer": ("0.8.0", Cluster, {**writers.FROZEN, "config": {"xxh3": "false"}}, unmaintained_writer),
     "stranded_snapshots": ("0.8.0", Pool, replicas.FROZEN, stranded_snapshots),
     "unfinished_returns": ("0.9.0", Cluster, returns.FROZEN, returns.unfinished_returns),
+    "shared_log": ("0.10.0", Cluster, shared_log.FROZEN, shared_log.fill_log_and_kill),
 }
 
 
@@ -237,8 +239,7 @@ def make(name: str) -> None:
     else:
         version, fixture, options, scene = CASES[item]
         with fixture(build=build(version), base="/tmp", **options) as c:
-            scene(c)
-            freeze(name, c, {})
+            freeze(name, c, scene(c) or {})
 
 
 def main() -> None:

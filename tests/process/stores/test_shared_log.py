@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The shared log on real processes. tests/fault has its power failures and its count of requests."""
+import struct
+
 import nbd
 import pytest
 
@@ -9,6 +11,9 @@ from many_volumes import create_volumes
 
 GROUPS, BLOCKS = 16, 256
 SHARED = "twinshore_shared_log_journal_writes_total"
+FROZEN = {"sites": ("east",), "stores": 1, "size": "1GiB", "memory": "64MiB"}
+FROZEN_VOLUMES, FROZEN_BLOCKS, SPACING = [f"g{i}/v" for i in range(8)], 256, 128
+LIMITS_AND_LOG = 3 << 27
 
 
 def connect(c, site, volumes):
@@ -16,6 +21,59 @@ def connect(c, site, volumes):
     for handle, volume in zip(handles, volumes):
         handle.connect_uri(c.uri(site, volume))
     return handles
+
+
+def write_to_each(handles, block, contents):
+    for handle, data in zip(handles, contents):
+        handle.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(data)), block * BLOCK)
+    for handle in handles:
+        while handle.aio_in_flight():
+            handle.poll(-1)
+        assert handle.aio_command_completed(handle.aio_peek_command_completed())
+
+
+def stamp(volume, turn):
+    return f"{volume} {turn} ".encode().ljust(BLOCK, b"x")
+
+
+def has_limits_and_log(c):
+    with open(c.store_paths("east")[0], "rb") as store:
+        return struct.unpack_from("<Q", store.read(BLOCK), 40)[0] & LIMITS_AND_LOG == LIMITS_AND_LOG
+
+
+def place(turn):
+    """Map pages wait for a later checkpoint only if each has few changes."""
+    return turn * 613 % FROZEN_BLOCKS * SPACING
+
+
+def fill_log_and_kill(c):
+    """The history of cases/shared_log: a kill while the superblock has destage limits, and the log has blocks."""
+    c.create_local("1MiB")
+    for volume in FROZEN_VOLUMES:
+        c.ctl("east", "group", "create", volume.split("/")[0], "--copies", "off")
+        c.ctl("east", "volume", "create", volume, "--size", str(FROZEN_BLOCKS * SPACING * BLOCK))
+    handles = connect(c, "east", FROZEN_VOLUMES)
+    for turn in range(10 * FROZEN_BLOCKS):
+        write_to_each(handles, place(turn), [stamp(i, turn) for i in range(len(handles))])
+        if turn >= FROZEN_BLOCKS and has_limits_and_log(c):
+            break
+    c.kill("east")
+    assert has_limits_and_log(c)
+    return {"turns": turn + 1}
+
+
+def test_a_frozen_store_with_limits_and_a_log_has_every_write(cluster):
+    c = cluster(image="cases/shared_log", stopped=("east",), **FROZEN)
+    assert has_limits_and_log(c) and c.checks_clean("east")
+    c.start("east")
+    for i, volume in enumerate(FROZEN_VOLUMES):
+        wait_for(f"{volume} is served", 60, lambda volume=volume: c.try_io("east", "read 0 4k", volume=volume))
+        handle, = connect(c, "east", [volume])
+        for turn in range(c.facts["turns"] - FROZEN_BLOCKS, c.facts["turns"]):
+            assert handle.pread(BLOCK, place(turn) * BLOCK) == stamp(i, turn)
+        handle.shutdown()
+    c.stop("east")
+    assert c.checks_clean("east")
 
 
 @pytest.mark.disk
@@ -27,13 +85,8 @@ def test_writes_of_many_groups_share_the_log_and_survive_a_kill_of_both_sites(cl
 
     def write_to_all():
         n = next(rounds)
-        for i, handle in enumerate(handles):
-            written[i, n % BLOCKS] = data = f"{i} {n} ".encode().ljust(BLOCK, b"x")
-            handle.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(data)), n % BLOCKS * BLOCK)
-        for handle in handles:
-            while handle.aio_in_flight():
-                handle.poll(-1)
-            assert handle.aio_command_completed(handle.aio_peek_command_completed())
+        written.update({(i, n % BLOCKS): stamp(i, n) for i in range(GROUPS)})
+        write_to_each(handles, n % BLOCKS, [stamp(i, n) for i in range(GROUPS)])
 
     def both_share():
         for _ in range(20):

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from volume_data import BLOCK, read_blocks, self_checksummed
 
 RELEASES = {"0.1.0": "b1dfeab", "0.3.0": "0bc6048", "0.4.0": "8049b25", "0.5.0": "681c9f8", "0.6.0": "b897dd4",
-            "0.7.0": "72bba41", "0.8.0": "d7e8f76", "0.9.0": "d133256"}
+            "0.7.0": "72bba41", "0.8.0": "d7e8f76", "0.9.0": "d133256", "0.10.0": "985eaa4"}
 SETS = (*RELEASES, "0.3.0-etcd")
 DB_BLOCKS = 2048
 LOAD_BEGIN = 1024  # the writer that is running when the sites are killed fills pg/db from this block on
@@ -51,6 +51,10 @@ FEATURES = (
     Feature("0.9.0", "volume create pg/shared --size 1MiB --exclusive off", "status pg", '"exclusive_mode":"off"'),
     Feature("0.9.0", "group create plain", "status plain", '"state":"in-sync"'),
     Feature("0.9.0", "volume create plain/kept --size 1MiB\nvolume delete plain/kept", "deleted list", '"kept"'),
+    Feature("0.10.0", "volume create pg/back --size 1MiB\nlabel set pg/back state=returned\n"
+            "volume delete pg/back\nvolume undelete pg/back", "label list pg/back", '"state":"returned"'),
+    Feature("0.10.0", "volume create pg/rolled --size 1MiB\nsnapshot create pg --name before\n"
+            "volume resize pg/rolled --size 3MiB\nrollback pg/rolled@before", "volume list pg", '"rolled"'),
     # Last, because settings wait for all sites, and this one never connects.
     Feature("0.4.0", "site add far 10.99.0.9 --async", "status --cluster", '"name":"far"'),
 )
