@@ -2,6 +2,7 @@
 """Snapshots carried as files to a distant site that does not know their group yet; then replication goes on from them.
 """
 import os
+import signal
 import stat
 import subprocess
 
@@ -130,3 +131,16 @@ def test_archives_are_exported_and_imported():
         c.create(size=f"{SIZE // MIB}MiB")
         play((("carried", t.carried), ("damaged", t.damaged), ("seeding by the journal", t.journal),
               ("seeding by comparison", t.compared)))
+
+
+def test_an_interrupted_export_leaves_no_file(cluster, tmp_path):
+    c = cluster(sites=("east",), stores=1)
+    c.create_local()
+    c.snapshot("east", "one")
+    c.freeze("east")
+    with subprocess.Popen([c.bin("twinshore"), "--admin", c.path("east", "admin"), "snapshot", "export", "pg@one",
+                           tmp_path / "one"]) as export:
+        wait_for("it has begun", 30, (tmp_path / "one.part").exists)
+        export.terminate()
+    c.kill("east")
+    assert export.returncode == -signal.SIGTERM and not list(tmp_path.glob("one*"))

@@ -9,6 +9,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -89,6 +90,16 @@ static bool links_to_stdout(const char *path)
 	       target.st_ino == out.st_ino;
 }
 
+static const char *volatile unfinished;
+
+static void remove_unfinished(int number)
+{
+	if (unfinished != NULL)
+		unlink(unfinished);
+	(void)signal(number, SIG_DFL);
+	(void)raise(number);
+}
+
 static int output_open(const struct ctl *ctl, struct output *o, const char *path, bool force,
 		       bool no_clobber)
 {
@@ -121,6 +132,10 @@ static int output_open(const struct ctl *ctl, struct output *o, const char *path
 	}
 	if (output_check(ctl, o->part) != 0)
 		return CTL_FAILED;
+	unfinished = o->part;
+	for (const int *number = (const int[]){SIGINT, SIGTERM, SIGHUP, 0}; *number != 0; number++)
+		if (signal(*number, remove_unfinished) == SIG_IGN) /* as under nohup */
+			(void)signal(*number, SIG_IGN);
 	o->fd = open(o->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	return o->fd < 0 ? output_fail(ctl, o, "cannot create") : 0;
 }
@@ -158,6 +173,7 @@ static int output_end(const struct ctl *ctl, struct output *o, int rc)
 		rc = output_fail(ctl, o, "cannot rename");
 	if (rc != 0 && o->fd >= 0)
 		unlink(o->part);
+	unfinished = NULL;
 	free(o->part);
 	return rc;
 }
