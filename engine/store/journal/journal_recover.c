@@ -701,9 +701,9 @@ static void stop(struct recovery *v, bool hole)
 	hole |= v->chain_any; /* nothing at fold tells the chain: nothing can continue it */
 	if (hole) {
 		log_error(j->o.env->log, "store",
-			  "a group's journal is damaged at LSN %" PRIu64 ", below the durable LSN "
-			  "%" PRIu64 "; opening the group read-only up to the damage",
-			  v->pos, v->known);
+			  "the journal of group %s is damaged at LSN %" PRIu64 ", below the durable "
+			  "LSN %" PRIu64 "; opening the group read-only up to the damage",
+			  UUID_TEXT(&j->o.group), v->pos, v->known);
 		j->hole = true;
 	}
 	v->result->has_hole = hole;

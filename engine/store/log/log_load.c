@@ -26,6 +26,7 @@ struct findings {
 	uint64_t first, end;
 	uint64_t gap; /* the first one between its frames */
 	uint64_t durable;
+	bool has_torn; /* a frame is in its place, but invalid */
 };
 
 static int index_half(struct shared_log *log, uint32_t half, struct findings *ret)
@@ -36,13 +37,18 @@ static int index_half(struct shared_log *log, uint32_t half, struct findings *re
 	const uint64_t tail = log_tail(log).epoch;
 	struct log_half *h = &log->halves[half];
 
-	*ret = (struct findings){UINT64_MAX, UINT64_MAX, UINT64_MAX, 0};
+	*ret = (struct findings){UINT64_MAX, UINT64_MAX, UINT64_MAX, 0, false};
 	for (uint64_t i = 0; i < blocks; i = max_u64(i + 1, h->blocks)) {
 		const struct log_frame *f = (const void *)(h->image + i * BLOCK_BYTES);
 
-		if (f->position < tail ||
-		    !log_frame_is_valid(f, blocks - (uint32_t)i, address + i * BLOCK_BYTES, super))
+		if (f->position < tail)
 			continue;
+		if (!log_frame_is_valid(f, blocks - (uint32_t)i, address + i * BLOCK_BYTES,
+					super)) {
+			ret->has_torn |= f->magic == LOG_FRAME_MAGIC &&
+					 f->address == address + i * BLOCK_BYTES;
+			continue;
+		}
 		if (h->entry_count + f->entry_count > LOG_HALF_ENTRIES_MAX)
 			return -ERR_CORRUPT;
 		if (h->state == HALF_FREE)
@@ -87,6 +93,11 @@ static int index_halves(struct shared_log *log)
 			"the shared log of %s is damaged; any group of this store may lack its last writes",
 			s->disk->name);
 		s->shared.damaged_until = supers_content(s->supers)->root_seq + 1;
+	} else if (found[0].has_torn || found[1].has_torn) {
+		log_warn(
+			s->env->log, "store",
+			"discarding a last write to the shared log of %s: it is incomplete or corrupt",
+			s->disk->name);
 	}
 	log_skip_earlier_frames(log);
 	return 0;

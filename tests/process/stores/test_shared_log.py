@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The shared log on real processes. tests/fault has its power failures and its count of requests."""
+import re
 import struct
 
 import nbd
@@ -73,7 +74,36 @@ def test_a_frozen_store_with_limits_and_a_log_has_every_write(cluster):
             assert handle.pread(BLOCK, place(turn) * BLOCK) == stamp(i, turn)
         handle.shutdown()
     c.stop("east")
+    assert "discarding" not in c.log("east")
     assert c.checks_clean("east")
+
+
+def corrupt_frame(c, age):
+    """The newest frame has the age 0."""
+    with open(c.store_paths("east")[0], "r+b") as store:
+        log = store.read(16 << 20)
+        frames = sorted((struct.unpack_from("<QQ", log, at + 24), at) for at in range(0, len(log), BLOCK)
+                        if log.startswith(b"TWSSLOG1", at))
+        store.seek(frames[-1 - age][1] + BLOCK + 100)
+        store.write(b"\xff\xff")
+
+
+def test_a_discarded_last_write_is_logged(cluster):
+    c = cluster(image="cases/shared_log", stopped=("east",), **FROZEN)
+    corrupt_frame(c, 0)
+    c.start("east")
+    c.wait_serving("east")
+    wait_for("the log says so", 30, lambda: "discarding a last write to the shared log" in c.log("east"))
+
+
+def test_a_change_of_a_blocked_group_is_refused_with_advice_that_works(cluster):
+    c = cluster(image="cases/shared_log", stopped=("east",), **FROZEN)
+    corrupt_frame(c, 5)
+    c.start("east")
+    c.wait_state("east", "blocked")
+    c.refuses("east", "twinshore explain pg", "volume", "create", "pg/more", "--size", "1MiB")
+    c.ctl("east", *re.search(r"'twinshore (failover .*?)'", str(c.ctl("east", "explain", "pg")))[1].split())
+    c.ctl("east", "volume", "create", "pg/more", "--size", "1MiB")
 
 
 @pytest.mark.disk
