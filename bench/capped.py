@@ -7,7 +7,7 @@ In `capped-disk`, the volume is large for the memory, as 16 GiB is for the defau
 the QEMU pair is as durable as Twinshore, whose time also includes the destaging of what it has accepted.
 
 `capped-sustained` has the same volume beside the floor, and measures after the first two minutes: random writes, and a
-database's log beside its pages.
+database's log at depth 1 beside its pages of 8 KiB.
 
 In `capped-snapshot`, a writer runs alone, beside a database's log in another group, and after a snapshot. The
 phases follow each other without a pause, so each inherits the backlog of the one before.
@@ -19,12 +19,14 @@ import itertools
 import os
 import statistics
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 from contenders import Failed, Floor, QemuPair, Sync, wait_for
+from job_costs import counts
 
 IOPS, BYTES_PER_SECOND = 3000, 125 << 20
 IDLE_GROUPS, BACKUPS, AGED_VOLUME_BYTES = 16, 20, 256 << 20
@@ -109,23 +111,24 @@ def written_bytes(contender: Any) -> int:
 
 
 def steady(contender: Any, fio: Callable[..., Any], scale: int, database: bool) -> dict[str, float]:
-    """Requests per second, and the KiB that one site writes for each."""
-    def job(seconds: float, *args: str) -> float:
-        return float(fio(contender, contender.bytes, ["--time_based", f"--runtime={int(seconds * 1000)}ms",
-                                                      *args])["write"]["iops"])
+    """Writes per second, and the KiB and the requests that one site needs for each."""
+    def load(seconds: float) -> Any:
+        timed = "--time_based", f"--runtime={int(seconds * 1000)}ms"
+        log = "--name=log", *contender.fio(), "--rw=write", "--bs=4k", "--iodepth=1", f"--size={LOG_BYTES}", *timed
+        return fio(contender, contender.bytes, [*timed, "--rw=randwrite", "--iodepth=32",
+                                                *(("--bs=8k", *log) if database else ("--bs=4k",))])["write"]
 
-    def load(seconds: float) -> float:
-        if not database:
-            return job(seconds, "--rw=randwrite", "--bs=4k", "--iodepth=32")
-        return job(seconds, "--rw=randwrite", "--bs=8k", "--iodepth=8",
-                   "--name=log", *contender.fio(), "--rw=write", "--bs=4k", "--iodepth=1", f"--size={LOG_BYTES}",
-                   "--time_based", f"--runtime={int(seconds * 1000)}ms")
+    def requests() -> int:
+        cost = counts(contender.cluster, "east") if isinstance(contender, Sync) else Counter()
+        return cost["reads"] + cost["writes"]
 
     with capped(contender):
         load(WARM_SECONDS / scale if isinstance(contender, Sync) else 1)
-        before, seconds = written_bytes(contender), SECONDS / 2 / scale
-        rate = load(seconds)
-        return {"iops": rate, "written_kib": (written_bytes(contender) - before) / 2 / 1024 / (rate * seconds)}
+        bytes_before, requests_before = written_bytes(contender), requests()
+        job = load(SECONDS / 2 / scale)
+        return {"iops": job["iops"], "slowest_ms": job["clat_ns"]["max"] / 1e6,
+                "written_kib": (written_bytes(contender) - bytes_before) / 2 / 1024 / job["total_ios"],
+                "requests": (requests() - requests_before) / job["total_ios"]}
 
 
 def sustained(folder: str, builds: dict[str, str], turns: int, scale: int, fio: Callable[..., Any]) -> dict[str, Any]:
@@ -140,13 +143,15 @@ def sustained(folder: str, builds: dict[str, str], turns: int, scale: int, fio: 
         finally:
             c.stop()
 
-    floor = run_load(Floor, next(iter(builds.values())), False)["iops"]
-    results = {}
+    floor = run_load(Floor, next(iter(builds.values())), False)
+    print(f"capped-sustained: floor: {floor['iops']:.0f} writes a second, the slowest {floor['slowest_ms']:.0f} ms")
+    results = {"floor": floor}
     for (name, build), load in itertools.product(builds.items(), ("random", "database")):
         r = results[f"{name} {load}"] = run_load(type(name, (SmallSync,), {"name": name}), build, load == "database")
-        r["share"] = r["iops"] / floor
+        r["share"] = r["iops"] / floor["iops"]
         print(f"capped-sustained: {name}, {load}: {r['iops']:.0f} writes a second, {r['share']:.2f} of the floor, "
-              f"{r['written_kib']:.1f} KiB written for each", flush=True)
+              f"{r['written_kib']:.1f} KiB and {r['requests']:.2f} requests for each, "
+              f"the slowest {r['slowest_ms']:.0f} ms", flush=True)
     return results
 
 

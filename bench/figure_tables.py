@@ -115,6 +115,11 @@ def large(results: Results, run: str) -> Any:
     return results[run]["large"][0]
 
 
+def beside_floor(run: str, load: str, results: Results) -> list[str]:
+    measured = large(results, run)["iops"][load]
+    return [rounded(measured["iops"]), f"{measured['share']:.2f}", f"{measured['requests']:.2f}"]
+
+
 def capped_rates(results: Results) -> list[str]:
     rates = large(results, "capped")["iops"]
     return against_qemu(rates["sync"], rates["qemu-pair"])
@@ -157,6 +162,12 @@ def against_restic(run: str, results: Results) -> list[str]:
 
 
 TABLES = [
+    Table(["Load", "Writes a second", "Share of the floor", "Disk requests per write"], {
+        "A database's pages and log, on 3,000 IOPS": partial(beside_floor, "sustained", "sync database"),
+        "Sustained random writes to a large volume, on 3,000 IOPS": partial(beside_floor, "sustained", "sync random"),
+        "100 volumes, on 3,000 IOPS": partial(beside_floor, "many-capped", "sync many"),
+        "100 volumes, on an unlimited disk": partial(beside_floor, "many", "sync many"),
+        "One volume at depth 100, on an unlimited disk": partial(beside_floor, "many", "sync")}),
     Table(["Outage", "Median", "Longest"], {
         "A volume, in a switchover": partial(pause, "switch"),
         "A volume, when its primary is killed": partial(pause, "kill"),
