@@ -16,7 +16,7 @@
 
 #include "engine/base/err.h"
 #include "engine/shard/ops/deleted.h"
-#include "engine/shard/group/damage.h"
+#include "engine/shard/group/group.h"
 #include "engine/shard/ops/kept_limit.h"
 #include "engine/shard/ops/redundancy.h"
 #include "engine/shard/ops/request.h"
@@ -174,7 +174,7 @@ int request_group_refusal(struct conductor_request *r, const struct group *g, co
 	if (vg_is_demoted(&g->view) && !r->kind->while_demoted &&
 	    (r->kind != REQUEST_GROUP_DELETE || handover_is_running(g)))
 		return request_refuse_demoted(r, g);
-	if (g->open_phase == OPEN_NOT && damage_in_journal(g) && !damage_is_accepted(g))
+	if (g->open_phase == OPEN_NOT && damage_in_journal(g))
 		return request_fail(r, -ERR_CORRUPT,
 				    "cannot use group %s: its journal at this site is corrupt; see "
 				    "'twinshore explain %s --on %s'",
