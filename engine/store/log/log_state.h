@@ -47,7 +47,7 @@ struct log_half {
 	struct mono_ns since;
 	uint32_t entry_count;
 	struct log_entry entries[LOG_HALF_ENTRIES_MAX];
-	uint16_t filter[LOG_FILTER_WORDS]; /* by a hash of the chunk, the blocks that have an entry */
+	uint16_t filter[LOG_FILTER_WORDS]; /* by a chunk's hash, its blocks with an entry */
 };
 
 /* Requests in the order of their arrival, linked by disk_req.next. */
