@@ -102,14 +102,17 @@ def wake_ups(b):
 
 
 def disk_requests(b):
-    """A buffer of small pages has more segments than the disk takes in a request."""
-    mib, reads = 16, "awk '{ print $1 }' /sys/block/vda/stat"
+    """A buffer of small pages has more segments than the disk takes in a request.
+
+    The site also reads single blocks of its own every few seconds, so we subtract a request for each block beyond ours.
+    """
+    mib, surplus = 16, "awk '{ print int($3 / 8) - $1 }' /sys/block/vda/stat"  # blocks less requests
     read = f"dd if=/dev/nbd0 of=/dev/null bs=1M count={mib} iflag=direct"
     b.attach()
     b.sh(f"dd if=/tmp/large of=/dev/nbd0 bs=1M count={mib} oflag=direct", f"{CTL} snapshot create g@destaged", read)
-    before = b.number(reads)
+    before = b.number(surplus)
     b.sh(read, read)
-    per_read = (b.number(reads) - before) / (2 * mib)
+    per_read = 256 - (b.number(surplus) - before) / (2 * mib)
     b.detach()
     b.sh(f"{CTL} snapshot delete g@destaged")
     expect("a read of 1 MiB is one request at the disk", 0.9 <= per_read <= 1.5, per_read)
