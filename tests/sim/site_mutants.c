@@ -67,6 +67,7 @@ const char *const sim_mutant_names[] = {"none",
 					"purge-unchecked",
 					"purge-unmeasured",
 					"record-in-switch",
+					"stale-answer",
 					"cut-below-commit",
 					"ack-before-durable",
 					"skip-chain",
@@ -114,7 +115,7 @@ const char *const sim_mutant_names[] = {"none",
 					"change-early",
 					"claim-keeps-peer",
 					NULL};
-#define RULES_MUTANTS 63u
+#define RULES_MUTANTS 64u
 #define REPL_MUTANTS 15u
 #define STORE_MUTANTS 27u
 

@@ -313,6 +313,10 @@ static void group_io_step(struct op *op)
 	const uint64_t now = clock_now(g->c->env->clock).v, due = g->wait.rules_at.v + POLL_NS;
 	const bool expired = now >= min_u64(due, g->eff.next.v) || list_linked(&g->op.link);
 
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_STALE_ANSWER)) {
+		group_io_progress(g);
+		return;
+	}
 	if (expired || !group_is_steady(g)) {
 		op_wake(&g->op);
 		return;
