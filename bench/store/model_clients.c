@@ -111,11 +111,12 @@ static bool writes_seal(struct model *m, struct writer *w)
 	struct record_extent extents[RECORD_EXTENTS_MAX];
 	struct record_spec spec = {.type = RECORD_WRITE, .extents = extents};
 	bool small = (w->arrived - w->sealed) * m->blocks < SMALL_RECORD_BLOCKS;
-	uint64_t most =
-		min_u64(min_u64(RECORD_EXTENTS_MAX, (m->depth + 1) / 2), MIB_BLOCKS / m->blocks);
+	const uint32_t flights = replica_is_paced(m->replica) ? 1 : SMALL_RECORDS_MAX;
+	uint64_t most = min_u64(min_u64(RECORD_EXTENTS_MAX, (m->depth + flights - 1) / flights),
+				MIB_BLOCKS / m->blocks);
 
 	if (m->disk.now_ns < w->paused_until_ns ||
-	    w->tail - w->head >= (small ? SMALL_RECORDS_MAX : RECORDS_MAX))
+	    w->tail - w->head >= (small ? flights : RECORDS_MAX))
 		return false;
 	for (; w->sealed < w->arrived && spec.extent_count < most; w->sealed++) {
 		struct admit_request q = {.extents = &extents[spec.extent_count],

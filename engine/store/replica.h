@@ -97,6 +97,8 @@ bool replica_is_destaging(const struct replica *r, uint64_t ns);
 /* How long an admission should be delayed so that writers slow down smoothly as the journal fills:
  * 0 below half, growing to 50 ms near full. */
 uint32_t replica_delay_us(const struct replica *r);
+/* Destaging has long been the limit of its random writes, even if the delay is 0 at the moment. */
+bool replica_is_paced(const struct replica *r);
 /* The longest delay has not stopped them from filling, so destaging must not yield to anybody. */
 bool store_journals_are_nearly_full(const struct store *s);
 uint32_t replica_busy_journals(const struct replica *r); /* in its store */

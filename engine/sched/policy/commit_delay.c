@@ -5,8 +5,8 @@
  * A client with a deep queue answers a batch of acknowledgements with as many new writes, which
  * arrive one by one.  Committing the first at once would spend a flush at each site on one write,
  * and make the others wait for it.  So after a batch we wait until as much has arrived as was
- * acknowledged, but only for a fraction of the time that a commit takes.  Small batches start no
- * delay, and a client that does not respond this way turns it off for a while.
+ * acknowledged, but only for a fraction of the time that a commit takes, unless the group is paced.
+ * Small batches start no delay, and a client that does not respond this way turns it off for a while.
  */
 #include "engine/sched/policy/commit_delay.h"
 
@@ -27,7 +27,8 @@ void commit_delay_committed(struct commit_delay *d, const struct commit_sample *
 	}
 	if (s->requests < REQUESTS_MIN || d->skips > SKIPS_FREE)
 		return;
-	d->until.v = s->now.v + min_u64(s->latency_ns / LATENCY_PART, DELAY_NS_MAX);
+	d->until.v = s->now.v + (s->is_paced ? DELAY_NS_MAX
+					     : min_u64(s->latency_ns / LATENCY_PART, DELAY_NS_MAX));
 	d->queued_blocks = s->queued_blocks;
 	d->expected_blocks = s->blocks;
 }

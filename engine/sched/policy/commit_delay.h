@@ -16,6 +16,7 @@ struct commit_delay {
 struct commit_sample {
 	struct mono_ns now;
 	uint64_t latency_ns;
+	bool is_paced;		   /* destaging limits the group, so waiting costs no throughput */
 	uint32_t requests, blocks; /* that were acknowledged */
 	uint32_t queued_blocks;
 };

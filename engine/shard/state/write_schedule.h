@@ -11,6 +11,7 @@ struct write_schedule {
 	struct mono_ns paused_until, sparse_paused_until; /* for a journal that is filling */
 	struct mono_ns overloaded_since;
 	uint32_t writers; /* volumes that have more than sparse writes outstanding */
+	bool is_paced;	  /* replica_is_paced, as of the last record */
 	/* For status: when each last held clients back. */
 	struct mono_ns busy_at, reads_busy_at, limited_at, rejoin_at;
 };

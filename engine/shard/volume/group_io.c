@@ -232,7 +232,8 @@ static void group_note_commit(struct group *g, const struct flight *f)
 	struct commit_sample sample = {.now = clock_now(g->c->env->clock),
 				       .requests = f->record->view.extent_count,
 				       .blocks = f->blocks,
-				       .queued_blocks = g->io.queued_blocks};
+				       .queued_blocks = g->io.queued_blocks,
+				       .is_paced = g->io.schedule.is_paced};
 
 	sample.latency_ns = sample.now.v - f->at.v;
 	commit_delay_committed(&g->io.commit_delay, &sample);
@@ -321,12 +322,16 @@ static bool flights_wait_for_link(const struct group *g)
 	       newest->durable_at.v - newest->at.v < g->lease.round_trip_ns / 2;
 }
 
-/* Small writes wait for a record in flight, so that they share the next one. */
+/*
+ * Small writes wait for a record in flight, so that they share the next one.  A second record would
+ * overlap the client with the disk, but while destaging is the limit it only takes a write and a flush.
+ */
 static bool group_wants_turn(const struct group *g)
 {
 	uint32_t flights = g->io.flight_count - (g->io.queued_deep > 0 ? g->io.sparse_flights : 0);
 
-	return flights < SEAL_EAGER_FLIGHTS || flights_wait_for_link(g) ||
+	return flights < (g->io.schedule.is_paced ? 1 : SEAL_EAGER_FLIGHTS) ||
+	       flights_wait_for_link(g) ||
 	       ((g->io.queued_blocks >= SEAL_EAGER_BLOCKS || g->io.split != NULL) &&
 		g->io.flight_blocks < SEAL_EAGER_FLIGHT_BLOCKS);
 }

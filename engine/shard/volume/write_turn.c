@@ -163,6 +163,7 @@ static void pause_for_journals(struct group *g, const struct write_turn *turn,
 	FOR_EACH_SYNC_PEER(p, g) {
 		ns = max_u64(ns, 1000ull * p->flow.peer_delay_us);
 	}
+	w->is_paced = replica_is_paced(group_replica(g));
 	if (!turn->sparse_only)
 		extra_ns = overload_ns(w, ns, f->record->view.extent_count, now);
 	if (!sched_volumes_contend(&g->c->sched.contention, now))

@@ -19,6 +19,7 @@
 #include "engine/store/state/store_state.h"
 
 constexpr int64_t FILL_IDLE = 500; /* paced, but without a delay */
+constexpr uint64_t BURST_NS = 10 * SEC_NS;
 
 static int64_t clamp_i64(int64_t value, int64_t low, int64_t high)
 {
@@ -46,17 +47,21 @@ static bool can_be_dense(const struct replica *r)
 	return blocks < 2ULL * r->s->index_max;
 }
 
+bool replica_is_paced(const struct replica *r)
+{
+	return r->pace.fill != 0 && clock_now(r->env->clock).v <= r->pace.delayed_at.v + BURST_NS;
+}
+
 /* A delay changes only with destaging.  Without one, tiny windows would each cost a superblock write. */
 bool pace_wants_destage(const struct replica *r)
 {
 	return r->pace.fill > FILL_IDLE ||
 	       (r->pace.fill != 0 &&
-		index_count(r->index) >= write_cache_target_blocks(r->s->write_cache) / 8);
+		index_count(r->index) >= write_cache_target_blocks(r->s->write_cache) / 4);
 }
 
 void pace_update(struct replica *r, uint32_t done)
 {
-	constexpr uint64_t burst_ns = 10 * SEC_NS;
 	constexpr int64_t full = 1000;
 	struct replica_pace *p = &r->pace;
 	const struct mono_ns now = clock_now(r->env->clock);
@@ -68,8 +73,8 @@ void pace_update(struct replica *r, uint32_t done)
 	p->backlog = (uint32_t)backlog;
 	p->done = done;
 	/* Pacing itself empties the backlog now and then, which must not earn another burst. */
-	if ((p->fill == 0 ? backlog < cache / 8 : now.v > p->delayed_at.v + burst_ns) ||
-	    has_rival(r) || can_be_dense(r) || !sweep_maps_fit(r->s)) {
+	if ((p->fill == 0 ? backlog < cache / 8 : !replica_is_paced(r)) || has_rival(r) ||
+	    can_be_dense(r) || !sweep_maps_fit(r->s)) {
 		p->behind_since.v = p->fill = 0;
 		return;
 	}
@@ -77,7 +82,7 @@ void pace_update(struct replica *r, uint32_t done)
 		return; /* blocks in order are read back with large requests */
 	if (p->behind_since.v == 0)
 		p->behind_since = now;
-	if (now.v < p->behind_since.v + burst_ns)
+	if (now.v < p->behind_since.v + BURST_NS)
 		return;
 	error += clamp_i64((backlog - cache / 2) * destaged / cache, -destaged / 4, destaged / 4);
 	fill = clamp_i64(p->fill, FILL_IDLE, full) +

@@ -6,6 +6,10 @@ test('volume-volume',
      executable('volume_volume_test', 'volume_test.c', 'volume_bench.c',
                 dependencies: [volume_dep, testlib_dep, dep_check]),
      suite: 'unit', timeout: 120)
+test('volume-batch',
+     executable('volume_batch_test', 'batch_test.c', 'volume_bench.c',
+                dependencies: [volume_dep, testlib_dep, dep_check]),
+     suite: 'unit', timeout: 120)
 test('volume-space-wait',
      executable('volume_space_wait_test', 'space_wait_test.c', 'volume_bench.c',
                 dependencies: [volume_dep, testlib_dep, dep_check]),
