@@ -143,7 +143,7 @@ bool command_status_next(struct session *s)
 	struct arena arena;
 	struct event e;
 
-	while (s->last[0] == '\0' && admin_event_after(s->server, s->since, &e))
+	while (s->repeat && s->last[0] == '\0' && admin_event_after(s->server, s->since, &e))
 		s->since = e.seq;
 	arena_init(&arena, FRAME_ARENA_BYTES);
 	memcpy(last, s->last, sizeof(last));

@@ -301,10 +301,10 @@ static bool group_ok(struct session *s, const Adm__ObjectList *q)
 {
 	struct conductor *c = s->server->o.conductor;
 	struct group_catalog g = {.with_deleted = true};
-	bool found = false;
+	bool found;
 
-	while (!found && conductor_catalog_next(c, &g))
-		found = strcmp(g.name, q->group) == 0;
+	conductor_catalog_seek(c, &g, q->group);
+	found = conductor_catalog_next(c, &g) && strcmp(g.name, q->group) == 0;
 	if (found && g.replica != NULL && (g.current || !q->authoritative))
 		return true;
 	if (!found && (!q->authoritative || conductor_catalog_is_complete(c)))
@@ -329,9 +329,12 @@ static void collect_shard(const struct admin_server *s, void *arg)
 	char *next = l->next[l->shard];
 
 	l->catalog = (struct group_catalog){.with_deleted = q->deleted};
+	conductor_catalog_seek(s->o.conductor, &l->catalog,
+			       strcmp(q->group, next) > 0 ? q->group : next);
 	while (!l->more && conductor_catalog_next(s->o.conductor, &l->catalog)) {
-		if (l->catalog.replica == NULL || strcmp(l->catalog.name, next) < 0 ||
-		    (q->group[0] != '\0' && strcmp(l->catalog.name, q->group) != 0))
+		if (q->group[0] != '\0' && strcmp(l->catalog.name, q->group) != 0)
+			break;
+		if (l->catalog.replica == NULL)
 			continue;
 		if (l->until != NULL && strcmp(l->catalog.name, l->until) > 0) {
 			snprintf(next, sizeof(l->next[0]), "%s", l->catalog.name);

@@ -6,6 +6,7 @@
 #include "engine/shard/ops/objects.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "engine/base/err.h"
 #include "engine/base/saturate.h"
@@ -17,6 +18,13 @@
 bool conductor_catalog_is_complete(const struct conductor *c)
 {
 	return currency_is_established(c);
+}
+
+void conductor_catalog_seek(struct conductor *c, struct group_catalog *catalog, const char *name)
+{
+	const uint32_t first = conductor_name_index(c, name, (uint32_t)strlen(name));
+
+	catalog->group = first > 0 ? c->by_name[first - 1] : nullptr;
 }
 
 bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)

@@ -31,6 +31,8 @@ uint64_t catalog_kept_bytes(const struct group_catalog *catalog);
 
 /* Iterate in name order, from a zeroed *catalog; false at the end. */
 bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog);
+/* Skip the groups whose names sort before this one. */
+void conductor_catalog_seek(struct conductor *c, struct group_catalog *catalog, const char *name);
 /* False while the site may not know all its groups yet. */
 bool conductor_catalog_is_complete(const struct conductor *c);
 /* Fill up to VOLUMES_MAX entries.  Returns their number, or -ERR_NOMEM. */

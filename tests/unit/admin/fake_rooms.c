@@ -452,6 +452,10 @@ void nbd_server_status(const struct nbd_server *server, struct nbd_server_status
 }
 
 /* Listings of objects find no groups here; tests/process/admin/test_labels.py covers them. */
+void conductor_catalog_seek(struct conductor *c, struct group_catalog *catalog, const char *name)
+{
+}
+
 bool conductor_catalog_next(struct conductor *c, struct group_catalog *catalog)
 {
 	return false;
