@@ -78,7 +78,7 @@ enum rules_mutant {
 	RULES_MUTANT_PURGE_UNCHECKED, /* ops/reclaim.c: the primary trusts the site that asks */
 	RULES_MUTANT_PURGE_UNMEASURED, /* ops/kept_table.c: an entry's shared blocks count as its own */
 	RULES_MUTANT_RECORD_IN_SWITCH, /* R7: control records are appended after SWITCH is proposed */
-	RULES_MUTANT_STALE_ANSWER, /* group/group.c: progress of the journals never wakes the rules */
+	RULES_MUTANT_NOT_WOKEN, /* group/group.c: progress of the journals never wakes the rules */
 	RULES_MUTANT_COUNT
 };
 

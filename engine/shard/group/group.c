@@ -313,7 +313,7 @@ static void group_io_step(struct op *op)
 	const uint64_t now = clock_now(g->c->env->clock).v, due = g->wait.rules_at.v + POLL_NS;
 	const bool expired = now >= min_u64(due, g->eff.next.v) || list_linked(&g->op.link);
 
-	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_STALE_ANSWER)) {
+	if (SEEDED_BUG(g->c->o.mutant, RULES_MUTANT_NOT_WOKEN)) {
 		group_io_progress(g);
 		return;
 	}
