@@ -40,6 +40,7 @@ static int change_holder(struct holding *h, bool release)
 	q->object = OBJECT_VOLUME;
 	q->name[0] = 'v';
 	q->deadline_ms = 1000;
+	q->force = h->export[0] == '\0'; /* the client may have written before its first token */
 	*label_args(q) = (struct label_args){
 		.holder.node = "node", .release = release, .silent_ms = release ? SILENT_MS : 0};
 	return pool_submit(run_primary(h->r, h->g));
