@@ -224,6 +224,7 @@ class Sync(Twinshore):
     name = "sync"
     tls, io = False, None
     link: dict[str, int] | None = None
+    cluster_options: dict[str, object] = {}
     memory, journal_percent, store_factor = "512MiB", JOURNAL_PERCENT, STORE_FACTOR
     openssl = ""  # a directory with other libraries than the system's
 
@@ -234,7 +235,7 @@ class Sync(Twinshore):
     def start(self):
         self.cluster = Cluster(self.build, size=str(self.bytes * self.store_factor), memory=self.memory,
                                base=self.dir, tls=self.tls, journal=f"{self.journal_percent}%", stores=1, io=self.io,
-                               link=self.link)
+                               link=self.link, **self.cluster_options)
         with self.libraries():
             self.cluster.__enter__()
         self.cluster.create(size=str(self.bytes))
@@ -288,6 +289,7 @@ class SyncLibaio(SyncTls):
 class AttachTls(SyncTls):
     """The path of pods and VMs to a remote primary: the same through the attach helper, which also uses TLS."""
     name = "attach-tls"
+    west = None  # its address, if not its Unix socket
 
     def options(self):
         usage = self.cluster.sh([self.cluster.bin("twinshore"), "help", "attach"])
@@ -304,7 +306,7 @@ class AttachTls(SyncTls):
     def attach(self, export):
         if export != self.export:
             self.attachment.close()
-            helper = attached(self.cluster, export, self.options())
+            helper = attached(self.cluster, export, self.options(), self.west)
             with self.libraries():
                 self.helper, self.helper_uri = self.attachment.enter_context(helper)
             self.export = export
@@ -342,5 +344,25 @@ class AttachDirect(AttachTls):
         return ["--direct"]
 
 
+class AttachFollowed(AttachLocal):
+    """A client that starts on the secondary's machine, once the primary has followed it.  Needs root."""
+    name = "attach-followed"
+    cluster_options = {"netns": True, "member_config": {"west": {"nbd.listen": ["0.0.0.0:10809"],
+                                                                 "nbd.client_certs": "required"}}}
+
+    def start(self):
+        super().start()
+        c = self.cluster
+        self.west = c.address("west", 0).partition(":")[0]
+        c.make_cert("west", self.west, "--force")
+        c.restart("west")
+        c.in_sync()
+        self.ctl("switchover", "pg", "--to", "west")
+        self.attach("pg/db")
+        c.ctl("west", "group", "set", "pg", "--locality", "client")
+        wait_for("the primary follows its client", 180, lambda: c.primary() == "east")
+        c.in_sync()
+
+
 ALL = [Raw, QemuNbd, Nbdkit, QemuPair, Floor, Single, Sync, SyncTls, AttachTls]
-BY_NAME = ALL + [NbdkitMemory, SyncLibaio, AttachLocal, AttachDirect]  # the rest only when asked for
+BY_NAME = ALL + [NbdkitMemory, SyncLibaio, AttachLocal, AttachDirect, AttachFollowed]  # the rest on request

@@ -85,15 +85,19 @@ class Fio:
 
 
 @contextlib.contextmanager
-def attached(c, export="pg/db", options=()):
-    """The process and the URI of an attach helper on east's machine, which authenticates with TLS."""
+def attached(c, export="pg/db", options=(), west=None):
+    """The process and the URI of an attach helper on east's machine, which authenticates with TLS.
+
+    It reaches the other site at the address `west`, or else on its Unix socket.
+    """
     pki, socket = c.path("pki", ""), c.path("client", "nbd")
     c.sh([c.bin("twinshore"), "pki", "client", pki, "node", "--force"])
     for source, target in (("ca.pem", "ca-cert"), ("node.pem", "client-cert"), ("node.key", "client-key")):
         shutil.copy(f"{pki}/{source}", f"{pki}/{target}.pem")
     args = [*(("ip", "netns", "exec", c.ns("east")) if c.netns else ()), c.bin("twinshore"), "attach", export,
             "--foreground", "--socket", socket, "--state", c.path("client", "state"), "--tls-certs", pki,
-            "--site", f"127.0.0.1:{c.nbd_port('east')}", "--site", f"unix:{c.path('west', 'nbd')}", *options]
+            "--site", f"127.0.0.1:{c.nbd_port('east')}", "--site", west or f"unix:{c.path('west', 'nbd')}",
+            *options]
     with open(c.path("client", "log"), "ab") as log:
         helper = subprocess.Popen(args, stdout=subprocess.PIPE, stderr=log)
     with helper:
