@@ -14,7 +14,7 @@
 #include "engine/store/state/replica_state.h"
 #include "engine/store/state/store_state.h"
 
-constexpr uint64_t BLOCKS_PER_DIRTY_PAGE = 16; /* 32 would double a start after a crash */
+constexpr uint64_t BLOCKS_PER_DIRTY_PAGE = 16;
 constexpr uint64_t AGE_NS_MAX = 120 * SEC_NS;
 constexpr uint32_t SMALL_WINDOW_ITEMS = 16;
 constexpr uint32_t SMALL_WINDOWS_MAX = 32;
