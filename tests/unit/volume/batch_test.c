@@ -10,7 +10,7 @@
 constexpr uint32_t DEPTH = 32;
 constexpr uint32_t ROUNDS = 20;
 
-/* The client needs longer to refill its queue than the disk needs for a write. */
+/* The client refills its queue more slowly than the disk writes.  One stall splits that queue. */
 static uint64_t journal_writes(struct vb *b, struct vb_client *c, uint64_t paced_ns_ago)
 {
 	static const uint8_t data[BLOCK_BYTES] = {1};
@@ -27,7 +27,7 @@ static uint64_t journal_writes(struct vb *b, struct vb_client *c, uint64_t paced
 			ck_assert_int_eq(vb_io_end(b, &ios[i % DEPTH], nullptr), 0);
 		vb_submit(b, c, &ios[i % DEPTH], VOLUME_WRITE, 2ULL * i * BLOCK_BYTES, BLOCK_BYTES,
 			  0, data);
-		fake_run_for(b->f, MS_NS / 100);
+		fake_run_for(b->f, i == DEPTH * 5 / 2 ? 2 * MS_NS : MS_NS / 100);
 	}
 	for (uint32_t i = 0; i < DEPTH; i++)
 		ck_assert_int_eq(vb_io_end(b, &ios[i], nullptr), 0);
