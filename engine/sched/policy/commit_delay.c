@@ -16,6 +16,7 @@
 #define BLOCKS_MAX 64u /* a larger batch gains little from growing */
 #define LATENCY_PART 4u
 #define DELAY_NS_MAX (MS_NS / 2)
+#define PACED_DELAY_NS (2 * MS_NS) /* a client can need 1 ms to send 32 writes */
 #define SKIPS_FREE 16u /* a single miss is forgiven: the client may just have been preempted */
 
 void commit_delay_committed(struct commit_delay *d, const struct commit_sample *s)
@@ -27,7 +28,7 @@ void commit_delay_committed(struct commit_delay *d, const struct commit_sample *
 	}
 	if (s->requests < REQUESTS_MIN || d->skips > SKIPS_FREE)
 		return;
-	d->until.v = s->now.v + (s->is_paced ? DELAY_NS_MAX
+	d->until.v = s->now.v + (s->is_paced ? PACED_DELAY_NS
 					     : min_u64(s->latency_ns / LATENCY_PART, DELAY_NS_MAX));
 	d->queued_blocks = s->queued_blocks;
 	d->expected_blocks = s->blocks;
