@@ -7,8 +7,8 @@
  * first audits, cut links, hangs and reboots.  One site may also lose a map page or its disk.
  *
  * Then the faults stop, and the administrator applies the remedies of each site's findings.  He deletes only scratch
- * volumes, and grows a store only if the other volumes do not fit.  Within a bound, every writer must write, and no
- * site may report anything but low space.  The clients' oracles then check both copies.
+ * volumes and branches, and grows a store only if the other volumes do not fit.  Within a bound, every writer must
+ * write, and no site may report anything but low space.  The clients' oracles then check both copies.
  */
 #include "tests/sim/obedient.h"
 
@@ -480,6 +480,23 @@ static int apply(struct scene *s, struct pool_node *at, const struct run_group *
 	UNREACHABLE("choose returns no other");
 }
 
+/* Faults at both sites can leave one.  It has no acknowledged write, as the clients will verify. */
+static bool delete_branch(struct scene *s, struct pool_node *at, const struct run_group *g,
+			  const struct diagnosis *d)
+{
+	struct conductor *c = pool_conductor(at);
+	struct group_status status;
+
+	for (const struct finding *f = d->findings; f < d->findings + d->count; f++)
+		if (f->cause == CAUSE_BRANCH_KEPT &&
+		    conductor_group_status(c, conductor_group_index(c, g->name), &status)) {
+			pool_say(s->p, "%s advises for %s: %s", at->name, g->name, f->last_resort);
+			begin(s, REQUEST_SNAPSHOT_DELETE, g->name, status.outlook.branch);
+			return pool_submit(at) == 0;
+		}
+	return false;
+}
+
 /* True if he has run a command that was accepted. */
 static bool consult(struct scene *s, struct pool_node *at, const struct run_group *g)
 {
@@ -494,7 +511,9 @@ static bool consult(struct scene *s, struct pool_node *at, const struct run_grou
 			break;
 	if (remedy != standing->remedy)
 		*standing = (struct standing){remedy, s->p->w->now};
-	if (remedy == 0 || s->p->w->now < standing->since + STEADY_NS)
+	if (remedy == 0)
+		return delete_branch(s, at, g, &d);
+	if (s->p->w->now < standing->since + STEADY_NS)
 		return false;
 	pool_say(s->p, "%s advises for %s: %s: %s", at->name, g->name, f->text, f->advice);
 	standing->since = s->p->w->now;
