@@ -129,7 +129,7 @@ def wait(b):
     b.fill()
     time.sleep(b.wait_s / 3)
     b.sh("[ $(cat /run/twinshore/attached/pg+v?-? | grep -cx 'pauses 0') = 4 ] || "
-         "{ grep 'looking for its primary' /tmp/syslog; false; }", "! dmesg | grep 'nbd.*failed'")
+         "{ grep twinshore-attach /tmp/syslog; false; }", "! dmesg | grep 'nbd.*failed'")
     b.c.kill("east")
     b.each(until(f"grep -q '^served_by .*:{b.c.nbd_port('west')}' /run/twinshore/attached/pg+${{v#*/}}"),
            among=range(len(ATTACHED)))
