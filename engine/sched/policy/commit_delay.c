@@ -16,7 +16,7 @@
 #define BLOCKS_MAX 64u /* a larger batch gains little from growing */
 #define LATENCY_PART 4u
 #define DELAY_NS_MAX (MS_NS / 2)
-#define PACED_DELAY_NS (2 * MS_NS) /* a client can need 1 ms to send 32 writes */
+#define PACED_DELAY_NS (2 * MS_NS) /* DELAY_NS_MAX splits a queue of 32 in two */
 #define SKIPS_FREE 16u /* a single miss is forgiven: the client may just have been preempted */
 
 void commit_delay_committed(struct commit_delay *d, const struct commit_sample *s)
